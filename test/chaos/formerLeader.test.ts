@@ -51,5 +51,9 @@ it("only the current leader calls a batch out of order, or an offset out of rang
   for (let attempt = 0; attempt < 2; attempt++)
     expect([kafkaStorageError, notLeaderOrFollower, requestTimedOut]).toContain(await produce(former, 2))
   expect([await fetch(former, 2), await fetch(current, 3)]).toEqual([notLeaderOrFollower, offsetOutOfRange])
+  const laterEpoch = { topics: [{ topic: "ledger", partitions: [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch: 1000 }] }] }
+  const epochCodeAt = async (nodeId: number) =>
+    (await call(nodeId, "OffsetForLeaderEpoch", 3, { replicaId: -1, ...laterEpoch })).topics[0].partitions[0].errorCode
+  expect([await epochCodeAt(former), await epochCodeAt(current)]).toEqual([notLeaderOrFollower, none])
   expect([await produce(current, 3), await produce(current, 2)]).toEqual([outOfOrderSequenceNumber, none])
 })

@@ -93,3 +93,17 @@ it("gives no final answer while it cannot write, because a successor may have a 
   ])
   expect(coordinator.get("a")).toBe(before)
 })
+
+it("delivers a stored outcome while refusals keep rewriting the state", () => {
+  const { coordinator, deliveries, store, submit } = coordinating()
+  const fenced: Command = { kind: "end", producer: { producerId: 1, producerEpoch: 9 }, isCommit: true, protocol: 1 }
+  submit(adding(1))
+  coordinator.submit("a", { ...fenced, producer }, -1, () => {})
+  coordinator.submit("a", fenced, -1, () => {})
+  // This reply comes while the last rewrite is still outstanding.
+  const seen: Array<number> = []
+  coordinator.submit("a", fenced, -1, () => seen.push(deliveries.length))
+  coordinator.submit("a", fenced, -1, () => {})
+  store()
+  expect([seen, deliveries.length]).toEqual([[1], 1])
+})

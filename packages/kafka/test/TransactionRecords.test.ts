@@ -58,3 +58,8 @@ it("records of transactions have these bytes and are read back from them", () =>
   )
   expect(read).toEqual([...keys, transaction, pending, snapshot])
 })
+
+it("a key whose size has overflowed is not read as the key of a shorter id", () => {
+  const key = encodeKey({ kind: "transaction", transactionalId: `victim${"\ufffd".repeat(21_845)}x` })
+  expect(() => decodeKey(key)).toThrow("longer than its size says")
+})

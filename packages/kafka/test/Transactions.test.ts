@@ -4,7 +4,7 @@
 import { transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import * as Effect from "effect/Effect"
-import { describe, expect, it, onTestFinished } from "vitest"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { KafkaServer } from "../src/KafkaServer.js"
 import { defaultTransactionOptions, type TransactionOptions } from "../src/TransactionOptions.js"
@@ -298,4 +298,21 @@ it("the features of groups are not offered either while a node runs an earlier r
   expect(await names()).toEqual(["group.version", "share.version", "transaction.version"])
   await world.registerNode({ nodeId: 2, name: "old", version: "0.5.0" })
   expect(await names()).toEqual([])
+})
+
+it("refuses an id whose bytes are not UTF-8, and grow beyond its key when they are decoded", async () => {
+  const { client } = await start()
+  const filler = "?".repeat(21_845)
+  const write = client.socket.write.bind(client.socket)
+  vi.spyOn(client.socket, "write").mockImplementation((bytes) => {
+    const frame = Buffer.from(bytes)
+    const at = frame.indexOf(filler)
+    return write(frame.fill(0xff, at, at + filler.length))
+  })
+  const request = { transactionalId: `victim${filler}x`, producerId: 1, producerEpoch: 0 }
+  const answers = [
+    await client.call("InitProducerId", 4, { ...request, transactionTimeoutMs: 60_000 }),
+    await client.call("EndTxn", 3, { ...request, committed: true })
+  ]
+  expect(answers.map(({ errorCode }) => errorCode)).toEqual([ErrorCode.invalidRequest, ErrorCode.invalidRequest])
 })

@@ -6,6 +6,8 @@ import { type Call, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
+import { codeIfLeading } from "../internal/codeIfLeading.js"
+import { openLed } from "../internal/openLed.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayOnCluster, maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
@@ -43,7 +45,8 @@ const table = new ApiTable({
 type Wanted = RequestOf<typeof table>["topics"][number]["partitions"][number]
 type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][number]
 
-const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<PartitionAnswer> => {
+const endOf = (name: string, wanted: Wanted, call: Call): Effect.Effect<PartitionAnswer> => {
+  const { client } = call
   const { currentLeaderEpoch, leaderEpoch, partition } = wanted
   const refused = (errorCode: number): PartitionAnswer => ({ errorCode, partition, leaderEpoch: -1, endOffset: -1 })
   const topic = client.topics.get(name)
@@ -55,8 +58,13 @@ const endOf = (name: string, wanted: Wanted, { client }: Call): Effect.Effect<Pa
   if (!client.topics.leads(topic, partition)) return Effect.succeed(refused(ErrorCode.notLeaderOrFollower))
   const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partition), currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(refused(epochError))
-  // Of an epoch that never was nothing is known.
-  if (leaderEpoch < 0 || leaderEpoch > client.topics.leaderEpoch(topic, partition)) return Effect.succeed(refused(ErrorCode.none))
+  if (leaderEpoch < 0) return Effect.succeed(refused(ErrorCode.none))
+  // A later epoch either has never existed, or belongs to a successor of this leader.
+  if (leaderEpoch > client.topics.leaderEpoch(topic, partition))
+    return openLed(client, topic, partition).pipe(
+      Effect.flatMap((led) => (typeof led === "number" ? Effect.succeed(led) : codeIfLeading(led, ErrorCode.none, call))),
+      Effect.map(refused)
+    )
   return client.topics.openOrLog(topic, partition).pipe(
     Effect.flatMap(Effect.fromNullable),
     Effect.flatMap((opened) => epochEndOffset(opened, leaderEpoch)),

@@ -312,12 +312,16 @@ class Production {
     passed?.appending()
     partition.producers.append(asLent(records, partition.shard), (error, baseOffset) => {
       outcome.logStartOffset = partition.shard.startOffset()
-      if (error !== undefined) this.notAppended(partition, attempt, error)
-      else {
-        if (numbered !== undefined) session.refusedBatches?.answered(numbered, ErrorCode.none)
-        outcome.baseOffset = baseOffset
-        outcome.logAppendTimeMs = logAppendTimeMs
+      if (error !== undefined) {
+        return this.notAppended(partition, attempt, error, (errorCode, problem) => {
+          this.refuse(attempt, errorCode, problem)
+          passed?.ended(outcome)
+          this.finishOne()
+        })
       }
+      if (numbered !== undefined) session.refusedBatches?.answered(numbered, ErrorCode.none)
+      outcome.baseOffset = baseOffset
+      outcome.logAppendTimeMs = logAppendTimeMs
       passed?.ended(outcome)
       this.finishOne()
     })
@@ -327,25 +331,20 @@ class Production {
     if (isBehind()) session.restWhile(isBehind)
   }
 
-  private notAppended(partition: Partition, attempt: Attempt, error: StorageError | SequenceRefused): void {
-    if (error instanceof StorageError) return this.refuse(attempt, storageErrorCode(error), error.reason)
+  private notAppended(
+    partition: Partition,
+    { numbered }: Attempt,
+    error: StorageError | SequenceRefused,
+    refuse: (errorCode: number, problem: string) => void
+  ): void {
+    if (error instanceof StorageError) return refuse(storageErrorCode(error), error.reason)
+    const errorCode = codeBySequenceProblem[error.reason]
+    if (error.reason !== "out-of-order") return refuse(errorCode, error.reason)
     // The shard may have refused the batch before this one in the same turn.
-    const { numbered } = attempt
-    const errorBefore =
-      error.reason === "out-of-order" ? numbered && this.call.session.refusedBatches?.errorBefore(numbered) : undefined
-    if (errorBefore !== undefined) this.refuse(attempt, errorBefore, behindRefused)
-    else if (error.reason === "out-of-order") this.refuseGap(partition, attempt)
-    else this.refuse(attempt, codeBySequenceProblem[error.reason], error.reason)
-  }
-
-  /** The missing batches may be with a newer leader, and `OUT_OF_ORDER_SEQUENCE_NUMBER` stops librdkafka for good. */
-  private refuseGap(partition: Partition, attempt: Attempt): void {
-    this.left++
-    partition.confirmLeader((error) => {
-      if (error !== undefined) this.refuse(attempt, storageErrorCode(error), error.reason)
-      else this.refuse(attempt, codeBySequenceProblem["out-of-order"], "out-of-order")
-      this.finishOne()
-    })
+    const errorBefore = numbered && this.call.session.refusedBatches?.errorBefore(numbered)
+    if (errorBefore !== undefined) return refuse(errorBefore, behindRefused)
+    // The missing batches may be with a newer leader, and `OUT_OF_ORDER_SEQUENCE_NUMBER` stops librdkafka for good.
+    partition.confirmLeader((doubt) => refuse(doubt === undefined ? errorCode : storageErrorCode(doubt), (doubt ?? error).reason))
   }
 
   private finishOne(): void {

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { abortedInFetch } from "../internal/abortedInFetch.js"
+import { codeIfLeading } from "../internal/codeIfLeading.js"
 import { charge } from "../internal/turns.js"
 import type { Client } from "../Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
@@ -60,14 +61,6 @@ const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
 
 type Reading = Effect.Effect<ReadResult & Pick<EntryRead, "aborted">, StorageError | OffsetOutOfRange>
 
-/** The offset may come from a newer leader, and `OFFSET_OUT_OF_RANGE` makes a consumer skip or repeat records. */
-const codeBeyondEnd = (partition: Partition): Effect.Effect<number> =>
-  Effect.async((resume) =>
-    partition.confirmLeader((error) =>
-      resume(Effect.succeed(error === undefined ? ErrorCode.offsetOutOfRange : ErrorCode.notLeaderOrFollower))
-    )
-  )
-
 const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
 
 /** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
@@ -105,7 +98,9 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   const epochError = epochErrorCode(partition.leaderEpoch, entry.leaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(failed(epochError, startOffset, endOffset))
   if (offset < startOffset) return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
-  if (offset > endOffset) return Effect.map(codeBeyondEnd(partition), (errorCode) => failed(errorCode, startOffset, endOffset))
+  // The offset may come from a newer leader.
+  if (offset > endOffset)
+    return Effect.map(codeIfLeading(partition, ErrorCode.offsetOutOfRange, call), (code) => failed(code, startOffset, endOffset))
   const stableOffset = partition.stableOffset()
   const limit = entry.isCommittedOnly ? stableOffset : endOffset
   if (offset >= limit || bytesMax <= 0) {

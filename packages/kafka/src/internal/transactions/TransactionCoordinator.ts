@@ -3,7 +3,7 @@
  *
  * Invariants
  * - A command is decided on the newest state, and answered when that is durable. If its write fails, the id returns to its durable state.
- * - A final answer always follows a write, if only of the unchanged state. A coordinator that is cut off may have a successor with a newer state.
+ * - A final answer of the decider follows a write, if only of the unchanged state. A coordinator that is cut off may have a successor with a newer state.
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
@@ -16,7 +16,7 @@ import { isLive, isPrepared, type Transaction } from "./core/Transaction.js"
 import { decodeTransaction, encodeKey, encodeTransaction } from "./core/TransactionRecords.js"
 
 /** The state after the command, or why it was refused, named as the error code. */
-export type Reply = Transaction | Refusal | "notCoordinator" | "coordinatorNotAvailable" | "policyViolation"
+export type Reply = Transaction | Refusal | "notCoordinator" | "coordinatorNotAvailable" | "policyViolation" | "invalidRequest"
 
 export interface CoordinatorHost {
   readonly time: Time
@@ -187,16 +187,16 @@ export class TransactionCoordinator {
         entry.waiting = undefined
         this.setNewest(entry, entry.durable)
         if (entry.durable.state === undefined) this.entriesById.delete(entry.id)
-        // After a failure the next sweep goes on, so that a full disk is not tried in a loop.
-        if (error === undefined) this.deliver(entry)
       }
+      // After a failure the next sweep goes on, so that a full disk is not tried in a loop.
+      if (error === undefined) this.deliver(entry)
       for (const waiter of waiting.splice(0)) waiter(error === undefined)
     })
   }
 
   private deliver(entry: Entry): void {
     const { state } = entry.durable
-    if (state === undefined || !isPrepared(state) || entry.isDelivering || entry.waiting !== undefined) return
+    if (state === undefined || !isPrepared(state) || entry.isDelivering || entry.newest !== entry.durable) return
     entry.isDelivering = true
     this.host.deliver(entry.id, state, () => {
       entry.isDelivering = false

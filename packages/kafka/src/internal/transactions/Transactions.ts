@@ -24,6 +24,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { ErrorCode } from "../../codec/ErrorCode.js"
+import { isStorable } from "../../groups/core/GroupRecords.js"
 import { shardGroupOf } from "../../groups/GroupSlots.js"
 import { Groups } from "../../groups/Groups.js"
 import type { KafkaOptions } from "../../KafkaOptions.js"
@@ -84,6 +85,8 @@ const make = (live: Live<KafkaOptions>) =>
 
     const submit: TransactionsService["submit"] = (tenant, id, command, connectionId = -1) =>
       Effect.suspend(() => {
+        // Bytes that are not UTF-8 grow when they are decoded, so an id that fitted its request may not fit its key.
+        if (!isStorable(id)) return Effect.succeed("invalidRequest")
         const host = hostOf(tenant, id)
         if (host === undefined) return Effect.succeed("notCoordinator")
         if (command.kind !== "end" && !hasTransactions(metadata.image())) return Effect.succeed("coordinatorNotAvailable")

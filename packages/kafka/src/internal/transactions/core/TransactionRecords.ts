@@ -50,8 +50,11 @@ export const decodeKey = (key: Uint8Array): TransactionKey | undefined => {
   const reader = new ByteReader(key)
   const kind = reader.int16()
   const name = reader.utf8(reader.uint16())
-  if (kind === transactionKind) return { kind: "transaction", transactionalId: name }
-  return kind === pendingKind ? { kind: "pending", groupId: name, producerId: reader.int64() } : undefined
+  if (kind === pendingKind) return { kind: "pending", groupId: name, producerId: reader.int64() }
+  if (kind !== transactionKind) return undefined
+  // The size of a long id may have overflowed when it was stored. What it covers may be another id.
+  if (reader.remaining > 0) throw new BytesError("a transactional id is longer than its size says")
+  return { kind: "transaction", transactionalId: name }
 }
 
 const putText = (writer: ByteWriter, text: string): void => {
