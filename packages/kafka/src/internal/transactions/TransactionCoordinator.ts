@@ -66,7 +66,7 @@ const storedOf = (id: string, state: Transaction, value: Uint8Array): Stored => 
   sizeBytes: 512 + id.length + 2 * value.length + 128 * state.participants.size
 })
 
-/** Whether the answer tells a producer that its transaction has ended, or that it cannot go on. */
+/** Whether the answer tells a producer that its transaction has ended, or that it cannot continue. */
 const isFinal = ({ kind }: Command, refusal: Refusal | undefined): boolean =>
   refusal === undefined ? kind === "end" : refusal !== "concurrentTransactions"
 
@@ -188,7 +188,7 @@ export class TransactionCoordinator {
         this.setNewest(entry, entry.durable)
         if (entry.durable.state === undefined) this.entriesById.delete(entry.id)
       }
-      // After a failure the next sweep goes on, so that a full disk is not tried in a loop.
+      // After a failure the next sweep retries, so that a full disk does not cause a tight loop.
       if (error === undefined) this.deliver(entry)
       for (const waiter of waiting.splice(0)) waiter(error === undefined)
     })
