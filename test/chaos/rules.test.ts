@@ -3,6 +3,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
+import { setTimeout as delay } from "node:timers/promises"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
@@ -21,6 +22,14 @@ const hasAll = (wanted: ReadonlyArray<string>, got: () => Iterable<string> | Pro
     return missing.length === 0
   }
   return until(isWhole, () => `${where} has all; ${missing.length} are missing, such as ${missing[0]}`, 90_000)
+}
+
+const untilReplicated = async (admin: ReturnType<typeof adminOf>) => {
+  const isReplicated = async () => {
+    const { body } = await admin.ask("GET", "cluster/groups")
+    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
+  }
+  await until(isReplicated, "all groups have three replicas", 90_000)
 }
 
 /** Publishes with 50 under way until the connection ends; answers what is acknowledged. */
@@ -76,11 +85,7 @@ it("in a cluster a rule sees a message once, and a connector fails over with its
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
   onTestFinished(() => cluster.remove())
   const admin = adminOf(cluster.node(1))
-  const isReplicated = async () => {
-    const { body } = await admin.ask("GET", "cluster/groups")
-    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
-  }
-  await until(isReplicated, "all groups have three replicas", 90_000)
+  await untilReplicated(admin)
   let isUp = true
   const { host, taken } = await webhookServer(() => (isUp ? 200 : 503))
   await admin.put("topics/out", { partitions: 6 })
@@ -117,15 +122,32 @@ it("in a cluster a rule sees a message once, and a connector fails over with its
   await hasAll(wanted, () => queued.map(({ content }) => String(content)), "the queue")
 })
 
+it("a node that stops hands over its connectors without repeating the requests that are under way", async () => {
+  const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+  onTestFinished(() => cluster.remove())
+  const admin = adminOf(cluster.node(1))
+  await untilReplicated(admin)
+  // The slow target has a request of each partition open at almost any moment.
+  let isSlow = true
+  const { host, taken } = await webhookServer(undefined, () => delay(isSlow ? 200 : 0))
+  await admin.put("topics/slow", { partitions: 6 })
+  const wanted = Array.from({ length: 600 }, (_, at) => `m-${at}`)
+  const producer = await producerAt(cluster.node(1).kafkaPort)
+  await producer.send({ topic: "slow", messages: wanted.map((value, at) => ({ value, partition: at % 6 })) })
+  await admin.put("connectors/hook", { type: "webhook", url: `http://${host}`, topic: "slow", start: "earliest" })
+  const bodies = () => taken.map(({ body }) => body)
+  await hasAll(wanted.slice(0, 6), bodies, "the webhook")
+  await cluster.node(3).stop()
+  isSlow = false
+  await hasAll(wanted, bodies, "the webhook")
+  expect(bodies().filter((body, at, all) => all.indexOf(body) < at)).toEqual([])
+})
+
 it("a position goes with a reassigned partition", async () => {
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
   onTestFinished(() => cluster.remove())
   const admin = adminOf(cluster.node(1))
-  const isReplicated = async () => {
-    const { body } = await admin.ask("GET", "cluster/groups")
-    return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
-  }
-  await until(isReplicated, "all groups have three replicas", 90_000)
+  await untilReplicated(admin)
   const { host, taken } = await webhookServer()
   await admin.put("topics/moved", { engine: "file", partitions: 1 })
   await admin.put("connectors/hook", { type: "webhook", url: `http://${host}`, topic: "moved" })

@@ -112,15 +112,19 @@ export interface Request {
 }
 
 /** `taken`: the requests that it answered with 200. */
-export const webhookServer = async (statusOf: (request: Request) => number = () => 200) => {
+export const webhookServer = async (
+  statusOf: (request: Request) => number = () => 200,
+  beforeAnswer?: () => Promise<unknown>
+) => {
   const taken: Array<Request> = []
   const server = createServer((request, response) => {
     const chunks: Array<Buffer> = []
     request.on("data", (chunk) => chunks.push(chunk))
-    request.on("end", () => {
+    request.on("end", async () => {
       const seen = { url: request.url ?? "", headers: request.headers, body: String(Buffer.concat(chunks)) }
       const status = statusOf(seen)
       if (status === 200) taken.push(seen)
+      await beforeAnswer?.()
       response.writeHead(status, { location: "/elsewhere" }).end()
     })
   })

@@ -19,6 +19,7 @@ import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { attempt, type LogRecord, Outage, outageOf, PositionLost, type Sink } from "./Connector.js"
+import { finishFirst } from "./finishFirst.js"
 import type { Job } from "./Job.js"
 import { firstLifeOf, LogLife } from "./LogLife.js"
 
@@ -31,6 +32,8 @@ export interface GroupPositions {
   /** See `LogLife`. It is opened for the first log in memory. */
   readonly witness: Effect.Effect<StreamPositions, Outage>
   readonly opening: InTurn
+  /** Another node may own the group, so no position can be stored any more. */
+  readonly isLost: () => boolean
 }
 
 const saveEveryMs = 1000
@@ -182,8 +185,16 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
+        const pass = () => {
+          if (job.kind === "connector") tally.received += records.length
+          position = until
+        }
+        // The position advances within the send, so that it also does when the reader is being stopped.
+        const sendAndPass = Effect.tap(sink.send({ ...place, from, records }), (rejections) => {
+          if (rejections.length === 0) pass()
+        })
         const send = Effect.catchIf(
-          Effect.zipRight(admitted, sink.send({ ...place, from, records })),
+          Effect.zipRight(admitted, finishFirst(sendAndPass, group.isLost)),
           (outage) => outage instanceof PositionLost,
           Effect.succeed
         )
@@ -196,8 +207,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
           job.retried(() => attempt(() => job.reject(record, `${name}/${partition}/${record.offset}`, reason)))
         )
         yield* Effect.all(rejected, { concurrency: "unbounded", discard: true })
-        if (job.kind === "connector") tally.received += records.length
-        position = until
+        if (records.length === 0 || rejections.length > 0) pass()
         return isFull
       })
       working()

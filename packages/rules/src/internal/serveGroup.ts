@@ -96,6 +96,9 @@ interface Share {
   readonly isHome: boolean
 }
 
+const signatureOf = ({ isHome, partitions }: Share): string =>
+  `${isHome} ${partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)}`
+
 const shareOf = (image: Image, groupId: number, { feed, job, topics }: Work): Share => {
   const partitions = topics.flatMap((name) => {
     const topic = topicOf(image, job.tenant, name)
@@ -193,7 +196,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           const kept =
             partitions.length === 0
               ? undefined
-              : { positions: yield* positions.open, savers, lives, witness: witness.open, opening }
+              : { positions: yield* positions.open, savers, lives, witness: witness.open, opening, isLost: () => group.isLost() }
           working()
           const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
           const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []
@@ -208,15 +211,18 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
     const reconcile = Effect.gen(function* () {
       const wasTopicDeleted = isTopicDeleted
       isTopicDeleted = false
-      for (const key of new Set([...running.keys(), ...works.byKey.keys()])) {
-        const [work, before] = [works.byKey.get(key), running.get(key)]
-        const share = work && shareOf(metadata.image(), group.groupId, work)
-        const signature = `${share?.isHome} ${share?.partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)}`
-        if (before !== undefined && before.work === work && before.signature === signature) continue
-        if (before !== undefined) yield* Fiber.interrupt(before.fiber)
-        running.delete(key)
-        if (work === undefined || share === undefined || (!share.isHome && share.partitions.length === 0)) continue
-        running.set(key, { work, signature, fiber: yield* Effect.fork(run(work, share)) })
+      const shareNow = (work: Work) => shareOf(metadata.image(), group.groupId, work)
+      const outdated = [...running].filter(
+        ([key, { signature, work }]) => works.byKey.get(key) !== work || signatureOf(shareNow(work)) !== signature
+      )
+      // They stop together, because each may wait for its target's answer.
+      yield* Fiber.interruptAll(outdated.map(([, { fiber }]) => fiber))
+      for (const [key] of outdated) running.delete(key)
+      for (const [key, work] of works.byKey) {
+        if (running.has(key)) continue
+        const share = shareNow(work)
+        if (!share.isHome && share.partitions.length === 0) continue
+        running.set(key, { work, signature: signatureOf(share), fiber: yield* Effect.fork(run(work, share)) })
       }
       // Only now: a reader that ends saves its position.
       if (wasTopicDeleted) for (const kept of [positions, witness]) kept.forgetDeleted()
