@@ -175,11 +175,7 @@ it.runIf(isFull).each(["delete", "compact"])(
   async (cleanup) => {
     const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
     onTestFinished(() => cluster.remove())
-    const isReplicated = async () => {
-      const { body } = await adminOf(cluster.node(1)).ask("GET", "cluster/groups")
-      return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)
-    }
-    await until(isReplicated, "all groups have three replicas", 90_000)
+    await untilReplicated(adminOf(cluster.node(1)))
     const folder = join(cluster.node(1).dataDir, "history")
     const { put, records, status } = adminOf(cluster.node(1))
     const settings = ["delete.retention.ms", "min.cleanable.dirty.ratio"].map((key) => ({ key, value: "0" }))
@@ -203,10 +199,9 @@ it.runIf(isFull).each(["delete", "compact"])(
       const leader = answer?.topics[0]?.partitions[0]?.leader ?? -1
       return leader < 0 ? undefined : leader
     }
-    const movesFrom = async (before: number, asked: number) => {
-      await until(async () => ((await ownerBy(asked)) ?? before) !== before, `the partition leaves node ${before}`, 60_000)
-      return (await ownerBy(asked)) as number
-    }
+    /** The client asks any node, and a node's metadata may lag. So a second answer may be older than the first. */
+    const untilOwnedBy = (owner: number) =>
+      until(async () => (await ownerBy(owner)) === owner, `node ${owner} owns the partition`, 60_000)
 
     /** Compaction removes the log's last batch. */
     const losesEnd = async () => {
@@ -223,22 +218,25 @@ it.runIf(isFull).each(["delete", "compact"])(
     const first = (await ownerBy(1)) as number
     // A node that stops hands its groups over.
     expect(await cluster.node(first).stop()).toBe(0)
-    const second = await movesFrom(first, (first % 3) + 1)
-    await writes(second, texts[1])
+    const other = (first % 3) + 1
+    await until(async () => ((await ownerBy(other)) ?? first) !== first, `the partition leaves node ${first}`, 60_000)
+    await writes(other, texts[1])
     await cluster.node(first).start()
-    await until(isReplicated, "all groups have three replicas", 90_000)
+    await untilReplicated(adminOf(cluster.node(1)))
+    // The group returns to its preferred owner.
+    await untilOwnedBy(first)
     if (cleanup === "compact") await losesEnd()
-    const third = (await ownerBy(first)) as number
-    const kafka = kafkaAt(cluster.node(third).kafkaPort).admin()
-    const partitionAssignment = [{ partition: 0, replicas: [(third % 3) + 1] }]
+    const kafka = kafkaAt(cluster.node(first).kafkaPort).admin()
+    const partitionAssignment = [{ partition: 0, replicas: [other] }]
     await kafka.alterPartitionReassignments({ topics: [{ topic: "passing", partitionAssignment }] })
     await kafka.disconnect()
-    const last = await movesFrom(third, third)
-    await writes(last, texts[2])
-    await cluster.node(last).kill9()
-    await cluster.node(last).start()
-    await until(async () => (await ownerBy(last)) !== undefined, "the partition has a leader", 60_000)
-    await writes(last, texts[3])
+    await untilOwnedBy(other)
+    await writes(other, texts[2])
+    await cluster.node(other).kill9()
+    await cluster.node(other).start()
+    await until(async () => (await ownerBy(other)) !== undefined, "the partition has a leader", 60_000)
+    await writes(other, texts[3])
+    expect(await records("passing"), "the failover has emptied the log").toEqual([texts[3]])
     const names = texts.map(filesWith)
     expect(names.map(({ length }) => length)).toEqual([1, 1, 1, 1])
     const ids = names.map(([name]) => name.split("-").at(-3))
