@@ -10,7 +10,7 @@ public class ShareWorkers {
   static final int JOBS = 3000;
   static final List<String> accepted = new CopyOnWriteArrayList<>();
   static final List<String> others = new CopyOnWriteArrayList<>();
-  static final Set<Integer> failures = ConcurrentHashMap.newKeySet();
+  static final Set<String> failures = ConcurrentHashMap.newKeySet();
 
   static void work(String servers, int worker) {
     Map<String, Object> config = Map.of("bootstrap.servers", servers, "group.id", "workers", "share.acknowledgement.mode", "explicit", "max.poll.records", 50);
@@ -24,7 +24,7 @@ public class ShareWorkers {
           if (type == AcknowledgeType.ACCEPT) accepted.add(record.value());
           else others.add(record.value() + "#" + record.deliveryCount().get());
         }
-        if (consumer.commitSync().values().stream().anyMatch(Optional::isPresent)) failures.add(worker);
+        consumer.commitSync().forEach((partition, error) -> error.ifPresent(cause -> failures.add("worker " + worker + ", " + partition + ": " + cause)));
       }
     }
   }
