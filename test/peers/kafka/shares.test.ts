@@ -31,7 +31,6 @@ const configure = (group: string) =>
   )
 
 it("Java workers settle every record once, and kafka-share-groups manages their group after kill -9", async () => {
-  await toolOf("org.apache.kafka.tools.TopicCommand")("--create --topic jobs --partitions 2")
   await configure("workers")
   expect(await shell.run("ShareWorkers", servers)).toContain(
     "accepted 3000 distinct 3000 [again#1, again#2, again#3, bad#1] failures []"
