@@ -143,7 +143,7 @@ describe("the header effectmq-rules", () => {
     })
     // Retained, since the bridge may subscribe later.
     await (await mqttAt(other.port)).client.publishAsync("far", "x", { qos: 1, retain: true })
-    expect(await admin.status("connectors/back", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 9 })
+    await admin.countersReach("connectors/back", { failed: 1, deadLetters: 1, sent: 9 })
     expect(await admin.status("rules/bridged", ({ sent }) => sent === 9)).toMatchObject({ failed: 0 })
     for (const name of ["there", "back"]) await admin.call("DELETE", `connectors/${name}`)
   })
@@ -157,7 +157,7 @@ describe("the header effectmq-rules", () => {
     const ends = end === "from" ? { from: { url, queue: b }, to: { queue: a } } : { from: { queue: b }, to: { url, queue: a } }
     await admin.put(`connectors/${name}`, { type: "shovel", ...ends })
     await confirmed(await clients.amqp(), "", a, "x", { headers: { "effectmq-rules": "~5" } })
-    expect(await admin.status(`connectors/${name}`, ({ failed }) => failed === 16)).toMatchObject({ deadLetters: 16, sent: 14 })
+    await admin.countersReach(`connectors/${name}`, { failed: 16, deadLetters: 16, sent: 14 })
     expect(await admin.status(`rules/${name}`, ({ sent }) => sent === 30)).toMatchObject({ failed: 0 })
     expect(log).toContain("loop detected: the message has returned")
     await admin.call("DELETE", `connectors/${name}`)
@@ -175,7 +175,7 @@ describe("the header effectmq-rules", () => {
       actions: [{ to: "mqtt", topic: "self", payload: "${payload}" }]
     })
     await (await clients.mqtt()).publishAsync("in/self", "x", { qos: 1 })
-    expect(await admin.status("connectors/self", ({ failed }) => failed === 1)).toMatchObject({ deadLetters: 1, sent: 8 })
+    await admin.countersReach("connectors/self", { failed: 1, deadLetters: 1, sent: 8 })
     await admin.call("DELETE", "connectors/self")
   })
 
@@ -184,7 +184,7 @@ describe("the header effectmq-rules", () => {
     await admin.put("rules/near", { sql: 'SELECT * FROM "$queues/near-a"', actions: [{ to: "queue", queue: "near-b" }] })
     await admin.put("connectors/near", { type: "shovel", from: { queue: "near-b" }, to: { queue: "near-a" } })
     await confirmed(await clients.amqp(), "", "near-a", "x")
-    expect(await admin.status("rules/near", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
+    await admin.countersReach("rules/near", { failed: 1, sent: 1 })
     await admin.call("DELETE", "connectors/near")
   })
 
@@ -206,7 +206,7 @@ describe("the header effectmq-rules", () => {
     await amqp.assertQueue("expiring", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "expired" })
     await admin.put("rules/expired", { sql: 'SELECT * FROM "$queues/expired"', actions: [{ to: "queue", queue: "expiring" }] })
     await confirmed(amqp, "", "expired", "x")
-    expect(await admin.status("rules/expired", ({ failed }) => failed === 1)).toMatchObject({ sent: 1 })
+    await admin.countersReach("rules/expired", { failed: 1, sent: 1 })
   })
 
   it("still stops a loop in which an interceptor changes the payload", async () => {
@@ -222,7 +222,7 @@ describe("the header effectmq-rules", () => {
     await admin.put("rules/round", { sql: 'SELECT payload.n FROM "$topics/round"', actions: [], deadLetterTopic: "round" })
     const messages = [{ value: "no JSON", headers: { "dead-letter-by": "rule round" } }]
     await (await clients.producer()).send({ topic: "round", messages })
-    expect(await admin.status("rules/round", ({ failed }) => failed === 2)).toMatchObject({ deadLetters: 1 })
+    await admin.countersReach("rules/round", { failed: 2, deadLetters: 1 })
   })
 })
 

@@ -8,7 +8,7 @@ import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import amqp from "amqplib"
 import { Kafka, logLevel, Partitioners, type ProducerConfig } from "kafkajs"
 import mqtt, { type IClientOptions } from "mqtt"
-import { onTestFinished } from "vitest"
+import { expect, onTestFinished } from "vitest"
 import type { BrokerProcess } from "./BrokerProcess.js"
 import { until } from "./Until.js"
 
@@ -39,6 +39,13 @@ export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
       }
       await until(isSo, () => `${path} is ${holds}; it is ${JSON.stringify(status)}`, limitMs)
       return status as JobStatus
+    },
+    /**
+     * Waits until all the given counters have these values at once. Counters advance in no fixed order: a message counts as sent when its
+     * destination confirms it, and a consumer of that destination may have received and rejected it by then.
+     */
+    countersReach: async (path: string, counters: Partial<Omit<JobStatus, "problem" | "errors">>): Promise<void> => {
+      await expect.poll(async () => (await ask("GET", path)).body?.status, { message: path }).toMatchObject(counters)
     },
     /** The payloads of a topic, partition by partition. */
     records: async (topic: string): Promise<Array<string>> => {
