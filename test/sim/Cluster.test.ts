@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulateCluster } from "./cluster/ClusterSimulation.js"
-import { runSimulation } from "./runSimulation.js"
+import { expectSeedsToPass, runSimulation } from "./runSimulation.js"
 
 const seeds = sized({ test: 20, full: 600 })
 
@@ -12,12 +12,8 @@ describe("a Raft group", () => {
   it("keeps what it promises under faults, and goes on when they stop", {
     timeout: sized({ test: 300_000, full: 1_800_000 })
   }, async () => {
-    const { output, ran } = await runSimulation("--suite", "cluster", "--seeds", String(seeds))
-    expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
-    const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name]), 0)
-    expect(ran.length).toBe(seeds)
-    for (const name of ["operations", "unknown", "committed", "elections", "starts"])
-      expect(sum(name)).toBeGreaterThan(ran.length)
+    const { sum } = await expectSeedsToPass("cluster", seeds)
+    for (const name of ["operations", "unknown", "committed", "elections", "starts"]) expect(sum(name)).toBeGreaterThan(seeds)
   })
 
   it("does the same again for the same seed, here and in the bundle", async () => {

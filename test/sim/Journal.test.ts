@@ -4,19 +4,15 @@
 import { expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulateJournal } from "./journal/JournalSimulation.js"
+import { expectSeedsToPass } from "./runSimulation.js"
 
-const seeds = Array.from({ length: sized({ test: 6, full: 500 }) }, (_, index) => index + 1)
+const seeds = sized({ test: 6, full: 500 })
 
 it("what was acknowledged is in every later epoch, writes go on after faults, and the replicas agree", {
   timeout: 1_800_000
 }, async () => {
-  let epochs = 0
-  for (const seed of seeds) {
-    const { faults, stats } = await simulateJournal(seed)
-    expect(faults, `npm run sim -- --suite journal --seed ${seed}`).toEqual([])
-    epochs += stats.epochs
-  }
-  expect(epochs).toBeGreaterThan(5 * seeds.length)
+  const { sum } = await expectSeedsToPass("journal", seeds)
+  expect(sum("epochs")).toBeGreaterThan(5 * seeds)
 })
 
 it("a lone replica is in sync again after a change of replicas was called off", async () => {

@@ -4,7 +4,7 @@
 import { expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
-import { simulateServer } from "./ServerSimulation.js"
+import { expectSeedsToPass } from "./runSimulation.js"
 
 const seeds = Array.from({ length: 4 }, (_, index) => index + 1)
 
@@ -26,11 +26,7 @@ it("no record that a Kafka client wrote is lost, there twice or out of order, an
   }
 })
 
-it.each(Array.from({ length: sized({ test: 1, full: 30 }) }, (_, index) => index + 1))(
-  "transactions hold in a cluster: seed %i",
-  async (seed) => {
-    const { faults, stats, trace } = await simulateServer(seed, ["transactions"])
-    expect(faults, `npm run sim -- --suite transactions --seed ${seed}\n${trace.slice(-20).join("\n")}`).toEqual([])
-    expect(Object.keys(stats)).toContain("transactions committed")
-  }
-)
+it("transactions hold in a cluster", { timeout: sized({ test: 300_000, full: 1_800_000 }) }, async () => {
+  const { ran } = await expectSeedsToPass("transactions", sized({ test: 1, full: 30 }))
+  for (const { seed, stats } of ran) expect(Object.keys(stats), `seed ${seed}`).toContain("transactions committed")
+})

@@ -116,8 +116,9 @@ const lead = async (): Promise<void> => {
     const startedMs = Date.now()
     const runOn = (worker: ChildProcess): Promise<void> =>
       new Promise((resolve, reject) => {
+        let seed: number | undefined
         const next = () => {
-          const seed = Date.now() < untilMs ? seeds.shift() : undefined
+          seed = Date.now() < untilMs ? seeds.shift() : undefined
           if (seed === undefined) {
             worker.disconnect()
             resolve()
@@ -128,7 +129,7 @@ const lead = async (): Promise<void> => {
           report(suite, ran)
           next()
         })
-        worker.on("exit", (code) => reject(new Error(`a worker ended with ${code}`)))
+        worker.on("exit", (code, signal) => reject(new Error(`the worker for seed ${seed} ended with ${code ?? signal}`)))
         next()
       })
     await Promise.all(Array.from({ length: jobs }, () => runOn(start())))

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest"
 import { isFull, sized } from "../support/Full.js"
 import { simulateMetadata } from "./metadata/MetadataSimulation.js"
-import { runSimulation } from "./runSimulation.js"
+import { expectSeedsToPass, runSimulation } from "./runSimulation.js"
 
 const seeds = sized({ test: 3, full: 60 })
 
@@ -13,12 +13,9 @@ describe("the metadata of a cluster", () => {
   it("keep what they promise under faults, and go on when they stop", {
     timeout: sized({ test: 300_000, full: 1_800_000 })
   }, async () => {
-    const { output, ran } = await runSimulation("--suite", "metadata", "--seeds", String(seeds))
-    expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
-    const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name]), 0)
-    expect(ran.length).toBe(seeds)
+    const { sum } = await expectSeedsToPass("metadata", seeds)
     for (const name of ["operations", "refused", "committed", "elections", "starts"])
-      expect(sum(name), name).toBeGreaterThan(ran.length)
+      expect(sum(name), name).toBeGreaterThan(seeds)
   })
 
   it.runIf(isFull)("do the same again for the same seed, here and in the bundle", async () => {

@@ -15,9 +15,8 @@ interface Mutant {
   readonly suite?: SuiteName
 }
 
-const searchSeedsMax = 60
 /** Most are found by their seed within seconds. A change of the product can change what a seed does: then there is a search. */
-const timeout = 180_000
+const searchSeedsMax = 60
 
 describe("a bug put in on purpose", () => {
   let bundle: string
@@ -36,7 +35,7 @@ describe("a bug put in on purpose", () => {
   })
 
   for (const [name, { seed, suite }] of Object.entries<Mutant>(mutants)) {
-    it(`is found: ${name}`, { timeout }, async () => {
+    it(`is found: ${name}`, async () => {
       chooseMutant(name)
       const search = [seed, ...Array.from({ length: searchSeedsMax }, (_, index) => index + 1)]
       let found: number | undefined

@@ -3,17 +3,14 @@
  */
 import { expect, it } from "vitest"
 import { isFull, sized } from "../support/Full.js"
-import { runSimulation } from "./runSimulation.js"
+import { expectSeedsToPass, runSimulation } from "./runSimulation.js"
 
 const seeds = sized({ test: 2, full: 100 })
 
 it("nothing that was acknowledged is lost, clients get on after the faults, and the replicas agree", {
   timeout: sized({ test: 600_000, full: 3_600_000 })
 }, async () => {
-  const { output, ran } = await runSimulation("--suite", "server", "--seeds", String(seeds))
-  expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
-  expect(ran.length).toBe(seeds)
-  const sum = (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0)
+  const { sum } = await expectSeedsToPass("server", seeds)
   const counted = [
     "mqtt acknowledgements",
     "kafka acknowledgements",

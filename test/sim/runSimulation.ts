@@ -2,26 +2,38 @@
  * Runs `npm run sim` for a test: from a bundle, over all cores.
  */
 import { execFile } from "node:child_process"
-import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import type { Ran } from "./Suites.js"
+import { expect } from "vitest"
+import type { Ran, SuiteName } from "./Suites.js"
 
 const main = fileURLToPath(new URL("main.mjs", import.meta.url))
 
-/** What it says with these arguments, and what came out. */
-export const runSimulation = (
+/** Returns the output and the result of each seed. Rejects if the run ends without results, as it does when a simulation throws. */
+export const runSimulation = async (
   ...args: ReadonlyArray<string>
 ): Promise<{ readonly output: string; readonly ran: ReadonlyArray<Ran> }> => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-sim-"))
   const json = join(folder, "ran.json")
-  return new Promise((resolve) => {
-    execFile(process.execPath, ["--enable-source-maps", main, ...args, "--json", json], { maxBuffer: 1 << 26 }, (_, output) => {
-      const ran = JSON.parse(readFileSync(json, "utf8")) as ReadonlyArray<Ran>
-      rmSync(folder, { recursive: true })
-      resolve({ output, ran })
+  try {
+    const output = await new Promise<string>((resolve) => {
+      const words = ["--enable-source-maps", main, ...args, "--json", json]
+      execFile(process.execPath, words, { maxBuffer: 1 << 26 }, (_, stdout, stderr) => resolve(stdout + stderr))
     })
-  })
+    if (!existsSync(json)) throw new Error(`npm run sim -- ${args.join(" ")} ended without results:\n${output}`)
+    return { output, ran: JSON.parse(readFileSync(json, "utf8")) as ReadonlyArray<Ran> }
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
+
+/** Runs the seeds from 1 to `count` and expects all of them to pass. `sum` adds up one statistic over the seeds. */
+export const expectSeedsToPass = async (suite: SuiteName, count: number) => {
+  const { output, ran } = await runSimulation("--suite", suite, "--seeds", String(count))
+  expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
+  expect(ran.length).toBe(count)
+  return { ran, sum: (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0) }
 }
