@@ -33,11 +33,11 @@ const workspaces = ["schemas", ...below("packages"), ...below("services")]
 
 /**
  * At full size, the tests of installation and scale need the whole machine. Simulations run side by side, because their results depend only
- * on virtual time. Their time limit allows for the shared cores.
+ * on virtual time.
  */
 const load: ReadonlyArray<Group> = isFull
   ? [
-      { name: "sim", folders: ["test/sim"], testMs: 900_000 },
+      { name: "sim", folders: ["test/sim"], testMs: 300_000 },
       { name: "load", folders: ["test/install", "test/scale"], testMs: 300_000, alone: true }
     ]
   : [{ name: "load", folders: ["test/sim", "test/install", "test/scale"], testMs: 300_000 }]

@@ -15,8 +15,9 @@ interface Mutant {
   readonly suite?: SuiteName
 }
 
-/** Most are found by their seed within seconds. A change of the product can change what a seed does: then there is a search. */
 const searchSeedsMax = 60
+/** Most are found by their seed within seconds. A change of the product can change what a seed does: then there is a search. */
+const timeout = 180_000
 
 describe("a bug put in on purpose", () => {
   let bundle: string
@@ -35,7 +36,7 @@ describe("a bug put in on purpose", () => {
   })
 
   for (const [name, { seed, suite }] of Object.entries<Mutant>(mutants)) {
-    it(`is found: ${name}`, async () => {
+    it(`is found: ${name}`, { timeout }, async () => {
       chooseMutant(name)
       const search = [seed, ...Array.from({ length: searchSeedsMax }, (_, index) => index + 1)]
       let found: number | undefined
