@@ -15,6 +15,7 @@ export const isSafetyRun = process.env.EFFECTMQ_TEST_SAFETY === "1"
 export const safety = [
   "packages/raft/test/StoreFaultSweep.test.ts",
   "packages/storage/test/FaultSweep.test.ts",
+  "test/chaos/clusterBackup.test.ts",
   "test/chaos/compoundFaults.test.ts",
   "test/chaos/formerLeader.test.ts",
   "test/chaos/replicatedTopics.test.ts",
@@ -33,6 +34,7 @@ export const longest = [
   "test/chaos/brokerCluster.test.ts",
   "test/chaos/clocks.test.ts",
   "test/chaos/cluster.test.ts",
+  "test/chaos/clusterBackup.test.ts",
   "test/chaos/clusterCommand.test.ts",
   "test/chaos/compoundFaults.test.ts",
   "test/chaos/damagedFiles.test.ts",

@@ -96,7 +96,7 @@ describe("calls", () => {
       "packages/admin/src/RecordsResource.ts": "BrokerPublisher",
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
-      "packages/admin/src/BackupResource.ts": "Keyring",
+      "packages/admin/src/internal/backup/prepareEngines.ts": "Keyring",
       "packages/amqp/src/internal/BrokerExchanges.ts": "BrokerPublisher",
       // Shared code that also runs without a broker around it.
       "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",

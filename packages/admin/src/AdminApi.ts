@@ -44,6 +44,7 @@ import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
 import { auditedRoute, auditWrongTokens } from "./internal/auditedRoute.js"
 import { checkRoute } from "./internal/checkRoute.js"
+import * as BackupParticipant from "./internal/backup/BackupParticipant.js"
 import * as DiagnosticsResource from "./internal/DiagnosticsResource.js"
 import { serveScrape } from "./internal/serveScrape.js"
 import { serveView } from "./internal/serveView.js"
@@ -215,7 +216,7 @@ const mounted = Layer.scopedDiscard(
       if (scrape !== undefined) yield* serveScrape(scrape, own)
     }
   })
-).pipe(Layer.provide(Layer.merge(HistoryResource.layer, ClientTraces.layer)))
+).pipe(Layer.provide(Layer.mergeAll(HistoryResource.layer, ClientTraces.layer, BackupParticipant.layer)))
 
 type MountError = Layer.Layer.Error<typeof mounted>
 

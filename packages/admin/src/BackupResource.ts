@@ -1,36 +1,33 @@
 /**
- * `/backup`: the whole node as a tar archive, as of the moment at which it was asked for, while the node goes on.
- *
- * The shards are copied first, then the metadata: whatever is in a shard has its topic and its users there.
+ * `/backup`: the whole node as a tar archive, while the node keeps running. Its engines, its processes and the metadata are captured together,
+ * and so are the other nodes that receive a request with the same `backupId`.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { tarEnd, tarHeader, tarPadding } from "@effectmq/bytes/Tar"
-import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
+import { randomId } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
 import { keyNamed, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
-import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { type BackupFile, fileOfBytes } from "@effectmq/storage/EngineBackup"
-import { Keyring } from "@effectmq/storage/Keyring"
-import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { checkStillIn } from "./EventsResource.js"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { stringify } from "yaml"
-import { processFolder } from "./ProcessLayout.js"
+import { processFolder, processStep } from "./ProcessLayout.js"
 import { configuredNow, ServerSettings } from "./ServerSettings.js"
 import { version } from "@effectmq/schemas/Version"
-import { AdminError, audited, ofMetadata, query } from "./AdminRequest.js"
+import { AdminError, audited, badRequest, ofMetadata, query } from "./AdminRequest.js"
+import { BackupParticipant } from "./internal/backup/BackupParticipant.js"
+import { coordinateBackup } from "./internal/backup/coordinateBackup.js"
 import { recordBackup } from "./internal/lastBackup.js"
-import { processBackups } from "./ProcessBackups.js"
+import { processBackupsOf, processCount } from "./ProcessBackups.js"
 import { BackupQuery } from "./Queries.js"
 
 const readBytes = 256 * 1024
@@ -40,9 +37,6 @@ const idleMsMax = 120_000
 
 /** The most problems that one process lists. The last entry then says how many more there are. */
 const problemsMax = 100
-
-const refused = (error: StorageError) =>
-  new AdminError({ status: error.reason === "locked" ? 409 : 507, error: "NoBackup", message: error.message })
 
 /** What people have set on this node. A secret stays where it is. */
 export const settingsText = ({ settings, sources }: Resolved): string => {
@@ -115,42 +109,29 @@ const closesWhenIdle = (scope: Scope.CloseableScope) => {
   })
 }
 
-/** A node alone has no replicas. */
-const incompleteGroups = Effect.flatMap(ClusterContext, ({ groups }) => groups?.incomplete ?? Effect.succeed([]))
+type Query = typeof BackupQuery.Type
 
-/** The files of all engines of this process, as of now, and what is known to be missing from them. */
-const engineFiles = Effect.gen(function* () {
-  const incompleteBefore = yield* incompleteGroups
-  const engines = (yield* ShardEngines).all.flatMap(({ backup, list, name }) =>
-    backup === undefined ? [] : [{ backup, list, name }]
+/** Captures this process and the node's other processes. The request either coordinates the capture, or waits for the request that does. */
+const capture = (asked: Query) =>
+  Effect.gen(function* () {
+    const nodeId = (yield* ServerSettings).live.current["node.id"]
+    const { backupId = randomId() } = asked
+    const nodeIds = [...new Set(asked.nodeIds?.split(",").map(Number) ?? [nodeId])]
+    if (asked.nodeIds !== undefined && (asked.backupId === undefined || !nodeIds.includes(nodeId)))
+      return yield* badRequest(`nodeIds needs a backupId, and must include this node, ${nodeId}`)
+    const otherProcessIds = Array.from({ length: (yield* processCount) - 1 }, (_, at) => nodeId + (at + 1) * processStep)
+    const { captured } = yield* (yield* BackupParticipant).admit(backupId, otherProcessIds)
+    const isCoordinator = asked.backupId === undefined || asked.nodeIds !== undefined
+    const snapshot = isCoordinator
+      ? coordinateBackup(nodeId, backupId, nodeIds)
+      : Effect.succeed((yield* ClusterControl).exportSnapshot)
+    return yield* Effect.all({ own: captured, others: processBackupsOf(backupId), snapshot }, { concurrency: "unbounded" })
+  }).pipe(
+    // A request handler is uninterruptible, but the waits must end when one of them fails or the client hangs up.
+    Effect.interruptible,
+    Effect.catchTag("BackupRefused", ({ message, status }) => new AdminError({ status, error: "NoBackup", message })),
+    Effect.tapError(({ message }) => Effect.annotateLogs(Effect.logWarning("a backup was refused"), { problem: message }))
   )
-  const shardNames = Effect.forEach(engines, ({ list }) => Effect.map(list, (ids) => new Set(ids.map(shardIdToString))))
-  const before = yield* shardNames
-  const copies = yield* Effect.forEach(engines, ({ backup, name }) => {
-    const folder = name === "file" ? backupNames.shards : `${name}/`
-    return Effect.map(
-      backup,
-      Stream.map((file) => ({ ...file, path: folder + file.path }))
-    )
-  })
-  // Engines are copied one after the other: a shard that has changed its engine in between may be in neither copy.
-  const after = yield* shardNames
-  const left = before.flatMap((names, at) => [...names].filter((name) => after[at]?.has(name) !== true))
-  const moved = left.find((name) => after.some((names) => names.has(name)))
-  if (moved !== undefined) {
-    return yield* Effect.fail(
-      new StorageError({ reason: "locked", message: `${moved} has just moved to another engine: try again` })
-    )
-  }
-  // After the copies: a rotation may have added a key meanwhile.
-  const keys = Option.getOrUndefined(yield* Effect.serviceOption(Keyring))?.files() ?? []
-  const incomplete = [...new Set([...incompleteBefore, ...(yield* incompleteGroups)])]
-  return {
-    files: Stream.concat(Stream.flatten(Stream.fromIterable(copies)), Stream.fromIterable(keys)),
-    problems:
-      incomplete.length === 0 ? [] : [`the node had not finished copying its replicas of shard group ${incomplete.join(", ")}`]
-  }
-}).pipe(Effect.mapError(refused))
 
 const aboutNow = Effect.gen(function* () {
   const nodeId = (yield* ServerSettings).live.current["node.id"]
@@ -158,38 +139,40 @@ const aboutNow = Effect.gen(function* () {
 })
 
 /** The first process sets the pace, and hangs up if its own reader is idle. */
-const ofProcess = (index: number) =>
-  Effect.zipWith(engineFiles, aboutNow, ({ files, problems }, about) =>
+const ofProcess = (index: number, asked: Query) =>
+  Effect.zipWith(capture(asked), aboutNow, ({ own: { files, problems } }, about) =>
     archive(files, { ...about, problems }, { folder: `${processFolder(index)}/` })
   )
 
-const ofNode = (scope: Scope.CloseableScope, bytesPerSecond: number) =>
+const ofNode = (scope: Scope.CloseableScope, asked: Query) =>
   Effect.gen(function* () {
-    const [{ files: shards, problems }, others] = yield* Effect.all([engineFiles, processBackups])
-    const pieces = yield* Effect.mapError(Stream.runCollect((yield* ClusterControl).exportSnapshot), ofMetadata)
+    const { others, own, snapshot } = yield* capture(asked)
+    const problems = [...own.problems, ...own.findings.problems]
+    const warnings = own.findings.warnings.length === 0 ? undefined : own.findings.warnings
+    const pieces = yield* Effect.mapError(Stream.runCollect(snapshot), ofMetadata)
     const rest = Stream.make(
       fileOfBytes(backupNames.metadata, Buffer.concat([...pieces])),
       fileOfBytes(backupNames.settings, Buffer.from(settingsText(configuredNow(yield* ServerSettings))))
     )
     const clusterId = (yield* Metadata).image().cluster?.clusterId
-    const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems }
+    const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems, warnings }
     yield* audited("", "backup", `node ${about.nodeId}`)
     const record = recordBackup((yield* ServerSettings).atStart.settings["data.dir"], about.madeAtMs)
     const whenComplete = Effect.suspend(() => (others.areSound() ? record : Effect.void))
     const taken = yield* closesWhenIdle(scope)
     return Stream.flatten(Stream.fromIterable(others)).pipe(
-      Stream.concat(archive(Stream.concat(shards, rest), about, { whenComplete })),
+      Stream.concat(archive(Stream.concat(own.files, rest), about, { whenComplete })),
       Stream.concat(Stream.make(tarEnd)),
       Stream.tap(() => Effect.sync(taken)),
-      Stream.mapEffect(paced(bytesPerSecond))
+      Stream.mapEffect(paced(asked.bytesPerSecond))
     )
   })
 
 const backup = Effect.gen(function* () {
-  const { bytesPerSecond, process } = yield* query(BackupQuery)
+  const asked = yield* query(BackupQuery)
   // It ends with the request at the latest: the stream never starts for HEAD, or for a caller who has gone.
   const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
-  const begin: ReturnType<typeof ofNode> = process === undefined ? ofNode(scope, bytesPerSecond) : ofProcess(process)
+  const begin: ReturnType<typeof ofNode> = asked.process === undefined ? ofNode(scope, asked) : ofProcess(asked.process, asked)
   const content = yield* Effect.onError(Scope.extend(begin, scope), () => Scope.close(scope, Exit.void))
   // The status is sent by then: the reader only sees that the archive ends early.
   const check = yield* checkStillIn

@@ -46,7 +46,7 @@ const completePart = (
   return Stream.concat(Stream.map(chunks, note), end)
 }
 
-const fetchPart = (index: number, port: number, token: string | undefined, onSound: () => void) =>
+const fetchPart = (index: number, url: string, token: string | undefined, onSound: () => void) =>
   Effect.gen(function* () {
     const { signal } = yield* Effect.acquireRelease(
       Effect.sync(() => new AbortController()),
@@ -54,33 +54,44 @@ const fetchPart = (index: number, port: number, token: string | undefined, onSou
     )
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
     const answered = <A>(call: () => Promise<A>) => Effect.tryPromise({ try: call, catch: () => silent(index) })
-    const response = yield* answered(() => fetch(`http://127.0.0.1:${port}/api/v1/backup?process=${index}`, { headers, signal }))
+    const response = yield* answered(() => fetch(url, { headers, signal }))
     // The stream holds on to the response: the body of a collected one is cancelled.
     if (response.ok) return Stream.suspend(() => completePart(index, response.body as ReadableStream<Uint8Array>, onSound))
     const { message } = (yield* answered(() => response.json())) as { readonly message: string }
     return yield* Effect.fail(new AdminError({ status: response.status, error: "NoBackup", message }))
   })
 
+/** Counts the processes by their folders, so that a process that is down is not left out. */
+export const processCount = Effect.gen(function* () {
+  const dataDir = (yield* ServerSettings).live.current["data.dir"]
+  return processesIn(yield* Effect.orElseSucceed((yield* FileSystem.FileSystem).readDirectory(dataDir), () => []))
+}).pipe(Effect.provide(NodeFileSystem.layer))
+
 /**
  * Requests a backup from every other process and returns one stream for each. The streams can be read until the scope ends.
  * `areSound` returns true after every stream has been read, unless a process has reported missing or damaged data.
  */
-export const processBackups = Effect.gen(function* () {
-  const settings = (yield* ServerSettings).live.current
-  const files = yield* FileSystem.FileSystem
-  // By their folders: a process that is down must not be left out.
-  const count = processesIn(yield* Effect.orElseSucceed(files.readDirectory(settings["data.dir"]), () => []))
-  const answers = yield* (yield* NodeState).ofProcesses?.("/api/v1/status") ?? Effect.succeed([])
-  const statuses = answers.map((text) => JSON.parse(text) as Status)
-  let soundCount = 0
-  const parts = yield* Effect.forEach(
-    Array.from({ length: count - 1 }, (_, at) => at + 2),
-    (index) => {
-      const status = statuses.find(({ nodeId }) => Math.floor(nodeId / processStep) + 1 === index)
-      const port = status?.listeners.find(({ name }) => name === "admin.http")?.port
-      return port === undefined ? Effect.fail(silent(index)) : fetchPart(index, port, settings["admin.token"], () => soundCount++)
-    },
-    { concurrency: "unbounded" }
-  )
-  return Object.assign(parts, { areSound: () => soundCount === parts.length })
-}).pipe(Effect.provide(NodeFileSystem.layer))
+export const processBackupsOf = (backupId: string | undefined) =>
+  Effect.gen(function* () {
+    const settings = (yield* ServerSettings).live.current
+    const count = yield* processCount
+    const answers = yield* (yield* NodeState).ofProcesses?.("/api/v1/status") ?? Effect.succeed([])
+    const statuses = answers.map((text) => JSON.parse(text) as Status)
+    let soundCount = 0
+    const parts = yield* Effect.forEach(
+      Array.from({ length: count - 1 }, (_, at) => at + 2),
+      (index) => {
+        const status = statuses.find(({ nodeId }) => Math.floor(nodeId / processStep) + 1 === index)
+        const port = status?.listeners.find(({ name }) => name === "admin.http")?.port
+        const url = `http://127.0.0.1:${port}/api/v1/backup?process=${index}${backupId === undefined ? "" : `&backupId=${backupId}`}`
+        return port === undefined
+          ? Effect.fail(silent(index))
+          : fetchPart(index, url, settings["admin.token"], () => soundCount++)
+      },
+      { concurrency: "unbounded" }
+    )
+    return Object.assign(parts, { areSound: () => soundCount === parts.length })
+  })
+
+/** @deprecated Use `processBackupsOf` with an id. Without one, the processes are captured at different moments. */
+export const processBackups = processBackupsOf(undefined)

@@ -125,6 +125,10 @@ const backupBytesPerSecondDefault = 50_000_000
 export const BackupQuery = Schema.Struct({
   /** How the first process of a node asks another one for its part of the archive. */
   process: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.greaterThan(1))),
+  /** Concurrent requests to several nodes with the same id are captured together. */
+  backupId: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\w-]{1,64}$/))),
+  /** Exactly one of those requests lists all their nodes, such as `1,2,3`. Its node coordinates the capture. */
+  nodeIds: Schema.optional(Schema.String.pipe(Schema.pattern(/^\d{1,10}(,\d{1,10}){0,999}$/))),
   bytesPerSecond: Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, 1e12)), {
     default: () => backupBytesPerSecondDefault
   })

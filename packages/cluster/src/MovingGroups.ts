@@ -291,6 +291,11 @@ const make = (options: MovingGroupsOptions) =>
       }),
       progress: () => [...locals.values()].flatMap(({ progress }) => progress ?? []),
       balancer: balancer.service,
+      pauseCommits: (nodeIds) =>
+        Effect.gen(function* () {
+          const pauses = [...locals.values()].flatMap(({ tenure }) => tenure?.pauseCommits(nodeIds) ?? [])
+          return (yield* Effect.all(pauses, { concurrency: "unbounded" })).filter((paused) => paused !== undefined)
+        }),
       incomplete: Effect.promise(async () => {
         const groupIds: Array<number> = []
         for (const { groupId, isNew, replicas } of groupsOf(metadata.image())) {

@@ -46,6 +46,12 @@ interface Pending {
   readonly callbacks: ReadonlyArray<Done>
 }
 
+export interface CommitPause {
+  /** Whether that node's replica has synced every committed entry. */
+  hasCommitted(nodeId: number): boolean
+  resume(): void
+}
+
 const tickMs = 250
 /** Operations fail when nothing was committed for so many ticks. Ticks stop while the process is paused. */
 const stalledTicksMax = 60
@@ -75,6 +81,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private readonly pending: Array<Pending> = []
   private readonly afterRound = new Set<() => void>()
   private stalledTicks = 0
+  private pauses = 0
   private health = ""
   private readonly timer = new Ticker(tickMs, () => this.tick())
   private open = () => {}
@@ -145,6 +152,18 @@ export class Owner implements ReplicaWriter, JournalWriter {
     return new Promise((resolve) => this.submit(undefined, (error) => resolve(error === undefined)))
   }
 
+  /** Commits no further entry until the pause is resumed. Entries are still accepted and replicated. */
+  pauseCommits(): CommitPause {
+    this.pauses++
+    return {
+      hasCommitted: (nodeId) => this.failure === undefined && this.syncedBy(nodeId) >= this.replica.committed,
+      resume: () => {
+        this.pauses--
+        this.progressed()
+      }
+    }
+  }
+
   /** For the next owner, when the group is no longer in use. */
   async sendVolatile(nodeId: number): Promise<void> {
     await this.followers.get(nodeId)?.sendVolatile()
@@ -206,7 +225,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     const { pending, replica } = this
     const committed = committedIndex(this.voters, this.syncedBy, this.epochStart)
     this.hasMajority = committed >= 0 || committedIndex(this.voters, this.syncedBy, 0) >= 0
-    replica.commit(committed, this.floor)
+    replica.commit(this.pauses > 0 ? Math.min(committed, replica.committed) : committed, this.floor)
     while (pending[0] !== undefined && pending[0].index <= replica.applied) {
       this.stalledTicks = 0
       for (const done of (pending.shift() as Pending).callbacks) done(undefined)

@@ -66,6 +66,20 @@ it("small operations share one entry while the previous entry is uncommitted, an
     expect(replica.tail.last).toBe(last + 3)
   }))
 
+it("commits nothing until every pause is resumed, and knows which replicas have the committed entries", () =>
+  withoutQuorum(async (owner, replica) => {
+    owner.configure([[1]], [2])
+    const { committed } = replica
+    const [first, second] = [owner.pauseCommits(), owner.pauseCommits()]
+    const barrier = owner.barrier()
+    await vi.waitUntil(() => replica.synced > committed, { timeout: 10_000 })
+    first.resume()
+    expect(replica.committed).toBe(committed)
+    expect([1, 2].map(second.hasCommitted)).toEqual([true, false])
+    second.resume()
+    expect(await barrier).toBe(true)
+  }))
+
 it("tells a follower when the two of them are no majority, but not when a majority merely cannot write", async () => {
   const commits: Array<number> = []
   let handler: NodeLinkHandler

@@ -26,6 +26,11 @@ export interface ClusterControlService {
   readonly takeSnapshot: Effect.Effect<SnapshotTaken, MetadataError>
   /** The metadata as of now in the form that `effectmq cluster restore` makes a new cluster from. Without a quorum: as this node last knew them. */
   readonly exportSnapshot: Stream.Stream<Uint8Array, MetadataError>
+  /**
+   * Exports the image that this node has at the time of the call, even if the stream is read later. A restore from this export prefers the
+   * replicas of the given nodes.
+   */
+  exportForBackup?(nodeIds: ReadonlyArray<number>): Stream.Stream<Uint8Array, MetadataError>
 }
 
 export class ClusterControl extends Context.Tag("@effectmq/metadata/ClusterControl")<ClusterControl, ClusterControlService>() {}

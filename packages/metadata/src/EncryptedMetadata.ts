@@ -26,10 +26,14 @@ export const layer: Layer.Layer<ClusterControl, never, ClusterControl | Keyring>
     const control = yield* ClusterControl
     const keyring = yield* Keyring
     for (const store of keyring.stores()) store.useSnapshots?.(control.takeSnapshot)
-    const encrypted = Effect.map(Stream.runCollect(control.exportSnapshot), (pieces) =>
-      encryptFile(keyring, Buffer.concat([...pieces]))
-    )
-    return { ...control, exportSnapshot: Stream.fromEffect(encrypted) }
+    const encrypted = (plain: typeof control.exportSnapshot) =>
+      Stream.fromEffect(Effect.map(Stream.runCollect(plain), (pieces) => encryptFile(keyring, Buffer.concat([...pieces]))))
+    const { exportForBackup } = control
+    return {
+      ...control,
+      exportSnapshot: encrypted(control.exportSnapshot),
+      ...(exportForBackup && { exportForBackup: (nodeIds: ReadonlyArray<number>) => encrypted(exportForBackup(nodeIds)) })
+    }
   })
 )
 

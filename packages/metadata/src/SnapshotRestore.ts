@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { forgetEncryption } from "./core/admission.js"
 import { apply } from "./core/apply.js"
+import { chainAfter } from "./core/EntryChain.js"
 import { recordHistories } from "./core/histories.js"
 import type { Image } from "./core/Image.js"
 import { isInternalTopic } from "./core/Placement.js"
@@ -69,10 +70,24 @@ const keptNodes = ({ nodesById }: Image, isKept: (nodeId: number) => boolean): I
   return kept
 }
 
-/** The replicas of a group were copied at different times. One of them counts, and the others are rebuilt from it. */
-const keptGroups = ({ groupsById, version }: Image, isKept: (nodeId: number) => boolean): Image["groupsById"] => {
+/**
+ * Each group continues from one replica, and the others are rebuilt from it. A replica that was captured together with the metadata is
+ * preferred even to the primary, because a message that moved between two groups can be missing if they come from different moments.
+ */
+const keptGroups = (
+  { groupsById, version }: Image,
+  isKept: (nodeId: number) => boolean,
+  backupNodeIds: ReadonlyArray<number>
+): Image["groupsById"] => {
   let kept: Image["groupsById"] = Table.empty()
-  for (const [key, group] of groupsById) kept = kept.set(key, reducedTo(inNewHistory(group, version), isKept))
+  for (const [key, group] of groupsById) {
+    const { inSync, primary, replicas } = group
+    const source = [primary, ...inSync].find((id) => backupNodeIds.includes(id) && replicas.includes(id) && isKept(id))
+    const reduced = reducedTo(inNewHistory(group, version), source === undefined ? isKept : (id) => id === source)
+    // The former primary takes the group back once its replica is rebuilt.
+    const isHandedBack = source !== undefined && source !== primary && isKept(primary)
+    kept = kept.set(key, isHandedBack ? { ...reduced, target: [primary, source] } : reduced)
+  }
   return kept
 }
 
@@ -92,14 +107,17 @@ export const restore = (
       const message = "this data directory already contains metadata: use an empty one"
       return yield* Effect.fail(new RestoreRefused({ reason: "not-empty", message }))
     }
-    const { image, point } = yield* read(chunks)
+    const { backupNodeIds = [], image, point } = yield* read(chunks)
     const returns = (id: number) => returnsWithData(id, image.nodesById.get(String(id)))
-    const groupsById = keptGroups(image, (id) => returns(id) || members.some(({ nodeId }) => nodeId === id))
+    const groupsById = keptGroups(image, (id) => returns(id) || members.some(({ nodeId }) => nodeId === id), backupNodeIds)
     const nodesById = keptNodes(image, returns)
     const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) =>
       returns(nodeId) ? [] : forgetEncryption(image, nodeId)
     )
     const kept = [...forgotten, ...recordHistories(image)].reduce((after, event) => apply(after, event, image.version), image)
-    yield* seed(store, { ...kept, nodesById, groupsById, locationsByNode: Table.empty() }, point.hash, members)
+    // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
+    const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()
+    const hash = backupNodeIds.length === 0 ? point.hash : chainAfter(point.hash, point.index, Buffer.from(sources.join()))
+    yield* seed(store, { ...kept, nodesById, groupsById, locationsByNode: Table.empty() }, hash, members)
     return restoredOf(image)
   })

@@ -12,6 +12,7 @@ import * as fc from "fast-check"
 import { afterEach, describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
+import { implicitGroup } from "../src/core/Groups.js"
 import { emptyImage, type Image } from "../src/core/Image.js"
 import { imageToEvents } from "../src/core/imageToEvents.js"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../src/core/SnapshotFormat.js"
@@ -143,6 +144,29 @@ describe("a new cluster from an exported snapshot", () => {
     }
     const reports = (await Effect.runPromise((nodes[0] as RunningNode).control.status)).nodes.map(({ report }) => report)
     expect(new Set(reports.map((report) => report?.chainHash)).size).toBe(1)
+  })
+
+  it("prefers the in-sync replicas of the backup, and has another hash for each choice", async () => {
+    const group = { ...implicitGroup(1), revision: 1, replicas: [1, 2, 3], inSync: [2, 1], copies: 3 }
+    const image = { ...sample.image, groupsById: sample.image.groupsById.set("1", group) }
+    const restoredWith = async (backupNodeIds: ReadonlyArray<number>) => {
+      const store = makeStore(emptyContents())
+      const staged: Array<Uint8Array> = []
+      const restoring = SnapshotRestore.restore(written({ ...sample, image, backupNodeIds }, 100), [1, 2, 3].map(memberOf))
+      await Effect.runPromise(
+        Effect.provideService(restoring, RaftStore, {
+          ...store,
+          stageSnapshotChunk: (meta, at, chunk) => Effect.tap(store.stageSnapshotChunk(meta, at, chunk), () => staged.push(chunk))
+        })
+      )
+      const seeded = Either.getOrThrow(readBack(staged))
+      return { ...seeded.image.groupsById.get("1"), hash: seeded.point.hash }
+    }
+    const [all, follower, outOfSync] = await Promise.all([[1, 2, 3], [2], [3]].map(restoredWith))
+    expect(all).toMatchObject({ replicas: [1], target: [1] })
+    expect(follower).toMatchObject({ replicas: [2], target: [1, 2] })
+    expect(outOfSync).toEqual(all)
+    expect(follower?.hash).not.toEqual(all?.hash)
   })
 
   it("begins with as many voters as there may be, and with no more", async () => {

@@ -2,6 +2,8 @@
  * A copy of a storage engine as of one moment: files that, in an empty directory, are an engine with the same shards.
  */
 import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
+import type { Stream } from "effect/Stream"
 import type { StorageError } from "./StorageError.js"
 
 export interface BackupFile {
@@ -19,3 +21,21 @@ export const fileOfBytes = (path: string, bytes: Uint8Array): BackupFile => ({
   sizeBytes: bytes.length,
   read: (position, bytesMax) => Effect.succeed(bytes.subarray(position, position + bytesMax))
 })
+
+/** A backup whose slow preparations are done, so that several engines can be captured within one short pause. */
+export interface PreparedBackup {
+  /**
+   * Fixes the content of the backup, and can be run once. A write that the backup lacks neither completes nor becomes readable until the
+   * scope of this effect closes.
+   */
+  readonly capture: Effect.Effect<CapturedBackup, StorageError, Scope>
+}
+
+export interface CapturedBackup {
+  /** Waits until the files can be read. They stay readable until the scope of the preparation closes. */
+  readonly files: Effect.Effect<Stream<BackupFile, StorageError>, StorageError>
+}
+
+/** Captures a backup of one engine, and resumes its writes immediately. */
+export const captureAlone = ({ capture }: PreparedBackup): CapturedBackup["files"] =>
+  Effect.flatMap(Effect.scoped(capture), ({ files }) => files)

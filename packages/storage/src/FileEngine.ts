@@ -9,16 +9,16 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Stream from "effect/Stream"
-import type { BackupFile } from "./EngineBackup.js"
+import { captureAlone } from "./EngineBackup.js"
 import { trimFrames } from "./FrameMemory.js"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
 import { Disk, type DiskService } from "./Disk.js"
 import type { FileLog } from "./internal/file/FileLog.js"
-import { copyLog, removeLeftCopy } from "./internal/file/FileLogCopy.js"
+import { removeLeftCopy } from "./internal/file/FileLogCopy.js"
 import { fileLogDefaults, type FileLogOptions, resolveFileLogOptions } from "./internal/file/FileLogOptions.js"
+import { prepareFileBackup } from "./internal/file/prepareFileBackup.js"
 import { recover } from "./internal/file/Recovery.js"
 import { rewriteLog } from "./internal/file/rewriteLog.js"
 import type { ScrubReports } from "./internal/file/Scrub.js"
@@ -65,26 +65,8 @@ const service = (log: FileLog, cleanSoon: Effect.Effect<void>, reports: ScrubRep
       Effect.tryPromise({ try: () => rewriteLog(log, rewrite), catch: (cause) => toStorageError("rewriting", cause) }),
       {}
     ),
-  backup: Effect.map(
-    Effect.acquireRelease(
-      Effect.tryPromise({ try: () => copyLog(log, reports), catch: (cause) => toStorageError("copying the log", cause) }),
-      (copy) => Effect.sync(() => copy.release())
-    ),
-    ({ files }) =>
-      Stream.map(
-        Stream.fromIterable(files),
-        (file): BackupFile => ({
-          path: file.path,
-          sizeBytes: file.sizeBytes,
-          damage: () => file.damage,
-          read: (position, bytesMax) =>
-            Effect.tryPromise({
-              try: () => file.read(position, bytesMax),
-              catch: (cause) => toStorageError(`copying ${file.path}`, cause)
-            })
-        })
-      )
-  )
+  prepareBackup: prepareFileBackup(log, reports),
+  backup: Effect.flatMap(prepareFileBackup(log, reports), captureAlone)
 })
 
 /** A small disk gets a small log: its files take an eighth of the room each. */

@@ -14,7 +14,7 @@ import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
 import { compact } from "./internal/rocks/RocksCompaction.js"
 import { missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
-import { dump, hasDump, loadDump } from "./internal/rocks/RocksDump.js"
+import { dump, hasDump, loadDump, prepareDump } from "./internal/rocks/RocksDump.js"
 import { checkWitness, loadShards } from "./internal/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./internal/rocks/RocksLog.js"
 import { isRebuilding, rebuildIfWanted, requestRebuild } from "./internal/rocks/RocksRebuild.js"
@@ -154,6 +154,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       fenced: () => log.error,
       rewrite: rewriteAll,
       backup: dump(log.database),
+      prepareBackup: prepareDump(log),
       scrub: scrubRocks(log.database, options.directory)
     }
     return service

@@ -7,7 +7,7 @@ import type { Scope } from "effect/Scope"
 import type { Stream } from "effect/Stream"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { BackupFile } from "./EngineBackup.js"
+import type { BackupFile, PreparedBackup } from "./EngineBackup.js"
 import type { KeyStore } from "./KeyStore.js"
 import type { Rewrite, Rewritten } from "./Rewrite.js"
 import type { Shard, ShardOptions } from "./Shard.js"
@@ -54,6 +54,11 @@ export interface ShardEngineService {
    * concurrent second backup may be refused with `locked`. An engine without backups omits this member.
    */
   readonly backup?: Effect.Effect<Stream<BackupFile, StorageError>, StorageError, Scope>
+  /**
+   * Takes the same backup in steps, so that it is consistent with the backups of other engines and nodes. If this member is present, it is
+   * used instead of `backup`. Otherwise the engine is copied shortly after the others.
+   */
+  readonly prepareBackup?: Effect.Effect<PreparedBackup, StorageError, Scope>
   /** Where the definitions of topics are kept beside their data. Absent where the data do not outlive the node. */
   readonly definitions?: TopicDefinitions
   /** Where wrapped keys are kept beside the data. Absent where the data do not outlive the node. */

@@ -10,7 +10,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
-import { copyLog } from "../src/internal/file/FileLogCopy.js"
+import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { batchOf, entryOf, idOf, plainOptions, readAll, run, seeded, startBare } from "./Support.js"
 
 const seeds = process.env.EFFECTMQ_TEST_FULL === "1" ? 1500 : 60
@@ -213,10 +213,12 @@ describe("staged batches", () => {
 
   it("are in a backup that began before they were overwritten", async () => {
     const { apply, close, engine, fileLog, ledger, log, replace } = await warmed()
-    // The entry is logged after the backup's own checkpoint.
+    const copy = await prepareCopy(fileLog, { damaged: () => {}, repaired: () => {} })
+    // The entry is logged after the backup's own checkpoint, and stays in the write-ahead log.
+    await log(["a", large("replaced")])
     const checkpoint = fileLog.checkpoint.bind(fileLog)
-    fileLog.checkpoint = () => checkpoint().then(() => log(["a", large("replaced")]))
-    const copy = await copyLog(fileLog, { damaged: () => {}, repaired: () => {} })
+    fileLog.checkpoint = async () => {}
+    const files = await copy.capture()
     fileLog.checkpoint = checkpoint
     const atBackup = structuredClone(ledger)
     for (const [offset, entry] of ledger.entries) atBackup.entries.set(offset, entry)
@@ -226,9 +228,9 @@ describe("staged batches", () => {
     await run(engine.clean)
     const restored = new SimulatedDisk(seeded(1))
     for (const folder of ["/data", "/data/wal", "/data/segments"]) restored.makeDirectory(folder)
-    for (const file of copy.files)
+    for (const file of files)
       restored.writev(restored.open(`/data/${file.path}`, "write"), [await file.read(0, file.sizeBytes)], 0)
-    copy.release()
+    await copy.release()
     await verify(restored, atBackup)
     await close()
   })

@@ -14,12 +14,18 @@ import * as Schema from "effect/Schema"
 
 export const backupFormat = 1
 
+/** The release that first answered `BackupRpcs`, and so can be captured together with other nodes. */
+export const backupCallsSince = "0.7.0"
+
 export const backupNames = {
   contents: "backup.json",
   metadata: "metadata.snapshot",
   settings: "settings.yaml",
   shards: "shards/"
 } as const
+
+/** The folder of one node in a directory that holds the backup of several nodes. */
+export const nodeBackupFolder = (nodeId: number): string => `node-${nodeId}`
 
 export const BackupContents = Schema.Struct({
   format: Schema.Int,
@@ -33,6 +39,8 @@ export const BackupContents = Schema.Struct({
   processes: Schema.optional(Schema.Int),
   /** Why this process's part lacks data: damaged files, and replicas that were being copied. Absent if it is complete. */
   problems: Schema.optional(Schema.Array(Schema.String)),
+  /** Limits of a backup that has all data of its node, such as shard groups that only other nodes store. Absent if there are none. */
+  warnings: Schema.optional(Schema.Array(Schema.String)),
   /** All others of this process, with the CRC-32C of what is in them. */
   files: Schema.Array(Schema.Struct({ path: Schema.String, bytes: Schema.Int, crc32c: Schema.Int }))
 })

@@ -9,6 +9,7 @@ import type * as Rpc from "@effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/AdminRpcs.js"
+import { BackupRpcs, backupChannel } from "../../src/rpc/BackupRpcs.js"
 import { ClaimRpcs, claimsChannel } from "../../src/rpc/ClientClaims.js"
 import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.js"
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
@@ -17,6 +18,7 @@ import { ShareRpcs, shareChannel } from "../../src/rpc/ShareRpcs.js"
 import { TransactionRpcs, transactionChannel } from "../../src/rpc/TransactionRpcs.js"
 
 const groupsByChannel = {
+  [backupChannel]: BackupRpcs,
   [adminChannel]: AdminRpcs,
   [traceChannel]: TraceRpcs,
   [claimsChannel]: ClaimRpcs,
@@ -39,6 +41,11 @@ const copy = { tenant, name: "orders", topicId: 7, partition: 1, epoch: 2 }
 const samplesByCall: Readonly<
   Record<string, { readonly payloads: ReadonlyArray<unknown>; readonly results: ReadonlyArray<unknown> }>
 > = {
+  PrepareBackup: { payloads: [{ backupId: "b" }], results: [[7]] },
+  PauseCommits: { payloads: [{ pauseId: "p", nodeIds: [1, 2] }], results: [[{ groupId: 3, epoch: 4, caughtUp: [1] }]] },
+  CaptureBackup: { payloads: [{ backupId: "b", pauseId: "p" }], results: [] },
+  ResumeWrites: { payloads: [{ pauseId: "p" }], results: [true] },
+  SendBackup: { payloads: [{ backupId: "b", findings: { problems: ["late"], warnings: [] } }], results: [] },
   AdminRequest: {
     payloads: [request, { ...request, caller: { role: "operator", user: "ann" }, traceparent: "00-ab-cd-01", isForwarded: true }],
     results: [

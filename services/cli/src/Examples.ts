@@ -150,7 +150,11 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "cluster restore": ["--file metadata.snapshot --data-dir /var/lib/effectmq"],
   "cluster recover": ["--data-dir /var/lib/effectmq --dry-run"],
 
-  backup: ["/backups/monday --megabytes-per-second 20MiB", "s3://backups/mq --every 6h --keep 28"],
+  backup: [
+    "/backups/monday --megabytes-per-second 20MiB",
+    "/backups/monday --node mq-1:9644 --node mq-2:9644 --node mq-3:9644",
+    "s3://backups/mq --every 6h --keep 28"
+  ],
   restore: ["/backups/monday --data-dir /var/lib/effectmq"],
   "storage open": [""],
   "encryption status": [""],

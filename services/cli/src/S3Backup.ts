@@ -3,16 +3,17 @@
  */
 import { join, resolve } from "node:path"
 import process from "node:process"
-import { BackupContents, backupNames } from "@effectmq/schemas/admin/Backup"
+import { backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { BackupFolder } from "@effectmq/server/S3Backups"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { incompleteBackup } from "./backupProblems.js"
+import { incompleteBackup, printWarnings } from "./backupProblems.js"
 import { type CliFailure, failed, usage } from "./CliFailure.js"
+import type { NodeArchive } from "./internal/backupArchives.js"
+import { replaceMetadata } from "./internal/directoryBackup.js"
 import { done, list } from "./Output.js"
 import { unpack } from "./unpackArchive.js"
 
@@ -46,8 +47,8 @@ export const listBackups = (settings: Settings, url: string, asJson: boolean) =>
   }).pipe(Effect.scoped)
 
 export interface UploadOptions {
-  /** One for each node. */
-  readonly archives: ReadonlyArray<Stream.Stream<Uint8Array, CliFailure>>
+  /** Is run before each backup, and returns one archive for each node. */
+  readonly archives: Effect.Effect<ReadonlyArray<NodeArchive>, CliFailure>
   readonly keep: number | undefined
   readonly everyMs: number | undefined
   readonly json: boolean
@@ -61,7 +62,8 @@ export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs,
         usage(`the URL must name only the folder, ${folder}, because each backup is named after its time`)
       )
     const once = Effect.gen(function* () {
-      const { manifest, name, problems } = yield* backups.upload(archives)
+      const { manifest, name, problems, warnings } = yield* backups.upload((yield* archives).map(({ content }) => content))
+      printWarnings(warnings)
       const pruned = keep === undefined ? Effect.succeed([]) : backups.prune(keep, name)
       if (problems.length > 0) {
         // It replaces only older backups that also lack data, and does not end a schedule.
@@ -103,7 +105,6 @@ const newestOf = ({ backups, url }: BackupFolder) =>
 
 const download = ({ backups }: BackupFolder, name: string, nodeId: number, nodeIds: string | undefined, folder: string) =>
   Effect.gen(function* () {
-    const files = yield* FileSystem.FileSystem
     const manifest = yield* backups.manifest(name)
     const ids = manifest.archives.map((archive) => archive.nodeId)
     const index = ids.indexOf(nodeId)
@@ -118,17 +119,7 @@ const download = ({ backups }: BackupFolder, name: string, nodeId: number, nodeI
       folder,
       failed(`the backup ${name} is damaged: it ends early`)
     )
-    // All nodes begin with the same metadata.
-    const metadata = yield* backups.metadata(name, manifest)
-    const contentsPath = join(folder, backupNames.contents)
-    const contents = yield* Schema.decodeUnknown(
-      Schema.parseJson(Schema.Struct(BackupContents.fields, { key: Schema.String, value: Schema.Unknown }))
-    )(yield* files.readFileString(contentsPath))
-    const listed = contents.files.map((file) =>
-      file.path === backupNames.metadata ? { ...file, bytes: metadata.length, crc32c: manifest.metadataCrc32c } : file
-    )
-    yield* files.writeFile(join(folder, backupNames.metadata), metadata)
-    yield* files.writeFileString(contentsPath, JSON.stringify({ ...contents, files: listed }))
+    yield* replaceMetadata(folder, yield* backups.metadata(name, manifest))
   })
 
 /** Downloads the node's part into its data directory, and restores that. undefined: the directory was restored from this backup before. */

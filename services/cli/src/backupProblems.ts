@@ -2,6 +2,7 @@
  * What a node has found missing or damaged while it made a backup.
  */
 import { join } from "node:path"
+import process from "node:process"
 import { type BackupContents, backupNames } from "@effectmq/schemas/admin/Backup"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
@@ -15,6 +16,10 @@ export const problemsIn = (folder: string) =>
     const texts = yield* Effect.forEach(parts, (part) => files.readFileString(join(folder, part, backupNames.contents)))
     return texts.flatMap((text) => (JSON.parse(text) as BackupContents).problems ?? [])
   }).pipe(Effect.mapError(({ message }) => failed(`${folder} cannot be read: ${message}`)))
+
+export const printWarnings = (warnings: ReadonlyArray<string> = []): void => {
+  for (const warning of warnings) process.stderr.write(`Warning: ${warning}.\n`)
+}
 
 export const listProblems = (problems: ReadonlyArray<string>): string => problems.map((problem) => `\n  ${problem}`).join("")
 

@@ -6,7 +6,7 @@
 import { dirname, join, resolve } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { forgetLogNames } from "@effectmq/messaging/log/forgetLogNames"
-import { BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
+import { BackupContents, backupFormat, backupNames, nodeBackupFolder } from "@effectmq/schemas/admin/Backup"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import { tierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
@@ -112,7 +112,19 @@ export interface RestoredBackup extends RestoredMetadata {
   readonly processes: number
   /** What was damaged or missing when the backup was made. */
   readonly problems: ReadonlyArray<string>
+  /** See `BackupContents`. */
+  readonly warnings?: ReadonlyArray<string> | undefined
 }
+
+/** A backup of several nodes has a folder for each of them. Any other directory is returned unchanged. */
+export const backupOfNode = (directory: string, nodeId: number): Effect.Effect<string, StartError, FileSystem.FileSystem> =>
+  Effect.gen(function* () {
+    const names = yield* Effect.orElseSucceed((yield* FileSystem.FileSystem).readDirectory(directory), (): Array<string> => [])
+    const nodeIds = names.flatMap((name) => /^node-(\d+)$/.exec(name)?.[1] ?? [])
+    if (nodeIds.length === 0 || names.includes(backupNames.contents)) return directory
+    if (names.includes(nodeBackupFolder(nodeId))) return join(directory, nodeBackupFolder(nodeId))
+    return yield* failed(`the backup ${directory} has the nodes ${nodeIds.join(",")}, not ${nodeId}`)
+  })
 
 export const restoreBackup = (
   resolved: Resolved,
@@ -150,5 +162,5 @@ export const restoreBackup = (
     }
     const restored = yield* restoreInto(resolved, join(directory, backupNames.metadata), { withMessages: true })
     yield* Effect.mapError(files.remove(begun), told(begun))
-    return { ...restored, madeAtMs: contents.madeAtMs, processes, problems }
+    return { ...restored, madeAtMs: contents.madeAtMs, processes, problems, warnings: contents.warnings }
   }).pipe(Effect.scoped)

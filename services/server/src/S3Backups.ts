@@ -74,11 +74,14 @@ export class S3Backups {
     )
   }
 
-  /** Reads the archives one after the other. A backup that fails removes what it has written. `problems`: what the nodes say that it lacks. */
-  upload<E>(
-    archives: ReadonlyArray<Stream.Stream<Uint8Array, E>>
-  ): Effect.Effect<
-    { readonly name: string; readonly manifest: Manifest; readonly problems: ReadonlyArray<string> },
+  /** Reads all archives concurrently, because their nodes are captured together. A backup that fails removes its objects. */
+  upload<E>(archives: ReadonlyArray<Stream.Stream<Uint8Array, E>>): Effect.Effect<
+    {
+      readonly name: string
+      readonly manifest: Manifest
+      readonly problems: ReadonlyArray<string>
+      readonly warnings: ReadonlyArray<string>
+    },
     S3BackupError | E
   > {
     const written: Array<string> = []
@@ -93,13 +96,12 @@ export class S3Backups {
       const problems: Array<string> = []
       let metadata: Uint8Array = Buffer.alloc(0)
       let clusterId: string | undefined
-      for (const [at, archive] of archives.entries()) {
-        const {
-          clusterId: clusterOfNode,
-          metadata: newest,
-          problems: found,
-          ...about
-        } = yield* uploadArchive(archive, (part, bytes) => put(partKey(name, at, part), bytes))
+      const uploads = yield* Effect.forEach(
+        archives,
+        (archive, at) => uploadArchive(archive, (part, bytes) => put(partKey(name, at, part), bytes)),
+        { concurrency: "unbounded" }
+      )
+      for (const { clusterId: clusterOfNode, metadata: newest, problems: found, warnings: _, ...about } of uploads) {
         if (listed.some(({ nodeId }) => nodeId === about.nodeId))
           return yield* failed(`node ${about.nodeId} was read twice: give the address of each node, not that of a load balancer`)
         listed.push(about)
@@ -116,7 +118,7 @@ export class S3Backups {
         lacksData: problems.length > 0
       }
       yield* put(manifestKey(name), Buffer.from(JSON.stringify(manifest, undefined, 2)))
-      return { name, manifest, problems }
+      return { name, manifest, problems, warnings: uploads.at(-1)?.warnings ?? [] }
     }).pipe(Effect.onError(() => Effect.ignore(this.remove(written))))
   }
 
@@ -234,11 +236,11 @@ const uploadArchive = <E>(
     if (pendingBytes > 0) yield* flush
     const decode = (parts: ReadonlyArray<Uint8Array> = []) =>
       Effect.mapError(Schema.decodeUnknown(Schema.parseJson(BackupContents))(Buffer.concat(parts).toString()), cutOff)
-    const { clusterId, nodeId } = yield* decode(contentsByPath.get(backupNames.contents))
+    const { clusterId, nodeId, warnings } = yield* decode(contentsByPath.get(backupNames.contents))
     const problems = (yield* Effect.forEach(contentsByPath.values(), (parts) => decode(parts))).flatMap(
       (one) => one.problems ?? []
     )
-    return { clusterId, nodeId, problems, ...sent, metadata: Buffer.concat(metadata) }
+    return { clusterId, nodeId, problems, warnings, ...sent, metadata: Buffer.concat(metadata) }
   })
 
 export interface BackupFolder {

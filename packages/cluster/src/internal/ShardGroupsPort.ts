@@ -4,6 +4,7 @@
 import type { ConnectionShare, GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
@@ -82,6 +83,11 @@ export interface ShardGroupsService {
   readonly balancer?: LoadBalancer
   /** The groups of which this node counts as a replica, although its copy is being rebuilt. */
   readonly incomplete?: Effect.Effect<ReadonlyArray<number>>
+  /**
+   * Until the scope closes, pauses the commits of each journal that has its primary here and a replica on one of these nodes. Waits briefly
+   * for those replicas to catch up, so that their backups contain every acknowledged write.
+   */
+  pauseCommits?(nodeIds: ReadonlyArray<number>): Effect.Effect<ReadonlyArray<PausedGroup>, never, Scope>
 }
 
 export class ShardGroups extends Context.Tag("@effectmq/cluster/ShardGroups")<ShardGroups, ShardGroupsService>() {}

@@ -14,8 +14,10 @@ import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
 import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
 import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import type { Scope } from "effect/Scope"
 import { isSameSet, Layout } from "../core/Layout.js"
 import { isDirect, type OwnerStep, ownerStep } from "../core/ownerStep.js"
 import { Activation, type ActivationHost } from "./Activation.js"
@@ -34,6 +36,8 @@ const settledLookMs = 1_000
 /** Then another replica tries: this node may be the one that cannot reach the others. */
 const recoveryMsMax = 4_000
 const barrierMsMax = 2_000
+/** How long a paused journal waits for the replicas that are being backed up. */
+const catchUpMsMax = 1_000
 /** Then a majority of a new group's replicas will do: a node may be alive and still store nothing, as with a full disk. */
 const newMsMax = 10_000
 
@@ -98,6 +102,23 @@ export class Tenure {
         return { nodeId, copiedBytes, lagBytes }
       })
     }
+  }
+
+  /** See `ShardGroupsService.pauseCommits`. Returns undefined if there is no open journal with a replica on one of these nodes. */
+  pauseCommits(nodeIds: ReadonlyArray<number>): Effect.Effect<PausedGroup | undefined, never, Scope> {
+    return Effect.gen(this, function* () {
+      const { group, owner } = this
+      const wanted = group?.replicas.filter((nodeId) => nodeIds.includes(nodeId)) ?? []
+      if (group === undefined || owner?.isOpen !== true || wanted.length === 0) return undefined
+      const { hasCommitted } = yield* Effect.acquireRelease(
+        Effect.sync(() => owner.pauseCommits()),
+        ({ resume }) => Effect.sync(resume)
+      )
+      const isCatchingUp = (nodeId: number) => !hasCommitted(nodeId) && owner.progressOf(nodeId).isInSync
+      const untilMs = performance.now() + catchUpMsMax
+      while (wanted.some(isCatchingUp) && performance.now() < untilMs) yield* Effect.sleep(2)
+      return { groupId: group.groupId, epoch: group.epoch, caughtUp: wanted.filter(hasCommitted) }
+    })
   }
 
   /** Called within each change of the metadata. */

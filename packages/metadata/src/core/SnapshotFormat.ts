@@ -7,7 +7,7 @@
  *
  * Every line ends with a line feed. `index` is that of the last entry applied and `chain` the hash there; `sequence` is the version of
  * the image. `sha256` is over every byte before the last line. Chunks are cut anywhere.
- * In a file of `effectmq cluster recover --save` the header also has `origin`.
+ * In a file of `effectmq cluster recover --save` the header also has `origin`, and in a backup it has `backupNodeIds`.
  */
 import { createHash } from "node:crypto"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
@@ -33,6 +33,8 @@ export interface SnapshotContent {
   readonly image: Image
   readonly point: ChainPoint
   readonly origin?: LogOrigin
+  /** The nodes and processes whose data was captured together with this image. */
+  readonly backupNodeIds?: ReadonlyArray<number>
 }
 
 /** Events written or read between two pauses. */
@@ -66,7 +68,8 @@ export function* writeSnapshot(content: SnapshotContent, bytesMax: number): Gene
   const { index, hash } = content.point
   const sequence = content.image.version
   const header = { _tag: "MetadataSnapshot", _version: snapshotVersion, chain: hashToHex(hash), index, sequence }
-  text = `${stableJson(content.origin === undefined ? header : { ...header, origin: { ...content.origin } })}\n`
+  const { backupNodeIds, origin } = content
+  text = `${stableJson({ ...header, ...(origin && { origin: { ...origin } }), ...(backupNodeIds && { backupNodeIds }) })}\n`
   let lines = 0
   for (const event of imageEvents(content.image)) {
     text += `${metadataEventCodec.encode(event)}\n`
@@ -81,10 +84,8 @@ export function* writeSnapshot(content: SnapshotContent, bytesMax: number): Gene
   if (bytes > 0) yield Buffer.concat(parts, bytes)
 }
 
-interface Header {
-  readonly point: ChainPoint
+interface Header extends Omit<SnapshotContent, "image"> {
   readonly sequence: number
-  readonly origin?: LogOrigin
 }
 
 /** Reads a snapshot chunk by chunk. Once `problem` is set it reads no more. */
@@ -138,13 +139,19 @@ export class SnapshotReader {
   }
 
   private first(bytes: Buffer): void {
-    const { _tag, _version, chain, index, origin, sequence } = fieldsOf(bytes)
+    const { _tag, _version, backupNodeIds, chain, index, origin, sequence } = fieldsOf(bytes)
     const hash = hashOfHex(String(chain))
     if (_tag !== "MetadataSnapshot") this.problemFound = "it is not a metadata snapshot"
     else if (_version !== snapshotVersion) {
       this.problemFound = `its format is ${String(_version)}, this release knows ${snapshotVersion}: upgrade this node`
     } else if (hash === undefined || !isPlace(index) || !isPlace(sequence)) this.problemFound = "its first line is damaged"
-    else this.header = { point: { index, hash }, sequence, ...(isOrigin(origin) && { origin }) }
+    else
+      this.header = {
+        point: { index, hash },
+        sequence,
+        ...(isOrigin(origin) && { origin }),
+        ...(isIdList(backupNodeIds) && { backupNodeIds })
+      }
   }
 
   private event(bytes: Buffer, sequence: number): void {
@@ -186,6 +193,8 @@ const fieldsOf = (bytes: Buffer): Readonly<Record<string, unknown>> => {
 }
 
 const isPlace = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
+
+const isIdList = (value: unknown): value is ReadonlyArray<number> => Array.isArray(value) && value.every(isPlace)
 
 const isOrigin = (value: unknown): value is LogOrigin =>
   ["nodeId", "term", "lastTerm", "lastIndex"].every((field) => isPlace((value as Record<string, unknown> | undefined)?.[field]))

@@ -177,16 +177,20 @@ export const make = (parts: ControlParts): Control => {
     exportSnapshot: Stream.unwrap(
       Effect.map(
         Effect.catchIf(metadata.sync, isWithoutQuorum, () => Effect.void),
-        () => {
-          const writing = writeSnapshot(content(), exportBytesMax)
-          const next: Effect.Effect<Uint8Array | undefined> = Effect.suspend(() => {
-            const { value, done } = writing.next()
-            if (done === true) return Effect.succeed(undefined)
-            return value === undefined ? Effect.zipRight(breathe, next) : Effect.succeed(value)
-          })
-          return Stream.takeWhile(Stream.repeatEffect(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
-        }
+        () => exportOf(content())
       )
-    )
+    ),
+    exportForBackup: (backupNodeIds) => exportOf({ ...content(), backupNodeIds })
   }
 }
+
+const exportOf = (content: SnapshotContent): Stream.Stream<Uint8Array> =>
+  Stream.suspend(() => {
+    const writing = writeSnapshot(content, exportBytesMax)
+    const next: Effect.Effect<Uint8Array | undefined> = Effect.suspend(() => {
+      const { value, done } = writing.next()
+      if (done === true) return Effect.succeed(undefined)
+      return value === undefined ? Effect.zipRight(breathe, next) : Effect.succeed(value)
+    })
+    return Stream.takeWhile(Stream.repeatEffect(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
+  })

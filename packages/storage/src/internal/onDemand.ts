@@ -7,7 +7,9 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import type { PreparedBackup } from "../EngineBackup.js"
 import { ShardEngine, type ShardEngineService } from "../ShardEngine.js"
 import type { StorageError } from "../StorageError.js"
 
@@ -46,9 +48,22 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
           }
         )
       }
+      // An engine that was captured as empty must not hand out its first shard during the backup's pause.
+      const unpaused = yield* Effect.makeLatch(true)
+      // The engine may be opened between the preparation and the capture.
+      const prepareBackup = Effect.map(
+        Effect.scope,
+        (backupScope): PreparedBackup => ({
+          capture: Effect.gen(function* () {
+            yield* Effect.acquireRelease(unpaused.close, () => unpaused.open)
+            if (opened?.prepareBackup === undefined) return { files: unavailable ?? Effect.succeed(Stream.empty) }
+            return yield* (yield* Scope.extend(opened.prepareBackup, backupScope)).capture
+          })
+        })
+      )
       const service: ShardEngineService = {
         name,
-        open: (id, options) => Effect.flatMap(open, (engine) => engine.open(id, options)),
+        open: (id, options) => Effect.flatMap(open, (engine) => unpaused.whenOpen(engine.open(id, options))),
         list: Effect.suspend(() => opened?.list ?? unavailable ?? Effect.succeed([])),
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),
         clean: Effect.suspend(() => opened?.clean ?? Effect.void),
@@ -56,6 +71,7 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
         sync: Effect.suspend(() => opened?.sync ?? Effect.void),
         fenced: () => opened?.fenced(),
         backup: Effect.suspend(() => opened?.backup ?? unavailable ?? Effect.succeed(Stream.empty)),
+        prepareBackup,
         scrub: Stream.suspend(() => opened?.scrub ?? Stream.empty),
         unsupported: (options) => (opened === undefined ? missing() : opened.unsupported?.(options))
       }

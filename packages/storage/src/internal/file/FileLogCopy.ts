@@ -28,8 +28,9 @@ export interface CopiedFile {
 }
 
 export interface FileLogCopy {
-  readonly files: ReadonlyArray<CopiedFile>
-  release(): void
+  /** Fixes the content of the copy within the call, and resolves when its files can be read. It can be called once, before `release`. */
+  capture(): Promise<ReadonlyArray<CopiedFile>>
+  release(): Promise<void>
 }
 
 const chunkBytes = 1024 * 1024
@@ -135,25 +136,13 @@ const copyFile = async (disk: DiskService, from: DiskFile, path: string, sizeByt
   }
 }
 
-export const copyLog = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
+/** Adds the files that it opens to `onDisk`, so that the caller can close them even after a failure. */
+const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<ReadonlyArray<CopiedFile>> => {
   const { disk, files, options } = log
-  if (log.isCopied) throw new StorageError({ reason: "locked", message: "another copy is being made" })
   const directory = join(options.directory, folder)
-  const onDisk: Array<OnDisk> = []
-  const letGo = log.holdSegments()
-  const release = () => {
-    for (const file of onDisk) file.close()
-    removeLeftCopy(disk, options.directory)
-    letGo()
-  }
+  files.isHeld = true
   try {
-    // A damaged write-ahead log would keep the whole copy from opening. It can be repaired from memory now.
-    if (log.wal.error === undefined) for await (const _ of scrubWal(log, reports));
-    // What is in segments need not come from the write-ahead log.
-    await log.checkpoint()
-    disk.makeDirectory(directory)
-    files.isHeld = true
-    // From here on nothing happens in between until all is noted.
+    // The catalog and the sizes of all files are noted before the first `await`.
     const catalog = log.catalog()
     const copied = [inMemory("catalog", encodeCatalog(catalog))]
     const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
@@ -181,12 +170,36 @@ export const copyLog = async (log: FileLog, reports: ScrubReports): Promise<File
       await copyFile(disk, file, join(directory, name), sizeBytes)
       onDisk.push(new OnDisk(disk, join(directory, name), `wal/${name}`, sizeBytes, ofWal))
     }
-    return { files: [...copied, ...onDisk], release }
-  } catch (error) {
-    release()
-    throw error
+    return [...copied, ...onDisk]
   } finally {
     files.isHeld = false
-    log.wal.release(log.walSequence)
+    // Only a checkpoint may release the held files, because the catalog on disk may still need them.
+    void log.checkpoint()
   }
+}
+
+export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
+  const { disk, options } = log
+  if (log.isCopied) throw new StorageError({ reason: "locked", message: "another copy is being made" })
+  const onDisk: Array<OnDisk> = []
+  const releaseSegments = log.holdSegments()
+  let captured: Promise<ReadonlyArray<CopiedFile>> | undefined
+  const release = async () => {
+    captured ??= Promise.reject(new StorageError({ reason: "closed", message: "the copy was cancelled" }))
+    await captured.catch(() => undefined)
+    for (const file of onDisk) file.close()
+    removeLeftCopy(disk, options.directory)
+    releaseSegments()
+  }
+  try {
+    // A damaged write-ahead log would keep the whole copy from opening. It can be repaired from memory now.
+    if (log.wal.error === undefined) for await (const _ of scrubWal(log, reports));
+    // Records that are in segments need not be copied from the write-ahead log.
+    await log.checkpoint()
+    disk.makeDirectory(join(options.directory, folder))
+  } catch (error) {
+    await release()
+    throw error
+  }
+  return { capture: () => (captured ??= captureFiles(log, onDisk)), release }
 }

@@ -63,6 +63,7 @@ export class WriteAheadLog<E extends WalEntry> {
   gatheredBytes = 0
   #gathered: Array<E> = []
   #busy = false
+  #pauses = 0
   #scheduled = false
   #syncDue = false
   #syncing = false
@@ -105,6 +106,15 @@ export class WriteAheadLog<E extends WalEntry> {
     if (!this.#busy) this.#pumpLater()
   }
 
+  /** Accepts entries but writes none until the returned function is called. An entry that is already written can still complete. */
+  pause(): () => void {
+    this.#pauses++
+    return () => {
+      this.#pauses--
+      this.#pumpLater()
+    }
+  }
+
   #pumpLater(): void {
     if (this.#scheduled) return
     this.#scheduled = true
@@ -113,7 +123,7 @@ export class WriteAheadLog<E extends WalEntry> {
 
   /** `room`: how many entries may still be written in this turn. */
   #pump(room = entriesPerTurnMax): void {
-    if (this.#busy || this.error !== undefined) return
+    if (this.#busy || this.#pauses > 0 || this.error !== undefined) return
     const current = this.files.current
     if (this.#gathered.length === 0) {
       if (this.#syncDue && current !== undefined && (current.durable < current.position || !this.owner.areReferencesSynced))

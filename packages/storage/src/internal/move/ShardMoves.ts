@@ -63,7 +63,7 @@ export class ShardMoves {
 
   /** The engine, with shards that can be moved. */
   movable(engine: ShardEngineService): ShardEngineService {
-    const { backup, damage, definitions, fenced, hasTier, isShared, repair, sync, tierFault, unsupported } = engine
+    const { backup, damage, definitions, fenced, hasTier, isShared, prepareBackup, repair, sync, tierFault, unsupported } = engine
     return {
       name: engine.name,
       batchBytesMax: engine.batchBytesMax,
@@ -79,6 +79,7 @@ export class ShardMoves {
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),
       ...(sync === undefined ? {} : { sync }),
       ...(backup === undefined ? {} : { backup }),
+      ...(prepareBackup === undefined ? {} : { prepareBackup }),
       ...(definitions === undefined ? {} : { definitions }),
       ...(unsupported === undefined ? {} : { unsupported: unsupported.bind(engine) })
     }

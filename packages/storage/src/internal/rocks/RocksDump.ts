@@ -7,12 +7,13 @@ import { readdir, readFile, rm } from "node:fs/promises"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { Scope } from "effect/Scope"
+import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { type BackupFile, fileOfBytes } from "../../EngineBackup.js"
+import { type BackupFile, fileOfBytes, type PreparedBackup } from "../../EngineBackup.js"
 import * as NodeDisk from "../../NodeDisk.js"
 import { StorageError } from "../../StorageError.js"
 import type { Rocks, RocksIterator, RocksWriter } from "./RocksDatabase.js"
+import type { RocksLog } from "./RocksLog.js"
 import { RocksWrites } from "./RocksWrites.js"
 
 const folder = "dump"
@@ -37,7 +38,7 @@ const nextFile = async (iterator: RocksIterator, number: number): Promise<Option
 const unreadable = (cause: unknown) =>
   new StorageError({ reason: "io", message: `copying the RocksDB database: ${(cause as Error).message}`, cause })
 
-export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, StorageError>, StorageError, Scope> =>
+export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, StorageError>, StorageError, Scope.Scope> =>
   Effect.acquireRelease(Effect.try({ try: () => database.iterator(allKeys), catch: unreadable }), (iterator) =>
     Effect.promise(() => iterator.close())
   ).pipe(
@@ -49,6 +50,18 @@ export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, S
       )
     )
   )
+
+export const prepareDump = (log: RocksLog): Effect.Effect<PreparedBackup, never, Scope.Scope> =>
+  Effect.map(Effect.scope, (backupScope) => ({
+    capture: Effect.gen(function* () {
+      const { idle } = yield* Effect.acquireRelease(
+        Effect.sync(() => log.pause()),
+        ({ resume }) => Effect.sync(resume)
+      )
+      yield* Effect.promise(() => idle)
+      return { files: Effect.succeed(yield* Scope.extend(dump(log.database), backupScope)) }
+    })
+  }))
 
 export const hasDump = (directory: string): boolean => existsSync(join(directory, folder))
 

@@ -77,6 +77,7 @@ export class RocksLog implements RocksHost {
   #writing: Promise<void> | undefined
   #syncTimer: NodeJS.Timeout | undefined
   #isSyncDue = false
+  #pauses = 0
 
   constructor(
     readonly database: Rocks,
@@ -188,8 +189,18 @@ export class RocksLog implements RocksHost {
 
   // Writing
 
+  /** Starts no write until `resume` is called. `idle` resolves when the running write has ended. */
+  pause(): { readonly idle: Promise<void>; readonly resume: () => void } {
+    this.#pauses++
+    const resume = () => {
+      this.#pauses--
+      this.#begin()
+    }
+    return { idle: this.#writing ?? Promise.resolve(), resume }
+  }
+
   #begin(): void {
-    if (this.#writing !== undefined || this.error !== undefined) return
+    if (this.#writing !== undefined || this.#pauses > 0 || this.error !== undefined) return
     // What is appended in the same turn goes into the same write.
     this.#writing = Promise.resolve()
       .then(() => this.#write())
@@ -211,7 +222,7 @@ export class RocksLog implements RocksHost {
   }
 
   async #write(): Promise<void> {
-    while (this.#hasWork() && this.error === undefined) {
+    while (this.#hasWork() && this.#pauses === 0 && this.error === undefined) {
       const entries = this.#take()
       const told = this.#told
       // Who waits does so for batches before: none may be left out.
