@@ -1,7 +1,7 @@
 /**
  * Backups of real nodes while delayed messages move from the shard groups of their publishers to those of their subscribers.
  */
-import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs"
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect, connectAsync } from "mqtt"
@@ -197,5 +197,13 @@ it("refuses invalid requests, releases the nodes of a failed backup, and outlast
 
   cluster.node(3).pause()
   expect(await first.command("backup", join(folder, "degraded"))).toMatchObject({ code: 0 })
-  cluster.node(3).resume()
+
+  // A restore must not prefer the replicas of a node that had no quorum.
+  await Promise.all([2, 3].map((nodeId) => cluster.node(nodeId).kill9()))
+  expect(await first.command("backup", join(folder, "alone"))).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("may be missing")
+  })
+  expect(readFileSync(join(folder, "alone", "metadata.snapshot"), "utf8")).toContain('"backupNodeIds":[]')
+  expect(JSON.parse(readFileSync(join(folder, "alone", "backup.json"), "utf8"))).toMatchObject({ isUnconfirmed: true })
 })

@@ -149,13 +149,14 @@ const ofNode = (scope: Scope.CloseableScope, asked: Query) =>
     const { others, own, snapshot } = yield* capture(asked)
     const problems = [...own.problems, ...own.findings.problems]
     const warnings = own.findings.warnings.length === 0 ? undefined : own.findings.warnings
+    const isUnconfirmed = own.findings.isUnconfirmed || undefined
     const pieces = yield* Effect.mapError(Stream.runCollect(snapshot), ofMetadata)
     const rest = Stream.make(
       fileOfBytes(backupNames.metadata, Buffer.concat([...pieces])),
       fileOfBytes(backupNames.settings, Buffer.from(settingsText(configuredNow(yield* ServerSettings))))
     )
     const clusterId = (yield* Metadata).image().cluster?.clusterId
-    const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems, warnings }
+    const about = { ...(yield* aboutNow), clusterId, processes: others.length + 1, problems, warnings, isUnconfirmed }
     yield* audited("", "backup", `node ${about.nodeId}`)
     const record = recordBackup((yield* ServerSettings).atStart.settings["data.dir"], about.madeAtMs)
     const whenComplete = Effect.suspend(() => (others.areSound() ? record : Effect.void))

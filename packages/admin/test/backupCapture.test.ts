@@ -74,6 +74,8 @@ it.each<readonly [string, Partial<Capture>, problems: number, warnings: number]>
     0
   ],
   ["a single replica that moved during the pause", { after: imageWith({ replicas: [2], revision: 9 }) }, 1, 0],
+  ["a follower that is not yet listed as in sync", { after: imageWith({ inSync: [1, 3] }) }, 1, 0],
+  ["a single replica without a quorum", { after: imageWith({ replicas: [2] }), hasQuorum: false }, 0, 1],
   ["a node without a quorum", { paused: [], hasQuorum: false }, 0, 1],
   ["a primary of an older release", { paused: [], after: imageWith({}, "0.6.0") }, 0, 1],
   ["a node without a replica", { nodeIds: [4] }, 0, 1]

@@ -31,9 +31,10 @@ it.each([
   await Effect.gen(function* () {
     const { capture } = yield* original.engine.prepareBackup ?? Effect.die("the engine cannot prepare a backup")
     for (const value of values) yield* Effect.promise(() => write(original, value))
+    const shard = values.length === 0 ? undefined : yield* Effect.promise(() => original.open("a"))
     const { files, later } = yield* Effect.gen(function* () {
       const captured = yield* capture
-      const later = write(original, "later")
+      const later = shard === undefined ? write(original, "later") : append(shard, [{ key: "k", value: "later" }])
       // An engine that is not paused completes many writes in the meantime.
       const control = yield* Effect.promise(() => startIn("control"))
       for (let count = 0; count < 50; count++) yield* Effect.promise(() => write(control, "other"))

@@ -41,6 +41,8 @@ export const BackupContents = Schema.Struct({
   problems: Schema.optional(Schema.Array(Schema.String)),
   /** Limits of a backup that has all data of its node, such as shard groups that only other nodes store. Absent if there are none. */
   warnings: Schema.optional(Schema.Array(Schema.String)),
+  /** True if the cluster could not confirm that the backup has the latest writes, for example without a quorum. */
+  isUnconfirmed: Schema.optional(Schema.Boolean),
   /** All others of this process, with the CRC-32C of what is in them. */
   files: Schema.Array(Schema.Struct({ path: Schema.String, bytes: Schema.Int, crc32c: Schema.Int }))
 })

@@ -17,7 +17,11 @@ export const PausedGroup = Schema.Struct({ groupId: Schema.Int, epoch: Schema.In
 export type PausedGroup = typeof PausedGroup.Type
 
 /** These become the fields of the same names in `BackupContents`. */
-export const BackupFindings = Schema.Struct({ problems: Schema.Array(Schema.String), warnings: Schema.Array(Schema.String) })
+export const BackupFindings = Schema.Struct({
+  problems: Schema.Array(Schema.String),
+  warnings: Schema.Array(Schema.String),
+  isUnconfirmed: Schema.Boolean
+})
 export type BackupFindings = typeof BackupFindings.Type
 
 /** Waits for the HTTP request with this id, discards an earlier attempt, and prepares the engines. Returns the ids of the node's other processes. */

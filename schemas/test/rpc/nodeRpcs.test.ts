@@ -45,7 +45,7 @@ const samplesByCall: Readonly<
   PauseCommits: { payloads: [{ pauseId: "p", nodeIds: [1, 2] }], results: [[{ groupId: 3, epoch: 4, caughtUp: [1] }]] },
   CaptureBackup: { payloads: [{ backupId: "b", pauseId: "p" }], results: [] },
   ResumeWrites: { payloads: [{ pauseId: "p" }], results: [true] },
-  SendBackup: { payloads: [{ backupId: "b", findings: { problems: ["late"], warnings: [] } }], results: [] },
+  SendBackup: { payloads: [{ backupId: "b", findings: { problems: ["late"], warnings: [], isUnconfirmed: true } }], results: [] },
   AdminRequest: {
     payloads: [request, { ...request, caller: { role: "operator", user: "ann" }, traceparent: "00-ab-cd-01", isForwarded: true }],
     results: [

@@ -36,7 +36,7 @@ const Manifest = Schema.Struct({
   metadataCrc32c: Schema.Int,
   /** Of the last node. */
   clusterId: Schema.optional(Schema.String),
-  /** True if a node has reported damaged or missing data. */
+  /** True if a node has reported damaged or missing data, or may lack the latest writes. */
   lacksData: Schema.optional(Schema.Boolean)
 })
 export type Manifest = typeof Manifest.Type
@@ -96,16 +96,25 @@ export class S3Backups {
       const problems: Array<string> = []
       let metadata: Uint8Array = Buffer.alloc(0)
       let clusterId: string | undefined
+      let lacksData = false
       const uploads = yield* Effect.forEach(
         archives,
         (archive, at) => uploadArchive(archive, (part, bytes) => put(partKey(name, at, part), bytes)),
         { concurrency: "unbounded" }
       )
-      for (const { clusterId: clusterOfNode, metadata: newest, problems: found, warnings: _, ...about } of uploads) {
+      for (const {
+        clusterId: clusterOfNode,
+        metadata: newest,
+        problems: found,
+        warnings: _,
+        isUnconfirmed,
+        ...about
+      } of uploads) {
         if (listed.some(({ nodeId }) => nodeId === about.nodeId))
           return yield* failed(`node ${about.nodeId} was read twice: give the address of each node, not that of a load balancer`)
         listed.push(about)
         problems.push(...found.map((problem) => `node ${about.nodeId}: ${problem}`))
+        lacksData ||= found.length > 0 || isUnconfirmed === true
         metadata = newest
         clusterId = clusterOfNode
       }
@@ -115,7 +124,7 @@ export class S3Backups {
         archives: listed,
         metadataCrc32c: crc32c(metadata, 0, metadata.length),
         clusterId,
-        lacksData: problems.length > 0
+        lacksData
       }
       yield* put(manifestKey(name), Buffer.from(JSON.stringify(manifest, undefined, 2)))
       return { name, manifest, problems, warnings: uploads.at(-1)?.warnings ?? [] }
@@ -236,11 +245,11 @@ const uploadArchive = <E>(
     if (pendingBytes > 0) yield* flush
     const decode = (parts: ReadonlyArray<Uint8Array> = []) =>
       Effect.mapError(Schema.decodeUnknown(Schema.parseJson(BackupContents))(Buffer.concat(parts).toString()), cutOff)
-    const { clusterId, nodeId, warnings } = yield* decode(contentsByPath.get(backupNames.contents))
+    const { clusterId, isUnconfirmed, nodeId, warnings } = yield* decode(contentsByPath.get(backupNames.contents))
     const problems = (yield* Effect.forEach(contentsByPath.values(), (parts) => decode(parts))).flatMap(
       (one) => one.problems ?? []
     )
-    return { clusterId, nodeId, problems, warnings, ...sent, metadata: Buffer.concat(metadata) }
+    return { clusterId, nodeId, problems, warnings, isUnconfirmed, ...sent, metadata: Buffer.concat(metadata) }
   })
 
 export interface BackupFolder {

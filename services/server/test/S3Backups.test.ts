@@ -6,14 +6,14 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/TestClock"
 import { S3Backups } from "../src/S3Backups.js"
 
-const chunksOf = (nodeId: number, logBytes = 10, problems?: ReadonlyArray<string>, clusterId = "a") => {
+const chunksOf = (nodeId: number, logBytes = 10, problems?: ReadonlyArray<string>, clusterId = "a", more = {}) => {
   const file = (path: string, bytes: Buffer) => [tarHeader({ path, sizeBytes: bytes.length }, 0), bytes, tarPadding(bytes.length)]
   return [
     ...file("shards/log", Buffer.alloc(logBytes, nodeId)),
     ...file("metadata.snapshot", Buffer.from(`metadata of ${nodeId}`)),
     ...file(
       "backup.json",
-      Buffer.from(JSON.stringify({ format: 1, version: "", nodeId, clusterId, madeAtMs: 0, files: [], problems }))
+      Buffer.from(JSON.stringify({ format: 1, version: "", nodeId, clusterId, madeAtMs: 0, files: [], problems, ...more }))
     ),
     tarEnd
   ]
@@ -49,6 +49,16 @@ it.effect("says what the nodes have found missing in a backup", () =>
     const { backups } = yield* setUp
     const { problems } = yield* backups.upload([Stream.fromIterable(chunksOf(1, 10, ["a segment is damaged"])), archiveOf(2)])
     expect(problems).toEqual(["node 1: a segment is damaged"])
+  })
+)
+
+it.effect("does not replace a confirmed backup by one of a node without a quorum", () =>
+  Effect.gen(function* () {
+    const { backups } = yield* setUp
+    yield* backups.upload([archiveOf(1)])
+    yield* TestClock.adjust("1 hour")
+    const { name } = yield* backups.upload([Stream.fromIterable(chunksOf(1, 10, undefined, "a", { isUnconfirmed: true }))])
+    expect(yield* backups.prune(1, name)).toEqual([])
   })
 )
 

@@ -27,13 +27,14 @@ const verdictOn = (group: ShardGroup, { after, before, hasQuorum, nodeIds, pause
   if (isNew) return "current"
   const included = replicas.filter((nodeId) => nodeIds.includes(nodeId))
   if (included.length === 0) return "absent"
+  if (!hasQuorum) return "unconfirmed"
   // The only replica takes part in every write, so the pause of its engines is enough.
   if (replicas.length === 1) return groupOf(before, groupId)?.revision === group.revision ? "current" : "behind"
-  if (!hasQuorum || isOffline(after, group)) return "unconfirmed"
+  if (isOffline(after, group)) return "unconfirmed"
   const caughtUp = paused.find((one) => one.groupId === groupId && one.epoch === epoch)?.caughtUp ?? []
-  // A restore uses a replica that is out of sync only if it has no other.
+  // A restore prefers only the replicas that the metadata list as in sync.
   const preferred = included.filter((nodeId) => nodeId === primary || inSync.includes(nodeId))
-  if ((preferred.length > 0 ? preferred : included).every((nodeId) => caughtUp.includes(nodeId))) return "current"
+  if (preferred.length > 0 && preferred.every((nodeId) => caughtUp.includes(nodeId))) return "current"
   return isEveryNodeAtLeast(after, backupCallsSince) ? "behind" : "unconfirmed"
 }
 
@@ -44,6 +45,7 @@ export const checkCapture = (capture: Capture): BackupFindings => {
     return groupIds.length === 0 ? [] : [describe(`shard group ${groupIds.join(", ")}`)]
   }
   return {
+    isUnconfirmed: verdicts.some(({ verdict }) => verdict === "unconfirmed"),
     problems: report(
       "behind",
       (groups) => `the latest writes to ${groups} may be missing, because a replica was behind or the primary was unavailable`

@@ -93,17 +93,21 @@ const attemptCapture = (
       yield* callAll(nodeIds, (calls) => calls.CaptureBackup({ backupId, pauseId }))
       const isSynced = !metadata.isStale() && (yield* Effect.isSuccess(Effect.timeout(metadata.sync, pauseMsMax)))
       const after = metadata.image()
-      const snapshot = control.exportForBackup?.(nodeIds) ?? control.exportSnapshot
       // An election does not count as the loss of the quorum, so that the capture is repeated after it.
       const hasQuorum = msWithoutQuorum(metadata) === undefined
+      const capture = { nodeIds, before, after, hasQuorum }
+      // A restore must not prefer replicas that may be outdated to the backups of their primaries.
+      const soFar = checkCapture({ ...capture, paused: [...pausedByNode.values()].flat() })
+      const preferredIds = soFar.problems.length === 0 && !soFar.isUnconfirmed ? nodeIds : []
+      const snapshot = control.exportForBackup?.(preferredIds) ?? control.exportSnapshot
       const wasPausedByNode = yield* poll(pausingIds, resume)
 
       const stayedPaused = (nodeId: number) => pausedByNode.has(nodeId) && wasPausedByNode.get(nodeId) === true
       const paused = [...pausedByNode].flatMap(([nodeId, groups]) => (stayedPaused(nodeId) ? groups : []))
-      const { problems, warnings } = checkCapture({ nodeIds, before, after, hasQuorum, paused })
+      const findings = checkCapture({ ...capture, paused })
       const isInTime = nodeIds.every(stayedPaused) && (isSynced || !hasQuorum)
       const late = `the data could not be captured within ${pauseMsMax / 1000} s, so messages that moved at that time may be missing`
-      return { nodeIds, snapshot, findings: { problems: isInTime ? problems : [late], warnings } }
+      return { nodeIds, snapshot, findings: isInTime ? findings : { ...findings, problems: [late] } }
     }).pipe(Effect.onError(() => poll(pausingIds, resume)))
   })
 
