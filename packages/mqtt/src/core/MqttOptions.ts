@@ -87,7 +87,7 @@ export interface MqttOptions {
 
 export const defaultMqttOptions: MqttOptions = {
   nodeName: "effectmq",
-  softwareVersion: "0.7.0",
+  softwareVersion: "0.7.1",
   tenant: "default",
   packetSizeMax: 1024 * 1024,
   userPropertiesMax: defaultPacketLimits.userPropertiesMax,
