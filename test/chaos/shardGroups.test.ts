@@ -5,7 +5,6 @@ import { expect, it } from "vitest"
 import { isFull } from "../support/Full.js"
 import { buildRelease, hasRelease } from "../support/Releases.js"
 import { until } from "../support/Until.js"
-import { RetainedLoad } from "./RetainedLoad.js"
 import { underLoad } from "./underLoad.js"
 
 it("groups with one replica are balanced, drained and then replicated", async () => {
@@ -80,35 +79,5 @@ it.runIf(isFull && hasRelease("8e6e543"))(
       () => cluster.node(1).kill9(),
       () => load.verify()
     )
-  }
-)
-
-it.runIf(isFull && hasRelease("2d22d7e"))(
-  "a replicated cluster of 0.6.0 is upgraded node by node, with a failover while both releases run",
-  { timeout: 900_000 },
-  async () => {
-    const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, bin: await buildRelease("2d22d7e") })
-    const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
-    for (const nodeId of cluster.nodeIds) {
-      const node = cluster.node(nodeId)
-      await settled()
-      await retained.progress()
-      node.bin = undefined
-      await without(
-        nodeId,
-        () => node.stop(),
-        () => node.start()
-      )
-      await settled()
-      const other = (nodeId % 3) + 1
-      await without(
-        other,
-        () => cluster.node(other).kill9(),
-        () => cluster.node(other).start()
-      )
-    }
-    await settled()
-    await retained.verify()
-    await load.verify()
   }
 )

@@ -4,21 +4,28 @@
  *   --suite cluster        a Raft group (cluster), the metadata of a cluster (metadata), a broker that crashes (node; with Kafka clients: kafka),
  *                          the server's cluster with clients of all protocols (server),
  *                          a replicated shard group (journal), a cluster with transactional Kafka clients (transactions),
- *                          three brokers with MQTT clients (broker), a queue of AMQP on a failing disk (queue), or each of them in turn (all)
+ *                          three brokers with MQTT clients (broker), a queue of AMQP on a failing disk (queue), or each of them in turn (all);
+ *                          several are separated by commas
  *   --seed 7               one seed, with its trace when it fails
  *   --seeds 500            so many, from --from on (1)
  *   --nodes 3              only such whose cluster has so many nodes from beginning to end
  *   --seconds 60           no new ones after so long
  *   --jobs 2               processes at once (the number of cores)
  *   --trace 200            lines of the trace of a seed that fails (40), or of --seed in any case
- *   --json path            what came out, for other programs
+ *   --json path            the results of the seeds that ran now, for other programs
+ *   --resume               leaves out the seeds that passed in earlier runs
+ *   --results folder       where results are kept for --resume (below node_modules/.cache)
+ *
+ * A run ends, also when it is interrupted, with a list of the seeds that failed and of those that were not run.
  */
 import { type ChildProcess, fork } from "node:child_process"
-import { writeFileSync } from "node:fs"
+import { createHash } from "node:crypto"
+import { readFileSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
+import { RunResults } from "../support/RunResults.mjs"
 import { hasNodes, type Ran, runSeed, type SuiteName, suites } from "./Suites.js"
 
 interface Order {
@@ -33,7 +40,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`)
 
 const usage = (problem: string): never => {
   say(
-    `${problem}\nusage: npm run sim -- [--suite ${Object.keys(suites).join("|")}|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path]`
+    `${problem}\nusage: npm run sim -- [--suite ${Object.keys(suites).join("|")}|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path] [--resume] [--results folder]`
   )
   process.exit(2)
 }
@@ -46,6 +53,21 @@ const work = (): void => {
   process.on("disconnect", () => process.exit(0))
 }
 
+const itemOf = (suite: SuiteName, seed: number): string => `${suite} ${seed}`
+
+/** The result of a seed whose simulation threw or ran out of memory. The worker has printed the cause. */
+const crashed = (seed: number, how: number | string | null): Ran => ({
+  seed,
+  faults: [`the worker ended with ${how}`],
+  trace: [],
+  traceHash: "",
+  simulatedMs: 0,
+  cpuSeconds: 0,
+  begunAtMs: Date.now(),
+  endedAtMs: Date.now(),
+  stats: {}
+})
+
 const optionsOf = (args: ReadonlyArray<string>) => {
   const text = { type: "string" } as const
   const names = {
@@ -57,8 +79,10 @@ const optionsOf = (args: ReadonlyArray<string>) => {
     seconds: text,
     jobs: text,
     trace: text,
-    json: text
-  }
+    json: text,
+    resume: { type: "boolean" },
+    results: text
+  } as const
   try {
     return parseArgs({ args: [...args], options: names }).values
   } catch (error) {
@@ -99,7 +123,8 @@ const lead = async (): Promise<void> => {
     "--initial-old-space-size=1000",
     "--no-flush-bytecode"
   ]
-  const start = () => fork(fileURLToPath(import.meta.url), ["worker"], { execArgv })
+  const bundle = fileURLToPath(import.meta.url)
+  const workers = new Set<ChildProcess>()
 
   const seedsOf = (suite: SuiteName): Array<number> => {
     const nodes = options.nodes === undefined ? undefined : number("nodes", 3)
@@ -110,29 +135,56 @@ const lead = async (): Promise<void> => {
     return seeds.length > 0 ? seeds : usage(`no seed of ${suite} has ${nodes} nodes from beginning to end`)
   }
 
-  const runSuite = async (suite: SuiteName): Promise<ReadonlyArray<Ran>> => {
-    const seeds = seedsOf(suite)
+  const names = Object.keys(suites) as ReadonlyArray<SuiteName>
+  const chosen = (options.suite ?? "cluster")
+    .split(",")
+    .flatMap((wanted) =>
+      wanted === "all" ? names : (names.find((name) => name === wanted) ?? usage(`there is no suite ${wanted}`))
+    )
+  const seedsBySuite = new Map(chosen.map((suite) => [suite, seedsOf(suite)]))
+  const results = new RunResults({
+    folder: options.results ?? fileURLToPath(new URL("../effectmq-results/sim", import.meta.url)),
+    code: createHash("sha256").update(readFileSync(bundle)).digest("hex"),
+    items: [...seedsBySuite].flatMap(([suite, seeds]) => seeds.map((seed) => itemOf(suite, seed))),
+    isResumed: options.resume === true
+  })
+
+  const finish = (exitCode: number): void => {
+    for (const worker of workers) worker.removeAllListeners().kill("SIGKILL")
+    process.stdout.write(`${results.summary()}\n`, () => process.exit(exitCode))
+  }
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => finish(130))
+
+  const runSuite = async (suite: SuiteName, seeds: Array<number>): Promise<ReadonlyArray<Ran>> => {
     const all: Array<Ran> = []
     const startedMs = Date.now()
-    const runOn = (worker: ChildProcess): Promise<void> =>
-      new Promise((resolve, reject) => {
-        let seed: number | undefined
-        const next = () => {
-          seed = Date.now() < untilMs ? seeds.shift() : undefined
-          if (seed === undefined) {
-            worker.disconnect()
-            resolve()
-          } else worker.send({ suite, seed } satisfies Order)
-        }
-        worker.on("message", (ran: Ran) => {
-          all.push(ran)
-          report(suite, ran)
-          next()
-        })
-        worker.on("exit", (code, signal) => reject(new Error(`the worker for seed ${seed} ended with ${code ?? signal}`)))
-        next()
+    const take = () => (Date.now() < untilMs ? seeds.shift() : undefined)
+    const record = (ran: Ran): void => {
+      all.push(ran)
+      results.record(itemOf(suite, ran.seed), { failures: ran.faults.slice(0, 1) })
+      report(suite, ran)
+    }
+    /** Runs seeds in one worker until none is left. A worker that dies fails its seed and is replaced. */
+    const runWorker = (done: () => void): void => {
+      let seed = take()
+      if (seed === undefined) return done()
+      const worker = fork(bundle, ["worker"], { execArgv })
+      workers.add(worker)
+      worker.on("message", (ran: Ran) => {
+        record(ran)
+        seed = take()
+        if (seed === undefined) worker.disconnect()
+        else worker.send({ suite, seed } satisfies Order)
       })
-    await Promise.all(Array.from({ length: jobs }, () => runOn(start())))
+      worker.on("exit", (code, signal) => {
+        workers.delete(worker)
+        if (seed !== undefined) record(crashed(seed, code ?? signal))
+        runWorker(done)
+      })
+      worker.send({ suite, seed } satisfies Order)
+    }
+    await Promise.all(Array.from({ length: jobs }, () => new Promise<void>(runWorker)))
+    if (all.length === 0) return all
 
     const failed = all.filter(({ faults }) => faults.length > 0)
     const simulatedHours = all.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000
@@ -140,18 +192,16 @@ const lead = async (): Promise<void> => {
     const perCpuSecond = (simulatedHours * 3600) / all.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0)
     const speed = `${simulatedHours.toFixed(2)} simulated hours in ${wallSeconds.toFixed(0)} s, ${perCpuSecond.toFixed(0)} simulated seconds per CPU second`
     say(`${suite}: ${all.length} seeds, ${failed.length} failed; ${speed}`)
-    if (failed.length > 0) say(`failed: ${failed.map(({ seed }) => seed).join(" ")}`)
     return all
   }
 
-  const wanted = options.suite ?? "cluster"
-  const names = Object.keys(suites) as ReadonlyArray<SuiteName>
-  const chosen = wanted === "all" ? names : names.filter((name) => name === wanted)
-  if (chosen.length === 0) usage(`there is no suite ${wanted}`)
   const all: Array<Ran> = []
-  for (const suite of chosen) all.push(...(await runSuite(suite)))
+  for (const [suite, seeds] of seedsBySuite) {
+    const pending = seeds.filter((seed) => results.isPending(itemOf(suite, seed)))
+    all.push(...(await runSuite(suite, pending)))
+  }
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(all.map(({ trace, ...ran }) => ran)))
-  process.exit(all.some(({ faults }) => faults.length > 0) ? 1 : 0)
+  finish(all.some(({ faults }) => faults.length > 0) ? 1 : 0)
 }
 
 if (process.argv[2] === "worker") work()

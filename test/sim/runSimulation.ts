@@ -12,7 +12,7 @@ import type { Ran, SuiteName } from "./Suites.js"
 
 const main = fileURLToPath(new URL("main.mjs", import.meta.url))
 
-/** Returns the output and the result of each seed. Rejects if the run ends without results, as it does when a simulation throws. */
+/** Returns the output and the result of each seed. Rejects if the run ends without results, as it does for a wrong option. */
 export const runSimulation = async (
   ...args: ReadonlyArray<string>
 ): Promise<{ readonly output: string; readonly ran: ReadonlyArray<Ran> }> => {
@@ -20,7 +20,7 @@ export const runSimulation = async (
   const json = join(folder, "ran.json")
   try {
     const output = await new Promise<string>((resolve) => {
-      const words = ["--enable-source-maps", main, ...args, "--json", json]
+      const words = ["--enable-source-maps", main, ...args, "--json", json, "--results", folder]
       execFile(process.execPath, words, { maxBuffer: 1 << 26 }, (_, stdout, stderr) => resolve(stdout + stderr))
     })
     if (!existsSync(json)) throw new Error(`npm run sim -- ${args.join(" ")} ended without results:\n${output}`)

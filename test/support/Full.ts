@@ -19,6 +19,7 @@ export const safety = [
   "test/chaos/compoundFaults.test.ts",
   "test/chaos/formerLeader.test.ts",
   "test/chaos/replicatedTopics.test.ts",
+  "test/chaos/rollingUpgrade.test.ts",
   "test/sim/Mutants.test.ts",
   "test/sim/NodeMutants.test.ts"
 ]
@@ -52,6 +53,7 @@ export const longest = [
   "test/chaos/replicatedTopics.test.ts",
   "test/chaos/reusedNames.test.ts",
   "test/chaos/roles.test.ts",
+  "test/chaos/rollingUpgrade.test.ts",
   "test/chaos/rules.test.ts",
   "test/chaos/schemaDeadLetters.test.ts",
   "test/chaos/shardGroups.test.ts",

@@ -141,8 +141,7 @@ it.each(Array.from({ length: sized({ test: 15, full: 100 }) }, (_, index) => ind
     // Kafka lists aborted ranges in the order of their markers. EffectMQ must list the same ranges by first offset.
     const sorted = (list: string) => String(list.split(",").sort((left, right) => Number(left) - Number(right)))
     const kafka = unsorted.map((line) => line.replace(/(?<="aborted":\[)[^\]]*/, sorted))
-    const end = ours.findIndex((line, at) => line !== kafka[at]) + 1
-    expect(ours.slice(Math.max(0, end - 12), end)).toEqual(kafka.slice(Math.max(0, end - 12), end))
+    expect(ours).toEqual(kafka)
   }
 )
 

@@ -1,0 +1,47 @@
+/**
+ * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
+ * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost.
+ */
+import { expect, it } from "vitest"
+import { isFull } from "../support/Full.js"
+import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
+import { RetainedLoad } from "./RetainedLoad.js"
+import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
+
+const upgrade = async (version: string, options: Pick<LoadedClusterOptions, "bin" | "settings">) => {
+  const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, ...options })
+  const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
+  for (const nodeId of cluster.nodeIds) {
+    const node = cluster.node(nodeId)
+    await settled()
+    await retained.progress()
+    expect((await cluster.call(nodeId, "GET", "status")).body).toMatchObject({ version })
+    node.bin = undefined
+    await without(
+      nodeId,
+      () => node.stop(),
+      () => node.start()
+    )
+    await settled()
+    const other = (nodeId % 3) + 1
+    await without(
+      other,
+      () => cluster.node(other).kill9(),
+      () => cluster.node(other).start()
+    )
+  }
+  await settled()
+  await retained.verify()
+  await load.verify()
+}
+
+it.runIf(hasRelease("e605bd8f"))("a cluster of 0.7.0 is upgraded, with failovers while both releases run", async () => {
+  const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
+  await upgrade("0.7.0", { bin: await bundleRelease("e605bd8f"), settings })
+})
+
+it.runIf(isFull && hasRelease("2d22d7e"))(
+  "a cluster of 0.6.0 is upgraded, with failovers while both releases run",
+  { timeout: 900_000 },
+  async () => upgrade("0.6.0", { bin: await buildRelease("2d22d7e") })
+)
