@@ -34,7 +34,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   client: ["schemas", "storage"],
   export: ["schemas", "storage", "metadata", "topics", "admin", "registry"],
   rules: [...waist, "metadata", "admin", "registry", "export"],
-  testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster"],
+  testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster", "kafka"],
   server: [...waist, "client", "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp", "rocketmq"],
   cli: ["bytes", "schemas", "server"],
   operator: ["schemas"],
