@@ -2,6 +2,7 @@
  * Applications with unchanged client libraries in a simulated cluster: see docs/tutorials/simulation.md.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { stat } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -12,6 +13,7 @@ import { simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import { type ApplicationScenario, type ProcessFault, processFaultsOf } from "@effectmq/testing/ProcessFault"
 import amqp from "amqplib"
 import * as Effect from "effect/Effect"
+import { Kafka, logLevel, Partitioners } from "kafkajs"
 import mqtt from "mqtt"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { realClients } from "./realClients.js"
@@ -36,7 +38,12 @@ it("kafkajs, MQTT.js, amqplib and rhea lose nothing under faults, and a seed run
   expect(first.violations).toEqual([])
   expect(second.trace).toEqual(first.trace)
   expect(second.traceHash).toBe(first.traceHash)
-  for (const line of [/Fetch kafkajs-\d/, /PUBLISH #\d+ mqttjs mqttjs-\d/, /basic.deliver #\d+ amqplib-\d/, /transfer rhea-\d/])
+  for (const line of [
+    /Fetch response kafkajs \[\d\] offset \d+: kafkajs-\d/,
+    /PUBLISH #\d+ mqttjs mqttjs-\d/,
+    /basic.deliver #\d+ amqplib: amqplib-\d/,
+    /transfer rhea-\d/
+  ])
     expect(first.trace.join("\n")).toMatch(new RegExp(`-consumer <- node 1: ${line.source}`))
 })
 
@@ -116,6 +123,29 @@ describe("a fault of a process", () => {
   })
 })
 
+it("the trace has the topics, partitions, offsets and error codes of Kafka", async () => {
+  const { trace, violations } = await simulate(({ kafkaBrokers }) => {
+    const job = async () => {
+      const kafka = new Kafka({ brokers: kafkaBrokers, logLevel: logLevel.NOTHING })
+      const [admin, producer] = [kafka.admin(), kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })]
+      await admin.createTopics({ topics: [{ topic: "bills", configEntries: [{ name: "max.message.bytes", value: "1024" }] }] })
+      await producer.connect()
+      for (const value of ["first", "second", "x".repeat(2000)])
+        await producer.send({ topic: "bills", messages: [{ value }] }).catch(() => {})
+    }
+    return { workload: { job }, goals: { always: () => true } }
+  })
+  expect(violations).toEqual([])
+  expect(trace.flatMap((line) => /job .. node 1: (Produce.{0,40})/.exec(line)?.[1] ?? [])).toEqual([
+    "Produce bills [0] records: first",
+    "Produce response bills [0] offset 0",
+    "Produce bills [0] records: second",
+    "Produce response bills [0] offset 1",
+    expect.stringMatching(/^Produce bills \[0\] records: x+$/),
+    "Produce response bills [0] MESSAGE_TOO_LARGE"
+  ])
+})
+
 describe("a run does not pass", () => {
   const connect = () => mqtt.connectAsync("mqtt://localhost")
   const publish = async () => (await connect()).publishAsync("t", "x", { qos: 1 })
@@ -159,10 +189,11 @@ describe("a run does not pass", () => {
       { workload: { late: () => publish().then(() => void sleep(100).then(() => JSON.parse("{"))) }, goals },
       'the job "late" had returned, and then it exited because of SyntaxError'
     ],
+    ["after real I/O", { workload: { reader: () => stat(".") }, goals }, "real I/O in a simulation: reader used the file system"],
     [
-      "after real I/O",
-      { workload: { web: () => fetch("http://localhost:1/") }, goals },
-      "real I/O in a simulation: web called fetch"
+      "after a call to a port on which no process ever listens",
+      { workload: { web: () => fetch("http://localhost:1234/").catch(publish) }, goals },
+      "real I/O in a simulation: web connected to localhost:1234, on which no process has listened"
     ]
   ])("%s", async (_, parts, reason) => {
     expect((await simulate(() => parts)).violations.join()).toContain(reason)
@@ -189,7 +220,12 @@ it("a failure shrinks to one fault, can be replayed, and has a timeline", async 
   )
   expect((await failure(first.replay)).outcome.traceHash).toBe(first.outcome.traceHash)
   const page = readFileSync(first.timelinePath, "utf8")
-  for (const text of ["kill of worker for 20 ms", "basic.deliver #1 &#60;b&#62;0", "handled.update(", "node 1 serves"])
+  for (const text of [
+    "kill of worker for 20 ms",
+    "basic.deliver #1 q: &#60;b&#62;0",
+    "handled.update(&#34;&#60;b&#62;0&#60;/b&#62;&#34;) = 1",
+    "node 1 serves"
+  ])
     expect(page).toContain(text)
   expect(page).not.toMatch(/<b>\d|<script|src=|https?:/)
   await expect(checkApplication(Presets.simulated(), counting("ack first"), { replay: "7" })).rejects.toThrow("is not a replay")

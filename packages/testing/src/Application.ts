@@ -7,6 +7,9 @@ import type { Scope } from "effect/Scope"
 /** The entry point of a process. It runs again after every crash. */
 export type Main = Effect<unknown, unknown, Scope> | (() => unknown)
 
+/** Environment variables by name. */
+export type Variables = Readonly<Record<string, string | undefined>>
+
 /** It holds by returning true, or by being an assertion that does not throw. It must not be asynchronous. */
 export type Condition = () => boolean | void
 
@@ -49,6 +52,8 @@ export interface ApplicationParts {
   readonly processes?: Readonly<Record<string, Main>>
   /** Jobs, by name. Each is restarted until its `Main` has returned once. The goals are checked only after all of them have returned. */
   readonly workload?: Readonly<Record<string, Main>>
+  /** What each process finds in `process.env` at every start, in addition to the variables of the test. A function receives the name of the process. */
+  readonly env?: Variables | ((process: string) => Variables)
   /** By name. They must hold after every step of every process. */
   readonly invariants?: Readonly<Record<string, Condition>>
   /** By name, at least one. They must all be met after the faults have ended. */

@@ -4,7 +4,10 @@
 import { type Scenario, scenarioOf } from "./Scenario.js"
 import { SeededRandom } from "./SeededRandom.js"
 
-export const processFaultKinds = ["kill", "powerLoss", "pause", "isolate", "disconnect"] as const
+const suddenKinds = ["kill", "powerLoss", "pause", "isolate", "disconnect"] as const
+
+/** `terminate` is a graceful stop: SIGTERM, and a kill if the process is still running ten seconds later. */
+export const processFaultKinds = [...suddenKinds, "terminate"] as const
 
 /**
  * `sent`: the process has sent a message, an acknowledgement or a commit, and has no answer yet. `received`: a message has just reached it.
@@ -33,10 +36,9 @@ export interface ApplicationScenario extends Scenario {
 
 export const processFaultsOf = (seed: number): ReadonlyArray<ProcessFault> => {
   const random = new SeededRandom(seed, 20)
-  return Array.from({ length: random.int(5, 10) }, (): ProcessFault => {
+  const draw = (kind: ProcessFaultKind): ProcessFault => {
     const fault = {
-      // Kills are the most frequent, because they find the most bugs.
-      kind: random.chance(0.3) ? "kill" : random.pick(processFaultKinds),
+      kind,
       afterMs: random.pick([50, 300, 1000, 2500]),
       durationMs: random.pick([20, 500, 2000, 5000])
     }
@@ -45,7 +47,10 @@ export const processFaultsOf = (seed: number): ReadonlyArray<ProcessFault> => {
     const at = random.pick(processMoments)
     // Not every process writes to a table.
     return at === "writing" || at === "written" ? { ...fault, at } : { ...fault, process, at }
-  })
+  }
+  // Kills are the most frequent, because they find the most bugs.
+  const sudden = Array.from({ length: random.int(5, 10) }, () => draw(random.chance(0.3) ? "kill" : random.pick(suddenKinds)))
+  return [...sudden, ...Array.from({ length: random.int(0, 2) }, () => draw("terminate"))]
 }
 
 const allRoles = ["meta", "journal", "broker"] as const

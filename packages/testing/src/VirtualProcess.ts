@@ -9,6 +9,7 @@
  * - Immediates run first in, first out; timers by the time they are due, which its own rate of time decides. Which of both kinds
  *   comes first is drawn, where the world draws.
  */
+import { AsyncResource } from "node:async_hooks"
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -230,7 +231,7 @@ export class VirtualProcess implements Running {
   // --- what it schedules
 
   immediate(task: () => void): VirtualTimer {
-    const timer = new VirtualTimer(0, this.sequence++, task, 0, false, this)
+    const timer = new VirtualTimer(0, this.sequence++, this.inContext(task), 0, false, this)
     if (this.alive) this.immediates.push(timer)
     return timer
   }
@@ -258,8 +259,15 @@ export class VirtualProcess implements Running {
     return new Promise((resolve) => this.push(ms, resolve, false))
   }
 
+  /** As in Node, a task that an application schedules for itself sees the `AsyncLocalStorage` of the code that scheduled it. */
+  private inContext(task: () => void): () => void {
+    if (this.supervisor === undefined || this.world.current !== this) return task
+    const resource = new AsyncResource("SimulatedTimer")
+    return () => resource.runInAsyncScope(task)
+  }
+
   private push(waitMs: number, task: () => void, repeats: boolean): VirtualTimer {
-    const timer = new VirtualTimer(this.localMs + waitMs, this.sequence++, task, waitMs, repeats, this)
+    const timer = new VirtualTimer(this.localMs + waitMs, this.sequence++, this.inContext(task), waitMs, repeats, this)
     if (this.alive) this.timers.push(timer)
     return timer
   }

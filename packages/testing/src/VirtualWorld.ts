@@ -110,9 +110,14 @@ export class VirtualWorld implements Surroundings {
 
   /** One line of the trace; part of the trace hash. */
   note(text: string): void {
+    this.record(text)
+    for (let index = 0; index < text.length; index++) this.mix(text.charCodeAt(index))
+  }
+
+  /** One line of the trace that may differ between two runs of a seed, and so is not part of the trace hash. */
+  record(text: string): void {
     this.trace.push(`${(this.nowMs / 1000).toFixed(4).padStart(9)} ${text}`)
     if (this.trace.length > traceLinesMax) this.trace.splice(0, traceLinesMax / 2)
-    for (let index = 0; index < text.length; index++) this.mix(text.charCodeAt(index))
   }
 
   /** Stops the run: `run` fails with this. */

@@ -3,7 +3,7 @@
  */
 import { exec } from "node:child_process"
 import { pbkdf2, pbkdf2Sync } from "node:crypto"
-import { lookup } from "node:dns"
+import { lookup } from "node:dns/promises"
 import { EventEmitter } from "node:events"
 import fs from "node:fs"
 import net from "node:net"
@@ -18,40 +18,10 @@ import zlib from "node:zlib"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { Main } from "../src/Application.js"
-import { ApplicationProcess } from "../src/internal/application/ApplicationProcess.js"
-import { Sandbox } from "../src/internal/application/Sandbox.js"
-import { SimulatedNetwork } from "../src/SimulatedNetwork.js"
-import { VirtualWorld } from "../src/VirtualWorld.js"
+import type { VirtualWorld } from "../src/VirtualWorld.js"
+import { simulateJob as simulate } from "./simulateJob.js"
 
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)]
-
-/** Runs one job, by default for ten simulated seconds. */
-const simulate = async (main: Main | ((world: VirtualWorld) => unknown), seconds = 10) => {
-  const world = new VirtualWorld({ seed: 1 })
-  const violations: Array<string> = []
-  const violation = (text: string) => void violations.push(text)
-  const around = {
-    world,
-    network: new SimulatedNetwork(world),
-    violation,
-    count: () => {},
-    onMoment: () => {},
-    mayFaultsCome: () => false
-  }
-  const job = new ApplicationProcess("job", Effect.isEffect(main) ? (main as Main) : () => main(world), true, around)
-  const sandbox = new Sandbox({ world, violation, connect: () => false, afterTask: () => world.isHeld || job.exitIfIdle() })
-  await world.run(async () => {
-    sandbox.install()
-    sandbox.confine(job)
-    job.start()
-    await world.sleep(seconds * 1000 - 1)
-  })
-  return {
-    violations,
-    isDone: job.isDone,
-    lines: world.trace.map((line) => line.trim()).filter((line) => !/starts|finished/.test(line))
-  }
-}
 
 describe("time", () => {
   it("is simulated for Node's own timers", async () => {
@@ -148,11 +118,11 @@ describe("real I/O is an error", () => {
   it.each<readonly [string, Main, string]>([
     ["reading a file", () => fs.promises.stat("."), "used the file system"],
     ["writing a file", () => fs.writeFileSync(path, ""), "used the file system"],
-    ["a connection to another service", () => net.connect(5432, "localhost"), "connected to localhost:5432"],
+    ["a connection to a Unix socket", () => net.connect(path), `connected to localhost:${path}`],
     ["TLS", () => tls.connect(8883, "localhost"), "TLS and WebSocket are not simulated"],
-    ["fetch", () => fetch("http://localhost:1/"), "called fetch"],
-    ["a server", () => net.createServer().listen(0, "127.0.0.1"), "listened on a port"],
-    ["DNS", () => lookup("localhost", () => {}), "looked a name up"],
+    ["fetch with TLS", () => fetch("https://localhost:8883/"), "TLS and WebSocket are not simulated"],
+    ["a server on a Unix socket", () => net.createServer().listen(path), "which is not a TCP port"],
+    ["DNS", () => lookup("localhost"), "looked a name up"],
     ["a child process", () => exec("true"), "started a process"],
     ["the thread pool", () => pbkdf2("a", "b", 1, 4, "sha256", () => {}), "Use its synchronous form"]
   ])("%s", async (_, main, text) => {

@@ -1,24 +1,30 @@
 /**
  * One process of an application, with the supervisor that restarts it.
  *
- * It behaves as a Node program does: an uncaught exception or an unhandled rejection ends it, and so does having no connection and no timer
- * left. A failed assertion is not a crash: it fails the run.
+ * It behaves as a Node program does. Unless it has a handler for them, an uncaught exception, an unhandled rejection and a signal end it.
+ * So does having no connection, no server and no timer left. A failed assertion is not a crash: it fails the run.
  */
+import { constants } from "node:os"
+import hostProcess from "node:process"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Runtime from "effect/Runtime"
-import type { Main } from "../../Application.js"
+import type { Main, Variables } from "../../Application.js"
 import type { ProcessMoment } from "../../ProcessFault.js"
 import type { SimulatedNetwork } from "../../SimulatedNetwork.js"
 import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { VirtualWorld } from "../../VirtualWorld.js"
-import type { Described, Direction } from "./describeTraffic.js"
-import type { SimulatedSocket, SocketOwner } from "./SimulatedSocket.js"
+import type { Described, Direction } from "./Described.js"
+import { ProcessState } from "./ProcessState.js"
+import type { ServerOwner, SimulatedServer } from "./SimulatedServer.js"
+import type { SimulatedSocket } from "./SimulatedSocket.js"
 
 export interface ProcessSurroundings {
   readonly world: VirtualWorld
   readonly network: SimulatedNetwork
+  /** What the process finds in its environment, in addition to the variables of the test. */
+  readonly variables?: Variables | undefined
   violation(text: string): void
   count(what: string): void
   mayFaultsCome(): boolean
@@ -26,6 +32,10 @@ export interface ProcessSurroundings {
 }
 
 const restartMs = 1_000
+/** The time between SIGTERM and SIGKILL, as with `docker stop`. */
+const graceMs = 10_000
+/** A Node process survives these signals without a handler. */
+const ignoredSignals: ReadonlyArray<NodeJS.Signals> = ["SIGCHLD", "SIGCONT", "SIGPIPE", "SIGURG", "SIGUSR1", "SIGWINCH"]
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? `${error.name}: ${error.message}` : String(error))
 
@@ -38,11 +48,14 @@ const assertionIn = (error: unknown, depth = 0): Error | undefined => {
   return assertionIn(Runtime.isFiberFailure(error) ? Cause.squash(error[Runtime.FiberFailureCauseId]) : error.cause, depth + 1)
 }
 
-export class ApplicationProcess implements SocketOwner {
+export class ApplicationProcess implements ServerOwner {
   readonly world: VirtualWorld
   readonly network: SimulatedNetwork
   readonly process: VirtualProcess
   readonly sockets = new Set<SimulatedSocket>()
+  readonly serversByPort = new Map<number, SimulatedServer>()
+  /** Each start replaces it. */
+  state: ProcessState
   /** A job whose `Main` has returned. */
   isDone = false
   hasReachedCluster = false
@@ -50,6 +63,12 @@ export class ApplicationProcess implements SocketOwner {
   hasWorked = false
   /** A job that returned with an open connection, which a fault may still break. */
   private isExposed = false
+  /** The fault `terminate` has sent it SIGTERM, and will restart it. */
+  private isStopping = false
+  private isExiting = false
+  /** It has been idle since it emitted `beforeExit`. */
+  private hasEmittedBeforeExit = false
+  private readonly variables: Variables
   private exits = 0
   private lastExit = ""
 
@@ -63,6 +82,8 @@ export class ApplicationProcess implements SocketOwner {
     this.network = around.network
     this.process = around.world.process(name)
     this.process.kill()
+    this.variables = { ...hostProcess.env, ...around.variables }
+    this.state = this.newState()
   }
 
   /** How it has ended by itself, for the message of a failure. */
@@ -76,6 +97,8 @@ export class ApplicationProcess implements SocketOwner {
     if (process.alive || this.isDone) return
     this.closeSockets()
     process.revive()
+    this.state = this.newState()
+    this.isStopping = this.isExiting = this.hasEmittedBeforeExit = false
     this.log("starts")
     const { incarnation } = process
     const run = async () => {
@@ -92,7 +115,7 @@ export class ApplicationProcess implements SocketOwner {
       () =>
         void run().then(
           ifCurrent(() => this.returned()),
-          ifCurrent((error) => this.crash(error))
+          ifCurrent((error) => this.crash(error, "unhandledRejection"))
         )
     )
   }
@@ -100,18 +123,58 @@ export class ApplicationProcess implements SocketOwner {
   /** After a power loss, the brokers learn that its connections are gone only when it starts again. */
   kill(how: "kill" | "powerLoss"): void {
     this.process.kill()
+    this.state.flush()
+    this.serversByPort.clear()
     if (how === "kill") this.closeSockets()
   }
 
-  crash(error: unknown): void {
+  /** Sends SIGTERM, and kills the process if it outlasts the grace period. Resolves in the driver when the process is gone. */
+  terminate(): Promise<void> {
+    const { root } = this.world
+    this.isStopping = true
+    this.signal("SIGTERM")
+    return new Promise((resolve) => {
+      const timer = root.timer(() => this.exit(`it was still running ${graceMs / 1000} seconds after SIGTERM`), graceMs, false)
+      this.process.whenGone(() => {
+        timer.cancelled = true
+        root.post(resolve)
+      })
+    })
+  }
+
+  signal(name: NodeJS.Signals): void {
+    if (name === "SIGKILL") return this.dieOf(name)
+    this.process.post(() => {
+      if (!this.state.handlers.emit(name, name, constants.signals[name]) && !ignoredSignals.includes(name)) this.dieOf(name)
+    })
+  }
+
+  /** As in Node, the handlers of `exit` do not run. */
+  dieOf(signal: NodeJS.Signals): void {
+    this.exit(`of ${signal}`)
+  }
+
+  crash(error: unknown, origin: NodeJS.UncaughtExceptionOrigin = "uncaughtException"): void {
     if (!this.process.alive) return
     const assertion = assertionIn(error)
-    if (assertion !== undefined) this.around.violation(`an assertion failed in ${this.name}: ${assertion.message}`)
-    else this.fail(`of ${messageOf(error)}`)
+    if (assertion !== undefined) return this.around.violation(`an assertion failed in ${this.name}: ${assertion.message}`)
+    const { handlers } = this.state
+    try {
+      if (origin === "unhandledRejection" && handlers.emit(origin, error, Promise.resolve())) return
+      handlers.emit("uncaughtExceptionMonitor", error, origin)
+      if (handlers.emit("uncaughtException", error, origin)) return
+    } catch (thrown) {
+      handlers.removeAllListeners(origin === "unhandledRejection" && handlers.listenerCount(origin) > 0 ? origin : undefined)
+      return this.crash(thrown)
+    }
+    this.emitExit(1)
+    this.fail(`of ${messageOf(error)}`)
   }
 
   /** `process.exit`. */
   exitWith(code: number): void {
+    if (!this.process.alive) return
+    this.emitExit(code)
     if (code !== 0) return this.fail(`it called process.exit(${code})`)
     this.returned()
     this.exit("it called process.exit(0)")
@@ -119,11 +182,28 @@ export class ApplicationProcess implements SocketOwner {
 
   /** Called after each of its tasks. */
   exitIfIdle(): void {
-    if (this.sockets.size === 0 && !this.process.hasWork) this.exit("it had no connection and no timer left")
+    const { process, serversByPort, sockets, state } = this
+    const handles = [...sockets, ...serversByPort.values()]
+    if (handles.some(({ isReferenced }) => isReferenced) || process.hasWork) {
+      this.hasEmittedBeforeExit = false
+      return
+    }
+    const reason = "it had no connection and no timer left"
+    const code = () => Number(hostProcess.exitCode ?? 0)
+    // The handlers must run in a task of the process.
+    if (!this.hasEmittedBeforeExit && state.handlers.listenerCount("beforeExit") > 0) {
+      this.hasEmittedBeforeExit = true
+      process.post(() => state.handlers.emit("beforeExit", code()))
+    } else if (state.handlers.listenerCount("exit") > 0) {
+      process.post(() => {
+        this.emitExit(code())
+        this.exit(reason)
+      })
+    } else this.exit(reason)
   }
 
-  observe(direction: Direction, nodeId: number, { isMessage, text }: Described): void {
-    this.world.note(`${this.name} ${direction === "sent" ? "->" : "<-"} node ${nodeId}: ${text}`)
+  observe(direction: Direction, peerName: string, { isMessage, text }: Described): void {
+    this.world.note(`${this.name} ${direction === "sent" ? "->" : "<-"} ${peerName}: ${text}`)
     if (!isMessage) return
     this.hasWorked = true
     this.around.count(`application messages ${direction}`)
@@ -134,8 +214,24 @@ export class ApplicationProcess implements SocketOwner {
     this.world.note(`${this.name}: ${text}`)
   }
 
+  /** Loggers print process ids, host names and paths, so the output is not part of the trace hash. */
+  private newState(): ProcessState {
+    return new ProcessState({ ...this.variables }, (text) => this.world.record(`${this.name}: ${text}`))
+  }
+
+  private emitExit(code: number): void {
+    if (this.isExiting) return
+    this.isExiting = true
+    try {
+      this.state.handlers.emit("exit", code)
+    } catch (error) {
+      if (this.process.alive) this.log(`a handler of exit has thrown ${messageOf(error)}`)
+    }
+  }
+
+  /** A job that returns after SIGTERM may have given up its work, so it runs again. */
   private returned(): void {
-    if (!this.isJob || this.isDone) return
+    if (!this.isJob || this.isDone || this.isStopping) return
     this.isDone = true
     this.isExposed = this.sockets.size > 0 && this.around.mayFaultsCome()
     this.log("has finished")
@@ -162,6 +258,7 @@ export class ApplicationProcess implements SocketOwner {
     if (!process.alive) return
     this.kill("kill")
     if (this.isDone) return
+    if (this.isStopping) return this.log(`stops because ${reason}`)
     this.countExit(reason)
     const { incarnation } = process
     world.root.post(() => process.incarnation === incarnation && this.start(), restartMs)

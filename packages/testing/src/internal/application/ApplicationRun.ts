@@ -4,7 +4,6 @@
  * Invariant: a run passes only if a process has reached the cluster, a job has done work, every job has finished, and all goals are met after
  * the last fault.
  */
-import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Network } from "@effectmq/network/Network"
@@ -14,12 +13,11 @@ import { SeededRandom } from "../../SeededRandom.js"
 import type { Composition } from "../../SimulatedMachine.js"
 import { goodLink, SimulatedNetwork } from "../../SimulatedNetwork.js"
 import type { Run } from "../cluster/Run.js"
+import { Addresses, hostOf } from "./Addresses.js"
 import { ApplicationProcess } from "./ApplicationProcess.js"
-import { isBrokerPort } from "./describeTraffic.js"
 import { failureOf } from "./failureOf.js"
 import { ProcessNemesis } from "./ProcessNemesis.js"
 import { Sandbox } from "./Sandbox.js"
-import { hostOf, SimulatedSocket } from "./SimulatedSocket.js"
 import { SimulatedTable } from "./SimulatedTable.js"
 
 const startMsMax = 60_000
@@ -28,7 +26,6 @@ const pollMs = 100
 const faultsMsMin = 3_000
 /** The faults wait for so long for the first work of a job. A job may also choose to wait for their end. */
 const firstWorkMsMax = 10_000
-const loadBalancer = /^(localhost|127\.0\.0\.1|::1)$/
 
 /** Each node reports its listeners under its own host name, which is the name that it then advertises to Kafka clients. */
 export const withHostNames =
@@ -66,6 +63,7 @@ export class ApplicationRun {
   private readonly random: SeededRandom
   /** Apart from the network between the nodes, whose faults do not affect clients. */
   private readonly network: SimulatedNetwork
+  private readonly addresses: Addresses
   private readonly sandbox: Sandbox
   private readonly nemesis: ProcessNemesis
   private readonly processes: Array<ApplicationProcess> = []
@@ -83,10 +81,11 @@ export class ApplicationRun {
     this.network = new SimulatedNetwork(world)
     this.network.setQuality({ ...goodLink, delayMsMax: 2, straggleChance: 0.02 })
     this.nemesis = new ProcessNemesis(run, this.network, this.processes)
+    this.addresses = new Addresses(run.nodes, this.processes, this.random)
     this.sandbox = new Sandbox({
       world,
       violation: (text) => this.violation(text),
-      connect: (...values) => this.connect(...values),
+      addresses: this.addresses,
       afterTask: (one) => {
         if (!world.isHeld) one.exitIfIdle()
         this.checkInvariants()
@@ -136,6 +135,8 @@ export class ApplicationRun {
       )
     })
     this.checkInvariants()
+    const { unservedCall } = this.addresses
+    if (unservedCall !== undefined) await this.stop(`real I/O in a simulation: ${unservedCall}`)
   }
 
   private get isWorkloadIdle(): boolean {
@@ -172,9 +173,11 @@ export class ApplicationRun {
 
   private spawn(name: string, main: Main, isJob: boolean): ApplicationProcess {
     const { nemesis, network, run } = this
+    const { env } = this.parts
     const one = new ApplicationProcess(name, main, isJob, {
       world: run.world,
       network,
+      variables: typeof env === "function" ? env(name) : env,
       violation: (text) => this.violation(text),
       count: (what) => run.count(what),
       mayFaultsCome: () => !this.haveFaultsEnded && this.faults.length + run.scenario.faults.length > 0,
@@ -183,26 +186,6 @@ export class ApplicationRun {
     this.sandbox.confine(one)
     one.start()
     return one
-  }
-
-  private connect(owner: ApplicationProcess, socket: Socket, host: string, port: number): boolean {
-    const { brokers, random, run } = this
-    if (!isBrokerPort(port) || !(loadBalancer.test(host) || /^node-\d+$/.test(host))) return false
-    if (!owner.process.alive) return true
-    const serving = brokers.filter(({ problem }) => problem === undefined)
-    const candidates = loadBalancer.test(host)
-      ? serving.length > 0
-        ? serving
-        : brokers
-      : run.nodes.filter(({ nodeId }) => hostOf(nodeId) === host)
-    if (candidates.length > 0) new SimulatedSocket(owner, socket, random.pick(candidates), port)
-    else {
-      // The node was replaced.
-      const error = Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: "ENOTFOUND" })
-      Object.assign(socket, { connecting: true })
-      owner.process.post(() => socket.destroy(error), 1)
-    }
-    return true
   }
 
   /** Only the first is reported, because the others usually follow from it. */
@@ -237,7 +220,8 @@ export class ApplicationRun {
     for (let left = obstacle(); left !== undefined; left = obstacle()) {
       if (world.nowMs >= untilMs) {
         const exits = suspects.flatMap(({ exitReport }) => exitReport ?? [])
-        return this.stop([`after ${waitMs / 1000} simulated seconds, ${left}`, ...exits].join("\n  Note: "))
+        const notes = [...exits, this.addresses.unservedCall].filter((note) => note !== undefined)
+        return this.stop([`after ${waitMs / 1000} simulated seconds, ${left}`, ...notes].join("\n  Note: "))
       }
       await world.sleep(pollMs)
     }

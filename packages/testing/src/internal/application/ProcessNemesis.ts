@@ -80,6 +80,10 @@ export class ProcessNemesis {
         victim.kill(kind)
         await lasts()
         return victim.start()
+      case "terminate":
+        await victim.terminate()
+        await lasts()
+        return victim.start()
       case "pause":
         victim.process.pause()
         await lasts()
@@ -97,9 +101,9 @@ export class ProcessNemesis {
 
   private applyCuts(): void {
     this.network.heal()
-    this.network.partition(
-      Array.from(this.isolated, ({ process }) => process),
-      this.run.nodes.map(({ process }) => process)
-    )
+    for (const { process } of this.isolated) {
+      const others = this.run.world.processes.filter((other) => other !== process)
+      this.network.partition([process], others)
+    }
   }
 }

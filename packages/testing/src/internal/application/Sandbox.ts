@@ -1,59 +1,65 @@
 /**
  * Keeps unchanged libraries inside the simulation while a process of an application runs.
  *
- * - Sockets connect to simulated nodes, the console writes to the trace, and uncaught errors end only their process.
+ * - Sockets and servers use the simulated network, the standard streams go to the trace, and signals and uncaught errors reach only their process.
  * - A library may have kept Node's own timer functions since its import. An async hook sees such timers and moves them to the simulated clock.
  * - Real I/O fails the run. It is prevented where a function can be replaced, and otherwise reported by the hook once it has started.
  *
  * Code outside the application's processes, such as the test runner's, gets the original behaviour, except that it cannot connect.
  */
 import { createHook } from "node:async_hooks"
-import childProcess from "node:child_process"
-import fs from "node:fs"
+import dns from "node:dns"
 import { syncBuiltinESMExports } from "node:module"
 import net from "node:net"
 import process from "node:process"
-import { format } from "node:util"
+import { runInThisContext } from "node:vm"
 import type { VirtualWorld } from "../../VirtualWorld.js"
+import { type Addresses, isLoopback } from "./Addresses.js"
 import { AdoptedWork } from "./AdoptedWork.js"
 import type { ApplicationProcess } from "./ApplicationProcess.js"
+import { confineHttp, usesSockets } from "./confineHttp.js"
+import { confineOutput, usesFiles } from "./confineOutput.js"
+import { confineProcess, startsProcess } from "./confineProcess.js"
+import { Patches } from "./Patches.js"
 
 export interface SandboxHost {
   readonly world: VirtualWorld
+  readonly addresses: Pick<Addresses, "connect" | "listen">
   violation(text: string): void
-  /** Returns false if the address is not the cluster's. */
-  connect(owner: ApplicationProcess, socket: net.Socket, host: string, port: number): boolean
   afterTask(owner: ApplicationProcess): void
 }
 
-const usesFiles = "used the file system. Keep durable state in a table, and pass import() through load"
-const usesSockets = "opened a socket that is not a plain TCP connection to the cluster. TLS and WebSocket are not simulated"
-const startsProcess = "started a process or a thread"
+const looksUp = "looked a name up in DNS"
 
 /** By the type of Node's asynchronous resource. */
 const realWork: ReadonlyArray<readonly [type: RegExp, what: string]> = [
   [/^(FSREQCALLBACK|FSREQPROMISE|FSEVENTWRAP|STATWATCHER)$/, usesFiles],
-  [/^(GETADDRINFOREQWRAP|GETNAMEINFOREQWRAP|QUERYWRAP)$/, "looked a name up in DNS"],
+  [/^(GETADDRINFOREQWRAP|GETNAMEINFOREQWRAP|QUERYWRAP)$/, looksUp],
   [/^(TCPWRAP|TLSWRAP|UDPWRAP)$/, usesSockets],
   [/^(PROCESSWRAP|WORKER)$/, startsProcess]
 ]
 
-const fileWriters = ["writeFile", "appendFile", "mkdir", "rm", "rmdir", "unlink", "rename", "copyFile", "cp", "truncate"]
-
-type AnyFunction = (this: never, ...values: Array<never>) => unknown
-
-/** The arguments of `Socket.connect`, which `net.connect` passes as one array. */
+/** The arguments of `Server.listen` and of `Socket.connect`, which `net.connect` passes as one array. */
 const targetOf = (values: ReadonlyArray<unknown>) => {
-  const [first, second, third] = Array.isArray(values[0]) ? values[0] : values
+  const all = Array.isArray(values[0]) ? values[0] : values
+  const [first, second] = all
   const options = typeof first === "object" && first !== null ? first : { port: first, host: second }
-  const onConnect = [second, third].find((value) => typeof value === "function")
-  return { host: typeof options.host === "string" ? options.host : "localhost", port: options.path ?? options.port, onConnect }
+  return {
+    host: typeof options.host === "string" && options.host !== "" ? (options.host as string) : undefined,
+    port: options.path || (typeof options.port === "function" ? undefined : options.port),
+    callback: all.find((value) => typeof value === "function")
+  }
 }
 
 export class Sandbox {
   private running: ApplicationProcess | undefined
   private readonly adopted = new AdoptedWork()
-  private readonly undo: Array<() => void> = []
+  /** Gives Node its own environment, exit code and HTTP agent back. */
+  private swapBack: (() => void) | undefined
+  private readonly patches = new Patches(
+    () => this.confined,
+    (who, what) => this.refuse(who, what)
+  )
   private readonly hook = createHook({ init: (_id, type, _trigger, resource) => this.onResource(type, resource) })
 
   constructor(private readonly host: SandboxHost) {}
@@ -61,14 +67,16 @@ export class Sandbox {
   confine(one: ApplicationProcess): void {
     one.process.supervisor = {
       enter: () => {
+        const { state } = one
         this.running = one
+        state.swap()
+        this.swapBack = () => state.swap()
         this.hook.enable()
       },
       leave: () => {
-        this.hook.disable()
+        this.release()
         if (this.adopted.takeThreadPoolUse())
           this.refuse(one, "used an asynchronous function of node:crypto. Use its synchronous form")
-        this.running = undefined
         this.host.afterTask(one)
       },
       crashed: (error) => one.crash(error)
@@ -77,44 +85,33 @@ export class Sandbox {
 
   /** Until the world's run ends. */
   install(): void {
-    const { host } = this
+    const { host, patches } = this
     host.world.finalizers.push(() => this.restore())
-    const forbid = (target: object, name: string, what: string) =>
-      this.replace(target, name, (one) => {
-        throw this.refuse(one, what)
-      })
-    for (const name of fileWriters) {
-      for (const [target, member] of [
-        [fs, name],
-        [fs, `${name}Sync`],
-        [fs.promises, name]
-      ] as const)
-        forbid(target, member, usesFiles)
-    }
-    for (const name of ["spawn", "spawnSync", "execFile", "execFileSync", "execSync", "fork"])
-      forbid(childProcess, name, startsProcess)
-    forbid(net.Server.prototype, "listen", "listened on a port")
-    forbid(globalThis, "fetch", "called fetch. Pass a fake of the other service to the process")
+    confineOutput(patches)
+    confineProcess(patches)
+    confineHttp(patches)
+    patches.replace(net.Server.prototype, "listen", (one, values, { self }) => this.listen(one, self as net.Server, values))
+    patches.replace(dns, "lookup", (one, values) => this.lookUp(one, values))
     const connect = (socket: net.Socket, values: ReadonlyArray<unknown>) => this.connect(socket, values)
-    this.assign(net.Socket.prototype, "connect", function (this: net.Socket, ...values: ReadonlyArray<unknown>) {
+    patches.assign(net.Socket.prototype, "connect", function (this: net.Socket, ...values: ReadonlyArray<unknown>) {
       return connect(this, values)
-    })
-    for (const name of ["log", "info", "warn", "error", "debug"])
-      this.replace(console, name, (one, values) => one.log(format(...values)))
-    this.replace(process, "exit", (one, [code]) => {
-      one.exitWith(Number(code ?? 0))
-      throw new Error("the process has exited")
     })
     syncBuiltinESMExports()
     this.catchErrors("uncaughtException")
     this.catchErrors("unhandledRejection")
   }
 
-  private restore(): void {
+  private release(): void {
     this.hook.disable()
     this.running = undefined
+    this.swapBack?.()
+    this.swapBack = undefined
+  }
+
+  private restore(): void {
+    this.release()
     this.adopted.clear()
-    for (const undo of this.undo.splice(0)) undo()
+    this.patches.restore()
     syncBuiltinESMExports()
   }
 
@@ -125,7 +122,7 @@ export class Sandbox {
 
   /** No real connection is made by any code during the run: `localhost:5672` may be a broker of the developer. */
   private connect(socket: net.Socket, values: ReadonlyArray<unknown>): net.Socket {
-    const { host, onConnect, port } = targetOf(values)
+    const { callback, host = "localhost", port } = targetOf(values)
     const { running } = this
     if (running === undefined)
       throw this.refuse(
@@ -133,12 +130,30 @@ export class Sandbox {
         `connected to ${host}:${port}. An import() without load can cause this`
       )
     if ("encrypted" in socket) throw this.refuse(running, usesSockets)
-    if (this.host.connect(running, socket, host, Number(port)))
-      return onConnect === undefined ? socket : socket.once("connect", onConnect)
+    if (this.host.addresses.connect(running, socket, host, Number(port)))
+      return callback === undefined ? socket : socket.once("connect", callback)
     throw this.refuse(
       running,
-      `connected to ${host}:${port}. Only the ports 1883, 5672, 8081 and 9092 of localhost and node-N are simulated`
+      `connected to ${host}:${port}. Only localhost, the listeners of node-N, postgres and the names of the processes are simulated`
     )
+  }
+
+  private listen(one: ApplicationProcess, server: net.Server, values: ReadonlyArray<unknown>): net.Server {
+    const { callback, host = "::", port } = targetOf(values)
+    const portNumber = Number(port ?? 0)
+    if (!(Number.isInteger(portNumber) && portNumber >= 0 && portNumber < 2 ** 16))
+      throw this.refuse(one, `listened on ${port}, which is not a TCP port`)
+    if (callback !== undefined) server.once("listening", callback)
+    this.host.addresses.listen(one, server, portNumber, host === "localhost" ? "127.0.0.1" : host)
+    return server
+  }
+
+  /** Fastify looks `localhost` up before it listens. */
+  private lookUp(one: ApplicationProcess, [name, ...rest]: ReadonlyArray<unknown>): void {
+    if (!isLoopback(String(name))) throw this.refuse(one, looksUp)
+    const callback = rest.at(-1) as (error: null, ...results: ReadonlyArray<unknown>) => void
+    const results = (rest[0] as dns.LookupOptions | undefined)?.all ? [[{ address: "127.0.0.1", family: 4 }]] : ["127.0.0.1", 4]
+    one.process.post(() => callback(null, ...results))
   }
 
   private refuse({ name }: { readonly name: string }, what: string): Error {
@@ -155,38 +170,20 @@ export class Sandbox {
     if (found !== undefined) this.refuse(one, found[1])
   }
 
-  private replace(
-    target: object,
-    name: string,
-    inside: (one: ApplicationProcess, values: Array<unknown>, self: unknown) => unknown
-  ): void {
-    const original: AnyFunction = Reflect.get(target, name)
-    const apply = (_: AnyFunction, self: unknown, values: Array<unknown>) => {
-      const one = this.confined
-      return one === undefined ? Reflect.apply(original, self, values) : inside(one, values, self)
-    }
-    this.assign(target, name, new Proxy(original, { apply }))
-  }
-
-  private assign(target: object, name: string, value: unknown): void {
-    const original: unknown = Reflect.get(target, name)
-    Reflect.set(target, name, value)
-    this.undo.push(() => Reflect.set(target, name, original))
-  }
-
   /** The test runner's listeners would report the crash of a simulated process as an error of the test. */
-  private catchErrors(event: string): void {
-    const emitter: NodeJS.EventEmitter = process
+  private catchErrors(event: NodeJS.UncaughtExceptionOrigin): void {
+    // Jest gives a test a copy of `process`, on which Node emits nothing.
+    const emitter: NodeJS.EventEmitter = runInThisContext("globalThis").process ?? process
     const others = emitter.rawListeners(event) as Array<(...values: Array<unknown>) => void>
     const { world } = this.host
     const onError = (error: unknown, ...rest: Array<unknown>) => {
       if (event === "uncaughtException") world.skipTurn()
-      if (this.running !== undefined) return this.running.crash(error)
+      if (this.running !== undefined) return this.running.crash(error, event)
       world.fail(error)
       for (const listener of others) listener(error, ...rest)
     }
     emitter.removeAllListeners(event).on(event, onError)
-    this.undo.push(() => {
+    this.patches.onRestore(() => {
       emitter.removeAllListeners(event)
       for (const listener of others) emitter.on(event, listener)
     })

@@ -1,18 +1,19 @@
 /**
- * Turns an unconnected `net.Socket` of an application's process into a TCP connection to a simulated node.
+ * Turns a `net.Socket` of an application's process into one end of a simulated TCP connection.
  *
  * The socket never gets a handle of the operating system. Its stream methods are replaced, and everything else is Node's own code.
  */
+import { AsyncResource } from "node:async_hooks"
 import type { Socket } from "node:net"
-import type { MemoryClient } from "@effectmq/network/MemoryNetwork"
 import type { SimulatedNetwork } from "../../SimulatedNetwork.js"
 import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { VirtualWorld } from "../../VirtualWorld.js"
-import type { Listening } from "../cluster/ClientSocket.js"
 import { type Segment, SimulatedWire } from "../SimulatedWire.js"
-import { type Described, type Direction, describeTraffic } from "./describeTraffic.js"
+import type { Described, Direction } from "./Described.js"
+import { describeTraffic, type ProtocolName } from "./describeTraffic.js"
 
 export interface SocketOwner {
+  readonly name: string
   readonly world: VirtualWorld
   readonly network: SimulatedNetwork
   readonly process: VirtualProcess
@@ -20,65 +21,108 @@ export interface SocketOwner {
   readonly sockets: Set<SimulatedSocket>
   /** Set when a broker first answers. */
   hasReachedCluster: boolean
-  observe(direction: Direction, nodeId: number, frame: Described): void
+  observe(direction: Direction, peerName: string, frame: Described): void
+}
+
+/** The other end of a connection. */
+export interface Peer {
+  /** For the trace. */
+  readonly name: string
+  readonly host: string
+  /** The port on which the connection was accepted. */
+  readonly port: number
+  readonly protocol: ProtocolName
+}
+
+/** A port of a node, of the database or of another process. */
+export interface Destination extends Peer {
+  readonly process: VirtualProcess
+  /** Otherwise its connections are reset when its process dies. */
+  readonly closesItsSockets?: boolean
+  /** Runs in the destination's process. Returns the receiver of the client's segments, or undefined if nothing listens. */
+  accept(client: SocketOwner, toClient: SimulatedWire): ((segment: Segment) => void) | undefined
 }
 
 /** The first segment in each direction. */
 const handshake = { frame: Buffer.alloc(0) }
-const finished = { end: "FIN" }
-
-export const hostOf = (nodeId: number): string => `node-${nodeId}`
+export const finished = { end: "FIN" }
+const clientPort = 49_152
 
 export class SimulatedSocket {
-  private readonly toNode: SimulatedWire
-  private readonly toClient: SimulatedWire
+  /** Whether it keeps its process running. */
+  isReferenced = true
   private readonly describe
-  private readonly forgetNode: () => void
-  private remote: MemoryClient | undefined
+  /** As in Node, the events of a socket see the `AsyncLocalStorage` of the code that connected it. */
+  private readonly scope = new AsyncResource("SimulatedSocket")
+  private onClose = () => {}
   private hasEnded = false
+  private isClosed = false
 
   constructor(
     private readonly owner: SocketOwner,
     private readonly socket: Socket,
-    private readonly node: Listening,
-    private readonly port: number
+    private readonly peer: Peer,
+    private readonly toPeer: SimulatedWire,
+    private readonly side: "connecting" | "accepted"
   ) {
+    this.describe = describeTraffic(peer.protocol)
+    this.takeOver()
+    owner.sockets.add(this)
+  }
+
+  static connect(owner: SocketOwner, socket: Socket, destination: Destination): void {
     const { network, process, world } = owner
     const wire = (from: VirtualProcess, to: VirtualProcess, arrived: (segment: Segment) => void) => {
       const { incarnation } = to
       return new SimulatedWire({ world, network, from, to, arrived, isKnown: () => to.incarnation === incarnation })
     }
-    this.toNode = wire(process, node.process, (segment) => this.atNode(segment))
-    this.toClient = wire(node.process, process, (segment) => this.atClient(segment))
-    this.describe = describeTraffic(port)
-    this.takeOver()
-    owner.sockets.add(this)
-    this.toNode.send(handshake)
-    this.forgetNode = node.process.whenGone(() => this.toClient.send({ end: this.remote ? "ECONNRESET" : "ECONNREFUSED" }))
+    let receiver: ((segment: Segment) => void) | undefined
+    const toClient = wire(destination.process, process, (segment) => end.receive(segment))
+    const toServer = wire(process, destination.process, (segment) => {
+      if (segment !== handshake) return receiver?.(segment)
+      receiver = destination.accept(owner, toClient)
+      toClient.send(receiver === undefined ? { end: "ECONNREFUSED" } : handshake)
+    })
+    const end = new SimulatedSocket(owner, socket, destination, toServer, "connecting")
+    toServer.send(handshake)
+    const forget = destination.process.whenGone(() => {
+      if (receiver === undefined) toClient.send({ end: "ECONNREFUSED" })
+      else if (destination.closesItsSockets !== true) toClient.send({ end: "ECONNRESET" })
+    })
+    end.onClose = () => {
+      forget()
+      toClient.drop()
+    }
   }
 
   /** The system closes the connection. Bytes that were sent still arrive, and nothing more is received. */
   close(): void {
+    this.isClosed = true
     this.owner.sockets.delete(this)
-    this.forgetNode()
-    this.toClient.drop()
+    this.onClose()
     this.end()
   }
 
-  /** Something on the way breaks the connection after it has passed on what the client sent. */
+  /** Something on the way breaks the connection after it has passed on what this end sent. */
   reset(): void {
     this.close()
-    this.owner.process.post(() => this.fail("ECONNRESET"))
+    this.owner.process.post(() => this.scope.runInAsyncScope(() => this.fail("ECONNRESET")))
+  }
+
+  /** Runs in the owner's process. */
+  receive(segment: Segment): void {
+    if (!this.isClosed) this.scope.runInAsyncScope(() => this.take(segment))
   }
 
   private end(): void {
-    if (!this.hasEnded) this.toNode.send(finished)
+    if (!this.hasEnded) this.toPeer.send(finished)
     this.hasEnded = true
   }
 
   private takeOver(): void {
-    const { node, port, socket } = this
+    const { peer, socket } = this
     const { _destroy } = Object.getPrototypeOf(socket) as Socket
+    const connecting = this.side === "connecting"
     // A socket may connect again after it was closed.
     if (socket.destroyed) Reflect.get(socket, "_undestroy").call(socket)
     const send = (chunks: ReadonlyArray<{ chunk: Buffer | string; encoding: BufferEncoding }>, done: () => void) => {
@@ -86,8 +130,12 @@ export class SimulatedSocket {
       this.send(Buffer.concat(parts))
       done()
     }
+    const setReferenced = (isReferenced: boolean) => () => {
+      this.isReferenced = isReferenced
+      return socket
+    }
     Object.assign(socket, {
-      connecting: true,
+      connecting,
       _read: () => {},
       _write: (chunk: Buffer | string, encoding: BufferEncoding, done: () => void) => send([{ chunk, encoding }], done),
       _writev: send,
@@ -100,10 +148,10 @@ export class SimulatedSocket {
         if (this.owner.process.alive) this.close()
         _destroy.call(socket, error, done)
       },
-      _getpeername: () => ({ address: hostOf(node.nodeId), family: "IPv4", port }),
-      _getsockname: () => ({ address: "127.0.0.1", family: "IPv4", port: 49_152 }),
-      ref: () => socket,
-      unref: () => socket,
+      _getpeername: () => ({ address: peer.host, family: "IPv4", port: connecting ? peer.port : clientPort }),
+      _getsockname: () => ({ address: "127.0.0.1", family: "IPv4", port: connecting ? clientPort : peer.port }),
+      ref: setReferenced(true),
+      unref: setReferenced(false),
       resetAndDestroy: () => socket.destroy()
     })
     Object.defineProperty(socket, "pending", { configurable: true, get: () => socket.connecting })
@@ -111,53 +159,38 @@ export class SimulatedSocket {
 
   private send(bytes: Buffer): void {
     if (this.hasEnded || bytes.length === 0) return
-    this.toNode.send({ frame: bytes })
+    this.toPeer.send({ frame: bytes })
     this.observe("sent", bytes)
   }
 
   private observe(direction: Direction, bytes: Buffer): void {
     // Restarts the idle time of `socket.setTimeout`.
     Reflect.get(this.socket, "_unrefTimer").call(this.socket)
-    for (const frame of this.describe(direction, bytes)) this.owner.observe(direction, this.node.nodeId, frame)
+    for (const frame of this.describe(direction, bytes)) this.owner.observe(direction, this.peer.name, frame)
   }
 
   private fail(code: string): void {
-    const { node, port, socket } = this
+    const { peer, socket } = this
     if (socket.destroyed) return
     const syscall = socket.connecting ? "connect" : "read"
-    const error = Object.assign(new Error(`${syscall} ${code} ${hostOf(node.nodeId)}:${port}`), { code, syscall })
-    this.owner.observe("received", node.nodeId, { text: code, isMessage: false })
+    const error = Object.assign(new Error(`${syscall} ${code} ${peer.host}:${peer.port}`), { code, syscall })
+    this.owner.observe("received", peer.name, { text: code, isMessage: false })
     socket.destroy(error)
   }
 
-  /** Runs in the node's process. */
-  private atNode(segment: Segment): void {
-    const { node, port, toClient } = this
-    if ("end" in segment) return this.remote?.end()
-    if (segment !== handshake) return this.remote?.write(segment.frame)
-    const onChange = () => {
-      const frame = this.remote?.take()
-      if (frame !== undefined && frame.length > 0) toClient.send({ frame })
-      if (this.remote?.closed()) toClient.send(finished)
-    }
-    this.remote = node.listenerOf(port)?.connect(port, { onChange, localAddress: hostOf(node.nodeId) })
-    toClient.send(this.remote === undefined ? { end: "ECONNREFUSED" } : handshake)
-  }
-
-  /** Runs in the application's process. */
-  private atClient(segment: Segment): void {
-    const { socket } = this
+  private take(segment: Segment): void {
+    const { owner, peer, socket } = this
     if (segment === handshake) {
       Object.assign(socket, { connecting: false })
       socket.emit("connect")
       socket.emit("ready")
     } else if ("frame" in segment) {
-      this.owner.hasReachedCluster = true
+      if (peer.protocol !== "service" && peer.protocol !== "postgres") owner.hasReachedCluster = true
       this.observe("received", segment.frame as Buffer)
       socket.push(segment.frame)
     } else if (segment === finished) {
-      this.close()
-      this.owner.observe("received", this.node.nodeId, { text: "the connection is closed", isMessage: false })
+      if (!socket.allowHalfOpen || this.hasEnded) this.close()
+      owner.observe("received", peer.name, { text: "the connection is closed", isMessage: false })
       socket.push(null)
       socket.read(0)
     } else this.fail(segment.end)

@@ -1,9 +1,11 @@
 /**
  * A `Table`. Each call is a round trip on the timers of the calling process, so a kill can fall before the write or before its answer.
  */
+import { inspect } from "node:util"
 import type { Table } from "../../Application.js"
 import type { SeededRandom } from "../../SeededRandom.js"
 import type { VirtualWorld } from "../../VirtualWorld.js"
+import { shortened } from "./Described.js"
 
 export interface TableSurroundings {
   readonly world: VirtualWorld
@@ -53,7 +55,10 @@ export class SimulatedTable<A> implements Table<A> {
     onWrite("writing")
     await world.current.sleep(commitMs)
     const result = apply()
-    world.note(`${world.current.name} db ${this.name}.${verb}(${JSON.stringify(key)})`)
+    const value = this.rows.has(key)
+      ? ` = ${shortened(inspect(this.rows.get(key), { breakLength: Infinity, compact: true, depth: 4 }))}`
+      : ""
+    world.note(`${world.current.name} db ${this.name}.${verb}(${JSON.stringify(key)})${value}`)
     onWrite("written")
     await this.travel()
     return result

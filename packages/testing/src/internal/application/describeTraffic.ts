@@ -2,43 +2,8 @@
  * Names the frames of a client connection for the trace. It leaves out heartbeats and empty fetches, and shows the content only of
  * messages, so that passwords stay out of the trace.
  */
-import {
-  batchCompression,
-  batchHeaderSizeBytes,
-  batchIsControl,
-  batchLayout,
-  batchMagic,
-  batchRecordCount,
-  batchSizeBytes,
-  validateBatch
-} from "@effectmq/schemas/record/RecordBatch"
-import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-
-export type Direction = "sent" | "received"
-
-export interface Described {
-  readonly text: string
-  /** It carries a message, or the acknowledgement or commit of a consumer. */
-  readonly isMessage: boolean
-}
-
-interface Protocol {
-  /** The size of the frame that `bytes` begin with; undefined if too few bytes have come to tell. */
-  frameSize(bytes: Buffer): number | undefined
-  describe(frame: Buffer, direction: Direction): Described | undefined
-}
-
-const previewCharactersMax = 160
-
-/** The readable parts of some bytes. */
-const preview = (bytes: Buffer): string => {
-  const readable =
-    bytes
-      .toString("utf8", 0, 4 * previewCharactersMax)
-      .match(/[^\p{Cc}\ufffd]+/gu)
-      ?.join(" ") ?? `${bytes.length} bytes`
-  return readable.length > previewCharactersMax ? `${readable.slice(0, previewCharactersMax)}…` : readable
-}
+import { type Described, type Direction, type Protocol, preview, previewCharactersMax } from "./Described.js"
+import { describeKafka } from "./describeKafka.js"
 
 const plain = (text: string | undefined): Described | undefined => (text === undefined ? undefined : { text, isMessage: false })
 const message = (text: string): Described => ({ text, isMessage: true })
@@ -47,6 +12,9 @@ const mqttPackets =
   "reserved CONNECT CONNACK PUBLISH PUBACK PUBREC PUBREL PUBCOMP SUBSCRIBE SUBACK UNSUBSCRIBE UNSUBACK PINGREQ PINGRESP DISCONNECT AUTH".split(
     " "
   )
+
+/** MQTT's reason codes from 0x80 on are failures. */
+const refusal = (code = 0): string => (code < 0x80 ? "" : ` with error 0x${code.toString(16)}`)
 
 const mqtt = (): Protocol => {
   const headerSize = (bytes: Buffer) => bytes.subarray(1, 5).findIndex((byte) => byte < 0x80) + 2
@@ -59,78 +27,15 @@ const mqtt = (): Protocol => {
       const name = mqttPackets[frame.readUInt8(0) >> 4] as string
       const body = frame.subarray(headerSize(frame))
       if (name.startsWith("PING")) return undefined
-      if (!name.startsWith("PUB")) return plain(name)
-      if (name !== "PUBLISH") return { text: `${name} #${body.readUInt16BE(0)}`, isMessage: direction === "sent" }
+      if (name === "CONNACK") return plain(`${name}${body[1] === 0 ? "" : ` refused with 0x${body[1]?.toString(16)}`}`)
+      if (name === "SUBACK") return plain(`${name}${refusal(body.at(-1))}`)
+      if (!name.startsWith("PUB")) return plain(name === "DISCONNECT" ? `${name}${refusal(body[0])}` : name)
+      if (name !== "PUBLISH")
+        return { text: `${name} #${body.readUInt16BE(0)}${refusal(body[2])}`, isMessage: direction === "sent" }
       const topicEnd = 2 + body.readUInt16BE(0)
       const hasId = (frame.readUInt8(0) & 0x06) !== 0
       const id = hasId ? ` #${body.readUInt16BE(topicEnd)}` : ""
       return message(`PUBLISH${id} ${preview(body.subarray(2, topicEnd))} ${preview(body.subarray(topicEnd + (hasId ? 2 : 0)))}`)
-    }
-  }
-}
-
-const kafkaApis: Readonly<Record<number, string>> = {
-  0: "Produce",
-  1: "Fetch",
-  2: "ListOffsets",
-  3: "Metadata",
-  8: "OffsetCommit",
-  9: "OffsetFetch",
-  10: "FindCoordinator",
-  11: "JoinGroup",
-  12: "Heartbeat",
-  13: "LeaveGroup",
-  14: "SyncGroup",
-  17: "SaslHandshake",
-  18: "ApiVersions",
-  19: "CreateTopics",
-  22: "InitProducerId",
-  24: "AddPartitionsToTxn",
-  25: "AddOffsetsToTxn",
-  26: "EndTxn",
-  28: "TxnOffsetCommit",
-  36: "SaslAuthenticate"
-}
-
-/** Batches are found by their magic byte and checksum, which works for every version of Produce and Fetch. */
-const recordsIn = (frame: Buffer): ReadonlyArray<string> => {
-  const records: Array<string> = []
-  for (let at = 0; at + batchHeaderSizeBytes <= frame.length; at++) {
-    if (frame[at + batchLayout.magic] !== batchMagic) continue
-    const end = at + batchSizeBytes(frame, at)
-    if (end > frame.length || validateBatch(frame, at, end, "stored") !== undefined) continue
-    const batch = frame.subarray(at, end)
-    if (batchIsControl(batch)) records.push("end of transaction")
-    else if (batchCompression(batch) !== "none") records.push(`${batchRecordCount(batch)} compressed`)
-    else forEachRecord(batch, ({ value }) => void records.push(value === undefined ? "null" : preview(value)))
-    at = end - 1
-  }
-  return records
-}
-
-const kafka = (): Protocol => {
-  /** Responses come in the order of their requests. A Produce without acknowledgement has none. */
-  const requests: Array<{ readonly correlationId: number; readonly api: string }> = []
-  const apiOf = (frame: Buffer, direction: Direction): string | undefined => {
-    if (direction === "received") {
-      const answered = requests.findIndex(({ correlationId }) => correlationId === frame.readInt32BE(4))
-      return requests.splice(0, answered + 1).at(-1)?.api
-    }
-    const api = kafkaApis[frame.readInt16BE(4)] ?? `API ${frame.readInt16BE(4)}`
-    requests.push({ correlationId: frame.readInt32BE(8), api })
-    return api
-  }
-  return {
-    frameSize: (bytes) => (bytes.length < 4 ? undefined : 4 + bytes.readUInt32BE(0)),
-    describe: (frame, direction) => {
-      const api = apiOf(frame, direction)
-      if (api === undefined || api === "Heartbeat") return undefined
-      if (api === (direction === "sent" ? "Produce" : "Fetch")) {
-        const records = recordsIn(frame)
-        return records.length === 0 ? undefined : message(`${api} ${preview(Buffer.from(records.join(", ")))}`)
-      }
-      if (api === "Fetch") return undefined
-      return direction === "sent" ? { text: api, isMessage: /OffsetCommit|EndTxn/.test(api) } : plain(`${api} response`)
     }
   }
 }
@@ -159,6 +64,13 @@ const amqpMethods: Readonly<Record<string, string>> = {
 /** From the descriptor 0x10 on. */
 const performatives = ["open", "begin", "attach", undefined, "transfer", "disposition", "detach", "end", "close"]
 
+/** An exchange and a routing key, which are two short strings. */
+const routeAt = (payload: Buffer, at: number): string => {
+  const keyAt = at + 1 + payload.readUInt8(at)
+  const [exchange, key] = [at, keyAt].map((start) => payload.toString("utf8", start + 1, start + 1 + payload.readUInt8(start)))
+  return exchange === "" ? `${key}:` : `${exchange}/${key}:`
+}
+
 const amqp = (): Protocol => {
   let isVersion1 = false
   /** The method whose content comes next, by direction and channel. */
@@ -184,7 +96,11 @@ const amqp = (): Protocol => {
       if (name.endsWith(".close"))
         return plain(`${name} ${payload.readUInt16BE(4)} ${preview(payload.subarray(7, 7 + payload.readUInt8(6)))}`)
       if (!/publish|return|deliver|get-ok/.test(name)) return plain(name || undefined)
-      methods.set(key, name === "basic.deliver" ? tag(5 + payload.readUInt8(4)) : name)
+      const tagAt = name === "basic.deliver" ? 5 + payload.readUInt8(4) : 4
+      if (name === "basic.publish") methods.set(key, `${name} ${routeAt(payload, 6)}`)
+      else if (name === "basic.return")
+        methods.set(key, `${name} ${payload.readUInt16BE(4)} ${routeAt(payload, 7 + payload.readUInt8(6))}`)
+      else methods.set(key, `${tag(tagAt)}${payload[tagAt + 8] === 0 ? "" : " redelivered"} ${routeAt(payload, tagAt + 9)}`)
       return undefined
     }
     const method = methods.get(key)
@@ -206,19 +122,43 @@ const amqp = (): Protocol => {
   }
 }
 
+const chunkSize = (bytes: Buffer) => bytes.length || undefined
+
 /** A request line or a status line, where a chunk begins with one. */
-const http = (): Protocol => ({
-  frameSize: (bytes) => bytes.length || undefined,
-  describe: (frame) => plain(/^([A-Z]+ \S+(?= HTTP)|HTTP\/1\.1 \d+)/.exec(frame.toString("latin1", 0, previewCharactersMax))?.[1])
-})
+const startLineOf = (chunk: Buffer): string | undefined =>
+  /^([A-Z]+ \S+(?= HTTP)|HTTP\/1\.\d \d+)/.exec(chunk.toString("latin1", 0, 8 * previewCharactersMax))?.[1]
 
-const protocolsByPort: Readonly<Record<number, () => Protocol>> = { 1883: mqtt, 9092: kafka, 5672: amqp, 8081: http }
+const registry = (): Protocol => ({ frameSize: chunkSize, describe: (chunk) => plain(startLineOf(chunk)) })
 
-export const isBrokerPort = (port: number): boolean => port in protocolsByPort
+/** Between two processes. Of HTTP, it shows the start lines and the bodies, but no headers. */
+const service = (): Protocol => {
+  let isHttp = false
+  return {
+    frameSize: chunkSize,
+    describe: (chunk) => {
+      const startLine = startLineOf(chunk)
+      isHttp ||= startLine !== undefined
+      if (!isHttp) return message(preview(chunk))
+      const bodyAt = startLine === undefined ? 0 : chunk.indexOf("\r\n\r\n") + 4
+      const bytes = bodyAt === 3 ? "" : chunk.toString("utf8", bodyAt, bodyAt + 4 * previewCharactersMax)
+      // These are the sizes in a chunked body.
+      const body = bytes.replace(/(^|\r\n)[\da-f]+\r\n/g, "").trim()
+      const shown = body === "" ? undefined : preview(Buffer.from(body))
+      return startLine === undefined ? plain(shown) : message(shown === undefined ? startLine : `${startLine} ${shown}`)
+    }
+  }
+}
+
+/** The database writes each statement to the trace when it runs it. */
+const postgres = (): Protocol => ({ frameSize: chunkSize, describe: () => undefined })
+
+const protocols = { mqtt, kafka: describeKafka, amqp, registry, service, postgres }
+
+export type ProtocolName = keyof typeof protocols
 
 /** For one connection. The result takes the bytes of each direction in order, and describes the frames that they complete. */
-export const describeTraffic = (port: number): ((direction: Direction, bytes: Buffer) => ReadonlyArray<Described>) => {
-  const protocol = (protocolsByPort[port] as () => Protocol)()
+export const describeTraffic = (name: ProtocolName): ((direction: Direction, bytes: Buffer) => ReadonlyArray<Described>) => {
+  const protocol = protocols[name]()
   const unread: Record<Direction, Buffer> = { sent: Buffer.alloc(0), received: Buffer.alloc(0) }
   const describe = (frame: Buffer, direction: Direction) => {
     try {

@@ -1,0 +1,44 @@
+/**
+ * Runs one job of an application in a sandbox, without a cluster.
+ */
+import * as Effect from "effect/Effect"
+import type { Main } from "../src/Application.js"
+import { Addresses } from "../src/internal/application/Addresses.js"
+import { ApplicationProcess } from "../src/internal/application/ApplicationProcess.js"
+import { Sandbox } from "../src/internal/application/Sandbox.js"
+import { SeededRandom } from "../src/SeededRandom.js"
+import { SimulatedNetwork } from "../src/SimulatedNetwork.js"
+import { VirtualWorld } from "../src/VirtualWorld.js"
+
+/** `meanwhile` runs in the driver. */
+export const simulateJob = async (
+  main: Main | ((world: VirtualWorld) => unknown),
+  seconds = 10,
+  meanwhile?: (job: ApplicationProcess) => Promise<void>
+) => {
+  const world = new VirtualWorld({ seed: 1 })
+  const violations: Array<string> = []
+  const violation = (text: string) => void violations.push(text)
+  const around = {
+    world,
+    network: new SimulatedNetwork(world),
+    violation,
+    count: () => {},
+    onMoment: () => {},
+    mayFaultsCome: () => false
+  }
+  const job = new ApplicationProcess("job", Effect.isEffect(main) ? (main as Main) : () => main(world), true, around)
+  const addresses = new Addresses([], [job], new SeededRandom(1))
+  const sandbox = new Sandbox({ world, violation, addresses, afterTask: () => world.isHeld || job.exitIfIdle() })
+  await world.run(async () => {
+    sandbox.install()
+    sandbox.confine(job)
+    job.start()
+    await Promise.all([world.sleep(seconds * 1000 - 1), meanwhile?.(job)])
+  })
+  return {
+    violations,
+    isDone: job.isDone,
+    lines: world.trace.map((line) => line.trim()).filter((line) => !/starts|finished/.test(line))
+  }
+}
