@@ -5,6 +5,7 @@
  * (connection.close, 320) and exclusive queues are gone.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { NodeHosts } from "./internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -17,7 +18,7 @@ import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Connection } from "@effectmq/network/Connection"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
-import { type IfUnavailable, listenWhereFree } from "@effectmq/network/ListenWhereFree"
+import type { IfUnavailable } from "@effectmq/network/ListenWhereFree"
 import type { ListenOptions } from "@effectmq/network/ListenOptions"
 import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -274,7 +275,7 @@ const make = (given: AmqpServerOptions) =>
           (output) => new AmqpConnection(output, context, connections),
           (output) => new Amqp10Connection(output, context, connections)
         )
-      const bound = yield* listenWhereFree(network, listener, accept, "AMQP")
+      const bound = yield* listenForClients(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
     }
     const clients = function* (tenant: string): Iterable<AmqpClient> {

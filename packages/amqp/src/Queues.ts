@@ -2,11 +2,9 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
-import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/groupTime"
-import { isReplicated } from "@effectmq/metadata/core/Groups"
-import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { Options } from "@effectmq/schemas/config/Live"
@@ -17,7 +15,6 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./exchanges/Definitions.js"
@@ -82,7 +79,7 @@ export interface QueuesOptions {
 const ofGroup = (
   options: QueuesOptions,
   ofNode: WritePressure,
-  groupId: number
+  ownership: Ownership
 ): Effect.Effect<QueuesService, StorageError, ShardEngines | Scope> =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
@@ -94,11 +91,8 @@ const ofGroup = (
     if (pressure !== ofNode) yield* Effect.addFinalizer(() => Effect.sync(() => pressure.end()))
     // Also on a single node: the timer of a consumer timeout would keep the process alive after the broker has stopped.
     const time = yield* scopedTime(systemTime)
-    const { transport } = yield* ClusterContext
-    const metadata = transport === undefined ? undefined : Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
     const queues = yield* NodeQueues.open({
-      isCutOff: metadata && (() => metadata.isStale()),
-      isReplicated: metadata && (() => isReplicated(metadata.image(), groupId)),
+      ownership,
       engine,
       engines: engines.all,
       durability: options.durability,
@@ -128,7 +122,7 @@ export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageE
       const pressure = new WritePressure()
       return perGroup(
         Queues,
-        ({ groupId }) => ofGroup(options, pressure, groupId),
+        ({ ownership }) => ofGroup(options, pressure, ownership),
         (groups) => ({
           pressure,
           declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),

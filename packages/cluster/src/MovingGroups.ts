@@ -8,6 +8,7 @@
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
 import { acceptRepair } from "@effectmq/journal/acceptRepair"
 import { Replica } from "@effectmq/journal/Replica"
+import { probe } from "@effectmq/journal/ShardServer"
 import { Controller, randomId } from "@effectmq/metadata/Controller"
 import { groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
@@ -37,12 +38,14 @@ import { type BalanceOptions, makeBalancer } from "./internal/Balancer.js"
 import { claimStored } from "./internal/claimStored.js"
 import { GroupLinks } from "./internal/GroupLinks.js"
 import { groupMeters, registerGroupMeters } from "./internal/GroupMeters.js"
+import { makeOwnershipHost } from "./internal/GroupOwnership.js"
 import { joinGroups } from "./internal/joinGroups.js"
 import { LocalGroup, storesOn } from "./internal/LocalGroup.js"
 import { namespace } from "./internal/namespace.js"
 import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
 import { RemoteGroups } from "./internal/RemoteGroups.js"
 import { repairGroups } from "./internal/repairGroups.js"
+import { watchQuorum } from "./internal/StepDown.js"
 import type { TenureHost } from "./internal/Tenure.js"
 import { onPlacementChange, Wakeup } from "./internal/Wakeup.js"
 import { watchStarvation } from "./internal/watchStarvation.js"
@@ -109,6 +112,7 @@ const make = (options: MovingGroupsOptions) =>
       controller: yield* Controller,
       meters: groupMeters(yield* Meters),
       links: new GroupLinks(nodeId, metadata, transport, Runtime.runFork(runtime)),
+      ownership: yield* makeOwnershipHost(metadata),
       stores,
       registrations,
       active: [],
@@ -127,6 +131,14 @@ const make = (options: MovingGroupsOptions) =>
       isStarved,
       fork: (effect) => void fork(Effect.interruptible(effect))
     })
+
+    const isReachable = (other: number) =>
+      new Promise<boolean>((resolve) => {
+        const asking = probe(other, (readiness) => resolve(readiness !== undefined))
+        host
+          .connect(remoteShardsChannel)(other, asking)
+          .catch(() => resolve(false))
+      })
 
     const replicaOf = (groupId: number): Replica => {
       const inGroup = (engine: ShardEngineService) => namespace(engine, groupId, nodeId)
@@ -290,6 +302,7 @@ const make = (options: MovingGroupsOptions) =>
         )
       }),
       progress: () => [...locals.values()].flatMap(({ progress }) => progress ?? []),
+      stepDown: yield* watchQuorum(metadata, nodeId, isReachable),
       balancer: balancer.service,
       pauseCommits: (nodeIds) =>
         Effect.gen(function* () {

@@ -6,18 +6,31 @@
  */
 import type { Image } from "@effectmq/metadata/core/Image"
 import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import type { Scope } from "effect/Scope"
 import { ClusterContext } from "./ClusterContext.js"
+import { GroupOwnership, makeOwnershipHost } from "./internal/GroupOwnership.js"
 import type { Activations, GroupController } from "./internal/ShardGroupsPort.js"
+import { type Ownership, soleOwnership } from "./Ownership.js"
 
 export * from "./internal/ShardGroupsPort.js"
 
 /** Whether groups come and go on this node. */
 export const areMoving: Effect.Effect<boolean> = Effect.map(ClusterContext, ({ groups }) => groups !== undefined)
+
+/** A fixed group in a cluster cannot fail over. But its node can be fenced, and its partitions in a shared store can be taken away. */
+const fixedOwnership = (groupId: number): Effect.Effect<Ownership, never, Scope> =>
+  Effect.gen(function* () {
+    const metadata = yield* Effect.serviceOption(Metadata)
+    if (Option.isNone(metadata)) return soleOwnership
+    const group = { groupId, isLost: () => false, askReplicas: () => Promise.resolve(true) }
+    return new GroupOwnership(group, yield* makeOwnershipHost(metadata.value))
+  })
 
 /** `nodeId`: the number of a node alone, where the caller knows it. */
 export const register = <A, E, R>(
@@ -32,6 +45,7 @@ export const register = <A, E, R>(
       groupId,
       epoch: 0,
       isDedicated: false,
+      ownership: transport === undefined ? soleOwnership : yield* fixedOwnership(groupId),
       isLost: () => false,
       isFirst: () => true,
       onLeave: () => {},

@@ -17,6 +17,7 @@ import { asStorageError } from "./internal/calls.js"
 import { Follower } from "./internal/Follower.js"
 import type { Done, JournalWriter } from "./internal/JournalShard.js"
 import { journalEngine } from "./internal/journalEngine.js"
+import { ReadBarriers } from "./internal/ReadBarriers.js"
 import type { Replica, ReplicaWriter } from "./Replica.js"
 
 export interface OwnerOptions {
@@ -70,6 +71,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   failure: StorageError | undefined
   private voters: ReadonlyArray<ReadonlyArray<number>>
   private readonly followers = new Map<number, Follower>()
+  private readonly readBarriers: ReadBarriers
   private isAdmitted = false
   /** A majority of the voters follows this owner. That may be so without a commit, as when their disks are full. */
   private hasMajority = false
@@ -91,6 +93,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.epoch = options.epoch
     this.replica = options.replica
     this.voters = [options.replicas]
+    this.readBarriers = new ReadBarriers(options.nodeId, this.followers, () => this.voters)
     this.engines = this.replica.options.engines.map((engine) => journalEngine(engine, this.replica.shards, this))
     this.configure(this.voters, [])
     this.replica.admit(this).then(
@@ -119,6 +122,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
       ...this.options,
       opened: this.opened,
       progressed: () => this.progressed(),
+      answeredPing: () => this.readBarriers.settle(),
       superseded: () => this.close(),
       damaged: (key: string) => this.damaged(key)
     }
@@ -150,6 +154,11 @@ export class Owner implements ReplicaWriter, JournalWriter {
   /** Resolves when all operations so far, and a new entry, are committed by the current voters; with false if the epoch ends first. */
   barrier(): Promise<boolean> {
     return new Promise((resolve) => this.submit(undefined, (error) => resolve(error === undefined)))
+  }
+
+  /** Resolves with true if no later epoch had opened when it was called, and with false if that cannot be shown within a second. */
+  readBarrier(): Promise<boolean> {
+    return this.isOpen && this.failure === undefined ? this.readBarriers.begin() : Promise.resolve(false)
   }
 
   /** Commits no further entry until the pause is resumed. Entries are still accepted and replicated. */
@@ -308,6 +317,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
       follower.sendEntries()
       follower.sendCommit(this.announcedCommit, this.floor)
     }
+    this.readBarriers.tick()
     this.reportHealth()
     // Recovery may have to copy much before there is a quorum, and no client waits for it.
     if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return
@@ -326,6 +336,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     if (this.failure !== undefined) return
     this.failure = error
     this.timer.stop()
+    this.readBarriers.failAll()
     this.replica.leave(this)
     for (const follower of this.followers.values()) follower.close()
     this.options.changed()

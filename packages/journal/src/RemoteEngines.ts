@@ -47,6 +47,8 @@ const recentBytesMax = 16 * 1024 * 1024
 const overheadBytes = 256
 /** Bounds the answers that wait on the primary. */
 const readsAtOnce = 16
+/** Longer than the primary waits for its replicas. */
+const barrierMsMax = 1_500
 
 export class RemoteEngines implements JournalWriter, ShardCopies {
   readonly engines: ReadonlyArray<ShardEngineService>
@@ -56,6 +58,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   mustLeave = false
   failure: StorageError | undefined
   changed = () => {}
+  private readonly hasReadBarrier: boolean
   private readonly copies = new Map<string, RemoteCopy>()
   private readonly pending = new Map<number, Pending>()
   private pendingBytes = 0
@@ -79,6 +82,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   ) {
     this.groupId = offer.groupId
     this.epoch = offer.epoch
+    this.hasReadBarrier = offer.hasReadBarrier === true
     this.held = new Set(offer.keys)
     this.engines = offer.engines.map((engine) => {
       const fenced = () => {
@@ -103,6 +107,21 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
 
   close(reason: string): void {
     this.link.close(reason)
+  }
+
+  /** Has the primary run `Owner.readBarrier`. A primary that has given the group to another owner has ended this link. */
+  readBarrier(): Promise<boolean> {
+    if (!this.hasReadBarrier) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(false), barrierMsMax)
+      const hasPassed = Effect.match(this.call({ of: "barrier" }), {
+        onSuccess: ({ value }) => value === 1,
+        onFailure: () => false
+      })
+      void this.run(hasPassed)
+        .then(resolve)
+        .finally(() => clearTimeout(timer))
+    })
   }
 
   async copyOf(key: string, options: ShardOptions) {

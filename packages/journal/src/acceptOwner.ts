@@ -66,6 +66,9 @@ class RemoteOwner implements ReplicaWriter {
       case "commit":
         replica.commit(message.index, message.floor)
         return this.progressed()
+      case "ping":
+        // A later epoch would have closed the link.
+        return link.send({ is: "pong", number: message.number })
       case "copy":
         this.copyBeganMs = Date.now()
         return link.send({ is: "have", ends: await replica.beginCopy(this, message.lineage, message.shards) })
@@ -95,7 +98,7 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
     owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello.readsCompact === true)
     await replica.admit(owner)
-    link.send({ is: "position", position: replica.position, repeatsCommits: true, readsCompact: true })
+    link.send({ is: "position", position: replica.position, repeatsCommits: true, readsCompact: true, answersPings: true })
   }
   const failed = (cause: unknown): void => {
     const { message } = asStorageError(cause)

@@ -80,6 +80,35 @@ it("commits nothing until every pause is resumed, and knows which replicas have 
     expect(await barrier).toBe(true)
   }))
 
+it("a read barrier passes only when a majority has answered a ping that was sent after it began", () => {
+  const pings: Array<number> = []
+  let handler: NodeLinkHandler
+  const say = (message: object) => queueMicrotask(() => handler.onFrame(Buffer.from(JSON.stringify(message))))
+  const send = (frame: Uint8Array) => {
+    const text = Buffer.from(frame).toString()
+    const { is, number } = JSON.parse(text.startsWith("{") ? text : "{}")
+    const start = { epoch: 1, index: 0 }
+    const position = { lineage: 1, isWhole: true, end: start, epochs: [start] }
+    if (is === "hello") say({ is: "position", position, answersPings: true })
+    if (is === "follow") say({ is: "synced", index: 0, isWhole: true, canOwn: false })
+    if (is === "ping") pings.push(number)
+  }
+  const connect: OwnerOptions["connect"] = async (nodeId, acceptor) => {
+    if (nodeId !== 2) return new Promise(() => {})
+    handler = acceptor({ peerNodeId: 2, peerAddress: "", send, saturated: false, close: () => {} })
+  }
+  return withoutQuorum(async (owner, replica) => {
+    await vi.waitUntil(() => owner.progressOf(2).lagBytes !== undefined, { timeout: 10_000 })
+    const { last } = replica.tail
+    const [first, second] = [owner.readBarrier(), owner.readBarrier()]
+    await vi.waitUntil(() => pings.length > 0, { timeout: 10_000, interval: 1 })
+    say({ is: "pong", number: pings[0] })
+    expect([await first, await second, pings, replica.tail.last]).toEqual([true, false, [1, 2], last])
+    owner.configure([[1, 3, 4]], [2])
+    expect(await owner.readBarrier()).toBe(false)
+  }, connect)
+})
+
 it("tells a follower when the two of them are no majority, but not when a majority merely cannot write", async () => {
   const commits: Array<number> = []
   let handler: NodeLinkHandler

@@ -4,6 +4,7 @@
  * `KafkaServer.layerStrict(options)` listens; the topics that clients see are those of the metadata, and a partition is a shard. When its scope
  * ends, connections are closed: clients take that as a broker that goes away, and look for it again.
  */
+import { listenForClients } from "@effectmq/cluster/listenForClients"
 import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
 import * as Shares from "./internal/shares/Shares.js"
@@ -16,7 +17,7 @@ import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
-import { type IfUnavailable, listenWhereFree } from "@effectmq/network/ListenWhereFree"
+import type { IfUnavailable } from "@effectmq/network/ListenWhereFree"
 import type { TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
 import { Network } from "@effectmq/network/Network"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
@@ -167,7 +168,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     }
     const listeners: Array<BoundListener> = []
     for (const listener of listening) {
-      const bound = yield* listenWhereFree(network, listener, (connection) => new KafkaConnection(connection, context), "Kafka")
+      const bound = yield* listenForClients(network, listener, (connection) => new KafkaConnection(connection, context), "Kafka")
       if (bound !== undefined) listeners.push(bound)
     }
     yield* advertise(listeners)

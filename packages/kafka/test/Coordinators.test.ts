@@ -1,6 +1,7 @@
 /**
  * Offsets that are being written when their topic is deleted or their shard group leaves, and the producer ids of a group that begins anew.
  */
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -21,7 +22,7 @@ const start = async () => {
   const topic = { name: "t", topicId: 1, partitions: 1 }
   const topics = { get: () => topic, list: () => [topic] }
   const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time, defaultGroupLimits, topics))
-  const host = { coordinator, waiting: new Set<() => void>() }
+  const host = { coordinator, ownership: soleOwnership, waiting: new Set<() => void>() }
   const groups = new Coordinators(
     () => host,
     () => [host]

@@ -62,6 +62,14 @@ describe("a partition whose node is lost", () => {
     }
   })
 
+  it("reports the epoch of a record, and not the current one, for every lookup that finds a record", async () => {
+    await lose("bucket")
+    await takeOver()
+    const epochs: Array<number> = []
+    for (const timestamp of [-1, -2, -3, -4, 0]) epochs.push((await ask("ListOffsets", 9, { timestamp })).leaderEpoch)
+    expect(epochs).toEqual([1, -1, -1, -1, -1])
+  })
+
   it("in a shared store lets consumers go on where they were", async () => {
     await lose("bucket")
     await takeOver()
@@ -73,6 +81,7 @@ describe("a partition whose node is lost", () => {
     await world.submit({ _tag: "UnregisterNode", nodeId: 2 })
     await takeOver()
     expect([await batchEpoch(), await endOf(0), await endOf(1)]).toEqual([1, 0, 2])
+    for (const timestamp of [-2, -3, -4, 0]) expect((await ask("ListOffsets", 9, { timestamp })).leaderEpoch).toBe(1)
   })
 
   it("is taken over within its epoch while a node runs 0.4.0", async () => {

@@ -1,11 +1,10 @@
 /**
  * An idempotent producer with several batches in flight, of which the first fails.
  */
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import type { Shard } from "@effectmq/storage/Shard"
-import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import * as Effect from "effect/Effect"
-import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { batchOf, KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
 
@@ -83,12 +82,9 @@ it("an unknown outcome is a time-out, and no later batch is called out of order 
 it("a gap gets a retriable error while the broker cannot confirm that it is the leader", async () => {
   await world.createTopic("t")
   await send(0)
-  const producersShard = Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")).pipe(
-    Effect.flatMap((engine) =>
-      engine.open({ tenant: "default", topic: "__producers", partition: 0 }, { durability: "fsync", cleanup: "compact" })
-    )
-  )
-  refuseOnce(await world.run(producersShard), new StorageError({ reason: "not-owner", message: "refused" }))
+  const cutOff = new StorageError({ reason: "not-owner", message: "no majority confirms the owner" })
+  const confirm = vi.spyOn(soleOwnership, "confirm").mockImplementationOnce((done) => done(cutOff))
+  onTestFinished(() => confirm.mockRestore())
   expect(await send(2)).toEqual([notLeaderOrFollower])
   expect(await send(2, 4, 6, 1)).toEqual([outOfOrderSequenceNumber, outOfOrderSequenceNumber, outOfOrderSequenceNumber, none])
 })

@@ -1,6 +1,8 @@
 /**
  * Calls between a coordinator and a partition that arrive late, and a coordinator whose log fails.
  */
+import type { Confirmed } from "@effectmq/cluster/Ownership"
+import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it } from "vitest"
@@ -21,9 +23,11 @@ it("the fence stops a write after its marker, and a marker after the next transa
 
 const coordinating = () => {
   const [shard, time] = [new ManualShard(), new ManualTime()]
+  const proofs: Array<Confirmed> = []
   const deliveries: Array<() => void> = []
   const coordinator = new TransactionCoordinator(new CoordinatorLog(shard, time), {
     time,
+    ownership: { confirm: (done) => void proofs.push(done) },
     options: () => defaultTransactionOptions,
     newProducerId: (done) => done(1),
     deliver: (_id, _prepared, done) => void deliveries.push(done),
@@ -34,6 +38,8 @@ const coordinating = () => {
     time.endTick()
     if (isStored) shard.commit()
     else shard.fail()
+    for (const done of proofs.splice(0))
+      done(isStored ? undefined : new StorageError({ reason: "not-owner", message: "cut off" }))
   }
   const submit = (command: Command, isStored = true) => {
     const replies: Array<Reply> = []
@@ -70,7 +76,7 @@ it("takes 20,000 partitions in a transaction, and refuses far more", () => {
   expect([submit(adding(20_000)), submit(adding(40_000))]).toEqual([["Ongoing"], ["policyViolation"]])
 })
 
-it("gives no final answer while it cannot write, because a successor may have a newer state", () => {
+it("gives no final answer while its ownership is not confirmed, because a successor may have a newer state", () => {
   const { coordinator, deliveries, store, submit } = coordinating()
   const commit: Command = { kind: "end", producer, isCommit: true, protocol: 1 }
   submit(adding(1))

@@ -330,6 +330,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         retainedTenants: stored.flatMap(({ tenant, topic }) => (topic === "__retained" ? tenant : [])),
         transport,
         metadata,
+        ownership: group.ownership,
         meters,
         time,
         random: Math.random,

@@ -1,4 +1,5 @@
 import { expect, it } from "@effect/vitest"
+import { type Confirmed, soleOwnership } from "@effectmq/cluster/Ownership"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -46,15 +47,11 @@ it.scopedLive("a due record is dropped only if its owner lacks the right in curr
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )
 
-it.scopedLive("in a cluster, due records are appended in order, and only after their shard has committed a later write", () =>
+it.scopedLive("in a cluster, due records are appended in order, and only after a later proof of ownership", () =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const controller = yield* Controller
     yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
-    for (const nodeId of [2, 3]) {
-      const node = { nodeId, name: `node-${nodeId}`, version: "0.7.0", addresses: [], roles: ["meta"] } as const
-      yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
-    }
     const topic = topicOf(metadata.image(), "default", "t") as Topic
     const appended: Array<string> = []
     const appendOne = (_: Topic, __: number, { value }: LogRecord) => Effect.sync(() => void appended.push(String(value)))
@@ -67,8 +64,10 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
           effect
         )
       )
+    const proofs: Array<Confirmed> = []
     const ports = {
       metadata,
+      ownership: { ...soleOwnership, confirm: (done: Confirmed) => void proofs.push(done) },
       writers: { appendOne } as unknown as PartitionWriters,
       run,
       rules: { heldBytesMax: () => 1_000_000 }
@@ -90,22 +89,24 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
 
     const shard = stored.afterCrash(0)
     const held = yield* HeldRecords.open("default", shard, ports)
-    yield* until(() => shard.waiting > 0)
-    // The replicas may have confirmed the first barrier before a pause, during which this record falls due and the group fails over.
+    yield* until(() => proofs.length === 2)
+    const firstProofs = proofs.splice(0)
+    // The replicas may have confirmed the first proofs before a pause, during which this record falls due and the group fails over.
     holdIn(held, "third", 2)
     yield* until(() => startedCount === 3)
     expect(appended).toEqual([])
-    shard.commit(1)
+    for (const done of firstProofs) done(undefined)
     yield* until(() => appended.length >= 2)
     expect(appended).toEqual(["first", "second"])
     yield* until(() => {
       shard.commit()
+      for (const done of proofs.splice(0)) done(undefined)
       return appended.length === 3
     })
     expect(appended).toEqual(["first", "second", "third"])
 
-    // A full disk proves nothing in a group that can fail over. A group with one replica goes on.
-    for (const isReplicated of [true, false]) {
+    // The proof alone decides, also on a full disk.
+    for (const refusal of [new StorageError({ reason: "not-owner", message: "no majority confirms the owner" }), undefined]) {
       const full = stored.afterCrash(0)
       full.failure = new StorageError({ reason: "full", message: "the disk is full", isDeviceFault: true })
       const records: Array<string> = []
@@ -114,14 +115,13 @@ it.scopedLive("in a cluster, due records are appended in order, and only after t
       const { delayed } = yield* HeldRecords.open("default", full, {
         ...ports,
         writers,
-        isReplicated: () => isReplicated,
         run: (effect) => void fork(Effect.map(effect, () => finishedCount++))
       })
-      yield* until(() => full.waiting > 0)
+      yield* until(() => proofs.length === 2)
       delayed.stop()
-      full.fail()
+      for (const done of proofs.splice(0)) done(refusal)
       yield* until(() => finishedCount === 2)
-      expect(records).toHaveLength(isReplicated ? 0 : 2)
+      expect(records).toHaveLength(refusal === undefined ? 2 : 0)
     }
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )

@@ -1,3 +1,4 @@
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { expect, it } from "vitest"
 import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
 import { PublishGate } from "../src/internal/peers/PublishGate.js"
@@ -6,7 +7,7 @@ import { World } from "./support/World.js"
 
 it("fails the held messages that would overtake their publisher's retry, and publishes the others", () => {
   const { space, time } = World.make()
-  const gate = new PublishGate({ time, isCut: () => false, catchUp: () => {} }, new OwnOutage(time, () => []), () => {})
+  const gate = new PublishGate({ time, ownership: soleOwnership }, new OwnOutage(time, () => []), () => {})
   const failed: Array<boolean> = []
   const message = new Message("t", Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", undefined)
   for (const overtakes of [true, false]) {
@@ -23,7 +24,7 @@ it("fails the held messages that would overtake their publisher's retry, and pub
 
 it("publishes the will of a publisher that it disconnects after that publisher's held messages", () => {
   const { space, time } = World.make()
-  const gate = new PublishGate({ time, isCut: () => false, catchUp: () => {} }, new OwnOutage(time, () => []), () => {})
+  const gate = new PublishGate({ time, ownership: soleOwnership }, new OwnOutage(time, () => []), () => {})
   const published: Array<string> = []
   const messageOf = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", undefined)
   space.publish = (message) => {
@@ -38,7 +39,7 @@ it("publishes the will of a publisher that it disconnects after that publisher's
     0
   )
   gate.hold(space, messageOf("online"), undefined, 0)
-  expect(gate.renew(0, true)).toBe(true)
+  expect(gate.renew(true)).toBe(true)
   gate.release()
   expect(published).toEqual(["online", "will"])
 })

@@ -1,4 +1,5 @@
 /** A will is kept by a group that does not go offline together with the client's group. */
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it } from "vitest"
 import type { KnownGroup } from "../src/internal/peers/KnownGroup.js"
@@ -14,8 +15,7 @@ const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>, isMixed = fals
     start: "start",
     router: new Router(time, () => 0.5),
     time,
-    isCut: () => false,
-    catchUp: (done) => done(true),
+    ownership: soleOwnership,
     open: () => {},
     warn: () => {}
   })

@@ -4,6 +4,7 @@
  * `MqttServer.layerStrict(options)` restores the sessions of its tenant, then listens. When its scope ends it says goodbye to every
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
+import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
@@ -19,7 +20,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionAcceptor } from "@effectmq/network/Connection"
 import type { ListenError } from "@effectmq/network/ListenError"
 import type { BoundListener } from "@effectmq/network/Listener"
-import { type AnyFurtherListenOptions, type FurtherListenOptions, listenWhereFree } from "@effectmq/network/ListenWhereFree"
+import type { AnyFurtherListenOptions, FurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import { LineBudget } from "@effectmq/network/core/LineBudget"
 import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -295,7 +296,7 @@ const make = (given: MqttServerOptions) =>
       yield* relay.accept("mqtt", (connection, word) => new ClientConnection(connection, context, word as RelayedLogin))
     const listeners: Array<BoundListener> = []
     for (const listener of [...given.listeners, ...(given.quicListeners ?? [])]) {
-      const bound = yield* listenWhereFree(network, listener, accept)
+      const bound = yield* listenForClients(network, listener, accept, "MQTT")
       if (bound !== undefined) listeners.push(bound)
     }
     yield* Effect.addFinalizer(() =>

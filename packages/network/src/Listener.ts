@@ -40,6 +40,8 @@ export interface BoundListener {
   readonly port: number
   /** Connections that the protocol has. */
   connections(): number
+  /** Ends all connections in the way in which their protocol announces a shutdown. The listener stays open. */
+  dismissClients?(): void
   /** Other limits from now on. */
   configure(limits: ListenerLimits): void
   /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */
@@ -172,6 +174,7 @@ export const listen = (
     return {
       ...listenPlace({ kind, host: bound.address, port: bound.port }),
       connections: () => home.connections.size,
+      dismissClients: () => home.dismissAll(),
       configure,
       reloadCertificates
     }

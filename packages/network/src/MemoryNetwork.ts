@@ -158,6 +158,11 @@ export class MemoryNetworkService {
     listener?.home.configure(limits)
   }
 
+  /** @internal */
+  dismissClients(port: number): void {
+    this.listenersByPort.get(port)?.home.dismissAll()
+  }
+
   isBound(port: number): boolean {
     return this.listenersByPort.has(port)
   }
@@ -205,6 +210,7 @@ const listenOn = (
       host,
       port: bound,
       connections: () => network.connections(bound),
+      dismissClients: () => network.dismissClients(bound),
       configure: (limits) => network.configure(bound, limits),
       reloadCertificates: Effect.void
     }))

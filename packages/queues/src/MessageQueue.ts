@@ -268,8 +268,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     return true
   }
 
+  /** A former owner must not answer a get with "empty" either, because its successor may have messages. */
   private mayDeliver(): boolean {
-    return this.readyCount === 0 || this.turns.lease?.allows(this) !== false
+    return this.readyCount + this.getting.length === 0 || this.turns.lease?.allows(this) !== false
   }
 
   private asDelivered(entry: Entry): QueueMessage {

@@ -252,7 +252,7 @@ export class SettledJournal {
   }
 
   /** Appends a synced record that changes nothing. */
-  writeBarrier(done: (error: StorageError | undefined) => void): void {
+  private writeBarrier(done: (error: StorageError | undefined) => void): void {
     this.builder.append(this.time.nowMs(), "barrier", Buffer.of(1))
     this.barrier.append(this.builder.finish(), done)
   }

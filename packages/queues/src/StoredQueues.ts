@@ -15,7 +15,6 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { QueueDeclaration } from "./Queue.js"
 import type { QueueStorage } from "./QueueStorage.js"
-import { OwnerLease } from "./internal/OwnerLease.js"
 import { SettledJournal } from "./SettledJournal.js"
 import { ShardLane, type ShardLanePorts } from "./ShardLane.js"
 import type { Turns } from "./Turns.js"
@@ -47,10 +46,6 @@ export interface StoredQueuesOptions {
   readonly durability: Live<Durability>
   readonly run: (effect: Effect.Effect<void>) => void
   readonly pressure: WritePressure
-  /** Whether this node hears no metadata leader. Absent where no other node can take the queues over. */
-  readonly isCutOff?: (() => boolean) | undefined
-  /** Whether the shard group has other replicas, from which it can continue without this node. Default: it has none. */
-  readonly isReplicated?: (() => boolean) | undefined
 }
 
 /** Options that follow a setting: a shard looks at its durability with each append. */
@@ -99,7 +94,7 @@ export class StoredQueues {
   }
 
   static open(options: StoredQueuesOptions): Effect.Effect<StoredQueues, StorageError> {
-    const { durability, engine, isCutOff, isReplicated = () => false, run, turns } = options
+    const { durability, engine, run, turns } = options
     return Effect.gen(function* () {
       const open = (topic: string, shardOptions: ShardOptions) =>
         engine.open({ tenant: journalTenant, topic, partition: 0 }, shardOptions)
@@ -109,8 +104,6 @@ export class StoredQueues {
       )
       const barrier = yield* open(barrierTopic, { durability: "fsync", cleanup: "compact" })
       const journal = yield* Effect.orDie(SettledJournal.open(shard, barrier, turns.time as Time, run))
-      if (isCutOff !== undefined)
-        turns.lease = new OwnerLease({ time: turns.time, isCutOff, isReplicated, write: (done) => journal.writeBarrier(done) })
       const stored = new StoredQueues(options, journal)
       yield* stored.found.find(options.engines ?? [])
       return stored

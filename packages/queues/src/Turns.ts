@@ -2,7 +2,6 @@
  * Runs the queues in which something happened, once, at the end of the tick, and then what they have to write. The writes of a
  * large fan-out are spread over a few ticks.
  */
-import type { OwnerLease } from "./internal/OwnerLease.js"
 import type { Time } from "./Time.js"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -10,6 +9,12 @@ import type { WritePressure } from "./WritePressure.js"
 export interface TurnTaker {
   /** `nowMs`: wall clock. */
   takeTurn(nowMs: number): void
+}
+
+/** The part of a shard group's `Ownership` that queues need. A former owner would deliver messages that its successor has settled. */
+export interface DeliveryLease {
+  /** If the result is false, the waiter is woken when it should ask again. */
+  allows(waiter: { wake(): void }): boolean
 }
 
 export interface TickWriter {
@@ -22,7 +27,7 @@ const flushedShareMin = 1 / 10
 
 export class Turns {
   /** Absent where no other node can take the queues over. */
-  lease: Pick<OwnerLease, "allows"> | undefined
+  lease: DeliveryLease | undefined
   private waiting: Array<TurnTaker> = []
   private spare: Array<TurnTaker> = []
   private nowMs = 0

@@ -1,6 +1,7 @@
 /**
  * The calls of `PartitionRpcs` on the partitions of this node's groups.
  */
+import { type Consistency, needsProof, requireOwnership } from "@effectmq/cluster/Ownership"
 import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -23,6 +24,8 @@ const refusalOf = (error: StorageError | OffsetOutOfRange): PartitionRefused =>
     ? new PartitionRefused({ reason: error.reason, message: error.message, isOutcomeUnknown: error.isOutcomeUnknown })
     : new PartitionRefused({ reason: "trimmed", message: `offset ${error.offset} is out of range` })
 
+const unconfirmed = ({ message }: StorageError) => new PartitionRefused({ reason: "elsewhere", message })
+
 const readsAtOnceMax = 64
 
 const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void> =>
@@ -43,7 +46,7 @@ const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Ef
 
 export const localPartitions = Effect.gen(function* () {
   const metadata = yield* Metadata
-  const groups = yield* register(() => ShardEngines)
+  const groups = yield* register(({ ownership }) => Effect.map(ShardEngines, (engines) => ({ engines, ownership })))
   const appends = new ForwardedAppends()
   const readersByShard = new WeakMap<Shard, CommittedReader>()
   const inTurn = inTurns(readsAtOnceMax)
@@ -65,15 +68,16 @@ export const localPartitions = Effect.gen(function* () {
 
   const using = <A>(
     { partition, tenant, topic: name, topicId }: PartitionId,
+    consistency: Consistency | ((shard: Shard) => Consistency),
     use: (shard: Shard) => Effect.Effect<A, StorageError | OffsetOutOfRange>
   ): Effect.Effect<A, PartitionRefused> =>
     Effect.suspend(() => {
       const image = metadata.image()
       const topic = topicOf(image, tenant, name)
-      const engines = topic && ofPartition(groups, image, topic, partition)
+      const group = topic && ofPartition(groups, image, topic, partition)
       if (
         topic === undefined ||
-        engines === undefined ||
+        group === undefined ||
         partition >= topic.partitions ||
         (topicId ?? topic.topicId) !== topic.topicId
       ) {
@@ -81,13 +85,21 @@ export const localPartitions = Effect.gen(function* () {
           new PartitionRefused({ reason: "elsewhere", message: `the node does not have partition ${partition} of ${name}` })
         )
       }
-      return Effect.mapError(Effect.flatMap(openPartition(engines, topic, partition), use), refusalOf)
+      const isShared = group.engines.all.some((engine) => engine.name === topic.engine && engine.isShared === true)
+      return Effect.gen(function* () {
+        const shard = yield* Effect.mapError(openPartition(group.engines, topic, partition), refusalOf)
+        const needed = typeof consistency === "function" ? consistency(shard) : consistency
+        if (needsProof(group.ownership, needed))
+          yield* Effect.mapError(requireOwnership(group.ownership, needed, { isShared }), unconfirmed)
+        return yield* Effect.mapError(use(shard), refusalOf)
+      })
     })
   return {
+    // An append reads nothing that could be outdated, and waiting for a proof could change the order of appends.
     Append: (call: typeof Append.payloadSchema.Type) =>
-      using(call, (shard) => Effect.map(appends.append(shard, call), (baseOffsets) => ({ baseOffsets }))),
+      using(call, "outdated", (shard) => Effect.map(appends.append(shard, call), (baseOffsets) => ({ baseOffsets }))),
     Ends: (id: PartitionId) =>
-      using(id, (shard) =>
+      using(id, "confirmed", (shard) =>
         Effect.succeed<ShardEnds>({
           startOffset: shard.startOffset(),
           committedOffset: shard.committedOffset(),
@@ -97,9 +109,15 @@ export const localPartitions = Effect.gen(function* () {
         })
       ),
     Read: (call: PartitionId & ReadOptions & { readonly fromOffset: number }) =>
-      using(call, (shard) => shard.read(call.fromOffset, call)),
-    Fetch: (call: typeof Fetch.payloadSchema.Type) => using(call, (shard) => fetch(shard, call)),
+      using(call, "outdated", (shard) => shard.read(call.fromOffset, call)),
+    // A consumer whose offset is not in the partition resets its position to one of the ends in the answer.
+    Fetch: (call: typeof Fetch.payloadSchema.Type) =>
+      using(
+        call,
+        (shard) => (call.from >= 0 && call.from <= shard.committedOffset() ? "outdated" : "confirmed"),
+        (shard) => fetch(shard, call)
+      ),
     OffsetForTimestamp: (call: PartitionId & { readonly timestampMs: number }) =>
-      using(call, (shard) => Effect.map(shard.offsetForTimestamp(call.timestampMs), (offset) => ({ offset })))
+      using(call, "confirmed", (shard) => Effect.map(shard.offsetForTimestamp(call.timestampMs), (offset) => ({ offset })))
   }
 })

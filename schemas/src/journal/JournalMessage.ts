@@ -3,6 +3,7 @@
  *
  *     hello -> position;  then, if the replica's log cannot be continued:  copy -> have;  entries with index 0 -> stored, each;
  *     follow;  entries and commit -> synced
+ *     at any time after position:  ping -> pong
  */
 import * as Schema from "effect/Schema"
 import { kind, orLaterKinds } from "../CheckedJson.js"
@@ -50,7 +51,9 @@ export const OwnerMessage = orLaterKinds(
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
     kind("follow", { after: LogEnd, wholeAt: Schema.optional(Schema.Number) }),
     /** The shards of engine memory, for the next owner. Continued as `copy` is. */
-    kind("volatile", { shards: Schema.Array(ShardState) })
+    kind("volatile", { shards: Schema.Array(ShardState) }),
+    /** Asks whether the replica still follows this epoch. It is sent only to a replica that has announced `answersPings`. */
+    kind("ping", { number: Schema.Number })
   )
 )
 /** The parameter remains for programs written against 0.6.0. */
@@ -61,7 +64,13 @@ export const ReplicaMessage = orLaterKinds(
     /** `canOwn`: its disk takes writes, and its node serves clients. */
     kind("synced", { index: Schema.Number, isWhole: Schema.Boolean, canOwn: Schema.Boolean }),
     /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
-    kind("position", { position: Position, repeatsCommits: Schema.optional(Schema.Boolean), readsCompact }),
+    kind("position", {
+      position: Position,
+      repeatsCommits: Schema.optional(Schema.Boolean),
+      readsCompact,
+      answersPings: Schema.optional(Schema.Boolean)
+    }),
+    kind("pong", { number: Schema.Number }),
     /** Instead of `position`: the metadata name a later epoch. */
     kind("superseded", {}),
     /** Where its copy of each shard ends. */

@@ -43,7 +43,9 @@ export const Offer = kind("offer", {
     Schema.Struct({ name: Schema.String, batchBytesMax: Schema.optional(Schema.Number), hasTier: Schema.Boolean })
   ),
   /** Of all shards. */
-  keys: Schema.Array(Schema.String)
+  keys: Schema.Array(Schema.String),
+  /** The primary answers the call `barrier`. Version 0.7.0 does not. */
+  hasReadBarrier: Schema.optional(Schema.Boolean)
 })
 export type Offer = typeof Offer.Type
 
@@ -86,7 +88,9 @@ const Call = Schema.Union(
   /** Answers a `RemoteShardState`. */
   Schema.Struct({ of: Schema.Literal("open"), key: Schema.String, options: OpenOptions }),
   Schema.Struct({ of: Schema.Literal("find"), key: Schema.String, timestampMs: SentNumber }),
-  Schema.Struct({ of: Schema.Literal("clean"), engine: Schema.String })
+  Schema.Struct({ of: Schema.Literal("clean"), engine: Schema.String }),
+  /** Answers 1 if a majority of the replicas still follows the epoch, and 0 if that cannot be shown. */
+  Schema.Struct({ of: Schema.Literal("barrier") })
 )
 /** The parameter remains for programs written against 0.6.0, as does that of `RemoteOwnerMessage`. */
 export type Call<_Options = OpenOptions> = typeof Call.Type

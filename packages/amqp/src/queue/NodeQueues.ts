@@ -13,7 +13,7 @@ import { MessageQueue } from "./MessageQueue.js"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import { StoredQueues } from "./StoredQueues.js"
 import { StreamQueue } from "./StreamQueue.js"
-import { Turns } from "./Turns.js"
+import { type DeliveryLease, Turns } from "./Turns.js"
 import { WritePressure } from "./WritePressure.js"
 import { QueueOpener } from "@effectmq/queues/QueueOpener"
 
@@ -32,10 +32,8 @@ export interface NodeQueuesOptions {
   readonly memoryBytesMax?: number | undefined
   /** Makes topics of streams; without it they are known to AMQP alone. */
   readonly streams?: StreamTopics | undefined
-  /** As in `StoredQueuesOptions`. It needs a `time` whose timers end with the queues. */
-  readonly isCutOff?: (() => boolean) | undefined
-  /** As in `StoredQueuesOptions`. */
-  readonly isReplicated?: (() => boolean) | undefined
+  /** Absent where no other node can take the queues over. */
+  readonly ownership?: DeliveryLease | undefined
 }
 
 export { streamTopicOf }
@@ -59,18 +57,17 @@ export class NodeQueues {
   }
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
-    const { durability = "fsync", engine, engines, isCutOff, isReplicated, memoryBytesMax, run, time = systemTime } = options
+    const { durability = "fsync", engine, engines, memoryBytesMax, ownership, run, time = systemTime } = options
     const pressure = options.pressure ?? new WritePressure()
     const turns = new Turns(time, pressure)
+    turns.lease = ownership
     return StoredQueues.open({
       engine,
       engines,
       turns,
       durability: liveOf(durability),
       run,
-      pressure,
-      isCutOff,
-      isReplicated
+      pressure
     }).pipe(Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure)))
   }
 

@@ -15,9 +15,11 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Scope from "effect/Scope"
 import type { TrafficMeter } from "../core/TrafficMeter.js"
+import type { Ownership } from "../Ownership.js"
 import type { ActiveGroup, GroupController, PartitionState } from "../ShardGroups.js"
 import type { SharedStores } from "../SharedStores.js"
 import type { GroupLinks, LinkOwner } from "./GroupLinks.js"
+import { GroupOwnership, type OwnershipHost } from "./GroupOwnership.js"
 import { followMoves } from "./followMoves.js"
 import { followOwners } from "./sharedPartitions.js"
 import { WriteGate } from "./WriteGate.js"
@@ -33,6 +35,7 @@ export interface ActivationHost {
   readonly controller: ControllerService
   readonly meters: Effect.Effect<MetersService, never, Scope.Scope>
   readonly links: GroupLinks
+  readonly ownership: OwnershipHost
   readonly stores: SharedStores | undefined
   readonly registrations: ReadonlyArray<Registration>
   /** The first group first. */
@@ -58,6 +61,7 @@ export class Activation implements ActiveGroup, LinkOwner {
   /** Lost, or closed. */
   isOver = false
   readonly isDedicated: boolean
+  readonly ownership: Ownership
   private services = Context.empty()
   private readonly leaveListeners: Array<() => void> = []
   private readonly deferred: Array<Effect.Effect<void, never, Scope.Scope>> = []
@@ -65,8 +69,10 @@ export class Activation implements ActiveGroup, LinkOwner {
   constructor(
     readonly groupId: number,
     readonly epoch: number,
-    private readonly host: ActivationHost
+    private readonly host: ActivationHost,
+    askReplicas: () => Promise<boolean>
   ) {
+    this.ownership = new GroupOwnership({ groupId, isLost: () => this.isOver, askReplicas }, host.ownership)
     this.isDedicated = groupOf(host.metadata.image(), groupId)?.isDedicated === true
   }
 

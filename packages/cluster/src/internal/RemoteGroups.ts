@@ -69,7 +69,7 @@ export class RemoteGroups {
       if (!isNamed(host.metadata.image())) yield* host.metadata.sync
       if (!isNamed(host.metadata.image()) || !host.takesGroups() || remote.failure !== undefined) return
       this.open.add(follow)
-      activation = new Activation(groupId, epoch, host)
+      activation = new Activation(groupId, epoch, host, () => remote.readBarrier())
       const serving = yield* Effect.fork(activation.run(remote.engines))
       yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch, primary }))
       for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups(); ) {

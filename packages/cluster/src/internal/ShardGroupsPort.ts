@@ -8,6 +8,7 @@ import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
+import type { Ownership } from "../Ownership.js"
 
 /** What a controller keeps of a partition outside its records, and must go with it to another group. */
 export interface PartitionState {
@@ -24,6 +25,8 @@ export interface ActiveGroup {
   readonly epoch: number
   /** It has only partitions and queues that chose their replicas: a controller keeps nothing else in it. */
   readonly isDedicated: boolean
+  /** Confirms that no other node has taken the group over, for answers that follow no write. */
+  readonly ownership: Ownership
   /** Another node may own it by now: nothing more can be stored, so finalizers need not try. */
   isLost(): boolean
   /** Whether it is the first of this node's groups, which serves the clients that need no particular one. */
@@ -72,6 +75,13 @@ export interface LoadBalancer {
   registerClients(clients: RedirectableClients): Effect.Effect<void, never, Scope>
 }
 
+/** A node that has lost its quorum steps down: it serves no clients until it reaches the cluster again. */
+export interface StepDown {
+  isActive(): boolean
+  /** Returns a function that removes the listener. */
+  onBegin(listener: () => void): () => void
+}
+
 export interface ShardGroupsService {
   /** Controllers are activated in the order of their registration, and closed in reverse. */
   register<A, E, R>(controller: GroupController<A, E, R>): Effect.Effect<Activations<A>, E, R | Scope>
@@ -79,6 +89,8 @@ export interface ShardGroupsService {
   readonly start: Effect.Effect<void, never, Scope>
   /** Of the groups whose primary this node is. */
   progress(): ReadonlyArray<GroupProgress>
+  /** Absent if the adapter never steps down. Protocols follow it through `listenForClients`. */
+  readonly stepDown?: StepDown
   /** Absent if the adapter does not measure load. */
   readonly balancer?: LoadBalancer
   /** The groups of which this node counts as a replica, although its copy is being rebuilt. */

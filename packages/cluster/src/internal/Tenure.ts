@@ -75,10 +75,12 @@ export class Tenure {
     const { epoch, groupId, owner } = first
     const connect = host.connect(remoteShardsChannel)
     this.search = new OwnerSearch(connect, wakeup.wake)
+    // A group that is written directly has one replica, so it cannot have gone on without this node.
+    const readBarrier = () => this.owner?.readBarrier() ?? Promise.resolve(true)
     this.activation =
       owner === host.nodeId && !isJournalNode(host)
-        ? new Activation(groupId, epoch, host)
-        : new RemoteActivation({ groupId, epoch, run: replica.options.run, changed: wakeup.wake }, (acceptor) =>
+        ? new Activation(groupId, epoch, host, readBarrier)
+        : new RemoteActivation({ groupId, epoch, run: replica.options.run, changed: wakeup.wake, readBarrier }, (acceptor) =>
             connect(owner, acceptor)
           )
   }

@@ -10,6 +10,7 @@ import type { Replica } from "../Replica.js"
 import { asStorageError } from "./calls.js"
 import { copyPieces } from "./copyPieces.js"
 import { MessageLink } from "./MessageLink.js"
+import type { PingedReplica } from "./ReadBarriers.js"
 import { ShardDamaged, type ShardSet } from "./ShardSet.js"
 
 export interface FollowerParts {
@@ -20,6 +21,7 @@ export interface FollowerParts {
   /** Resolves when the owner has opened its epoch. */
   readonly opened: Promise<void>
   readonly progressed: () => void
+  readonly answeredPing: () => void
   readonly superseded: () => void
   readonly damaged: (key: string) => void
 }
@@ -40,7 +42,7 @@ const contradiction =
   "it has acknowledged records that the other replicas have lost, so its copy is left as it is. " +
   "Stop it and save its data directory, then delete `shards` there"
 
-export class Follower {
+export class Follower implements PingedReplica {
   /** Its answer in this epoch. */
   position: Position | undefined
   /** What it has acknowledged on the current link while it was whole. */
@@ -54,6 +56,11 @@ export class Follower {
   copiedBytes = 0
   /** Why it could not be brought up to date. */
   problem: string | undefined
+  canPing = false
+  answeredPing = 0
+  private wantedPing = 0
+  /** Only one ping is under way, so that pings do not pile up behind a replica that reads slowly. */
+  private isPinging = false
   private link: Link | undefined
   private sent: number | undefined
   private answer: ((message: ReplicaMessage | undefined) => void) | undefined
@@ -115,6 +122,13 @@ export class Follower {
     this.link?.send(this.readsCompact ? encodeCommit(commit) : commit)
   }
 
+  ping(number: number): void {
+    this.wantedPing = number
+    if (!this.canPing || this.isPinging || number <= this.answeredPing) return
+    this.isPinging = true
+    this.link?.send({ is: "ping", number })
+  }
+
   async sendVolatile(): Promise<void> {
     const { volatile } = this.parts.replica
     await volatile.adopt()
@@ -157,6 +171,8 @@ export class Follower {
     this.commit = undefined
     this.synced = -1
     this.canOwn = false
+    this.canPing = false
+    this.isPinging = false
     this.answer?.(undefined)
     if (!this.isClosed) this.redial = setTimeout(() => this.dial(), this.problem === undefined ? redialMs : redialAfterProblemMs)
   }
@@ -167,7 +183,8 @@ export class Follower {
     this.link = link
     try {
       const hello = { is: "hello", groupId, epoch, readsCompact: true } as const
-      const { position, readsCompact = false, repeatsCommits = false } = await this.ask(link, hello, "position")
+      const { answersPings, position, readsCompact = false, repeatsCommits = false } = await this.ask(link, hello, "position")
+      this.canPing = answersPings === true && !link.isClosed
       this.position = position
       this.repeatsCommits = repeatsCommits
       this.readsCompact = readsCompact
@@ -238,6 +255,12 @@ export class Follower {
   private received(message: ReplicaMessage): void {
     if (this.handoverSilentTicks !== undefined) this.handoverSilentTicks = 0
     if (message.is === "superseded") return this.parts.superseded()
+    if (message.is === "pong") {
+      this.isPinging = false
+      this.answeredPing = message.number
+      this.ping(this.wantedPing)
+      return this.parts.answeredPing()
+    }
     if (message.is !== "synced") return this.answer?.(message)
     this.needsAfter = message.index
     this.problem = undefined

@@ -8,6 +8,7 @@ import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
 import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
+import { admitRead } from "../internal/consistency.js"
 import { logged } from "../internal/logged.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
@@ -67,7 +68,10 @@ const trim = (
   if (compacts(topic.cleanup) && !retains(topic.cleanup))
     return refuse(ErrorCode.policyViolation, "cannot delete records of a compact-only topic")
   return client.topics.open(topic, partitionIndex).pipe(
-    Effect.flatMap(({ producers, shard }) => {
+    Effect.flatMap((partition) => admitRead(partition, call)),
+    Effect.flatMap((partition) => {
+      if (typeof partition === "number") return refuse(partition)
+      const { producers, shard } = partition
       const before = offset === all ? shard.committedOffset() : offset
       if (before < 0 || before > shard.committedOffset()) return refuse(ErrorCode.offsetOutOfRange, "offset out of range")
       // Kafka Streams trims its repartition topics all the time.

@@ -53,11 +53,12 @@ const producersOf = ({ producers: { sequences, transactions } }: Partition) =>
     currentTxnStartOffset: transactions.firstOffsetsByProducer.get(producerId) ?? -1
   }))
 
-const describe = (name: string, partitionIndex: number, { client, session }: Call): Effect.Effect<PartitionAnswer> => {
+const describe = (name: string, partitionIndex: number, call: Call): Effect.Effect<PartitionAnswer> => {
+  const { client, session } = call
   const topic = client.topics.get(name)
   if (topic === undefined ? isRefusedByName(client, "read", name) : !mayRead(client, topic))
     return Effect.succeed({ partitionIndex, errorCode: ErrorCode.topicAuthorizationFailed })
-  return Effect.map(openLed(client, topic, partitionIndex), (partition) => {
+  return Effect.map(openLed(call, topic, partitionIndex), (partition) => {
     if (typeof partition === "number") return { partitionIndex, errorCode: partition }
     session.budget.charge(partition.producers.sequences.size)
     return { partitionIndex, errorCode: ErrorCode.none, activeProducers: producersOf(partition) }

@@ -64,7 +64,7 @@ export const describeTransactions = apiWith(
       if (!maySeeTransactionalId(client, transactionalId)) return refused(ErrorCode.transactionalIdAuthorizationFailed)
       if (transactionalId === "") return refused(ErrorCode.invalidRequest)
       const host = transactions.hostOf(tenant, transactionalId)
-      if (host === undefined) return refused(ErrorCode.notCoordinator)
+      if (host === undefined || !client.coordinates(transactionalId)) return refused(ErrorCode.notCoordinator)
       if (host.isLoading(tenant)) return refused(ErrorCode.coordinatorLoadInProgress)
       const found = host.openByTenant.get(tenant)?.coordinator.get(transactionalId)
       if (found === undefined) return refused(ErrorCode.transactionalIdNotFound)

@@ -1,7 +1,6 @@
 /**
  * ListOffsets: where a partition begins and ends, and where the records of a time begin.
  */
-import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -9,8 +8,10 @@ import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, int8, optional, since, string } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
+import { admitRead } from "../internal/consistency.js"
 import { charge, forEachInTurns } from "../internal/turns.js"
-import { epochErrorCode } from "../topics/leaderEpochs.js"
+import { epochAt, epochErrorCode, noEpoch } from "../topics/leaderEpochs.js"
+import type { Partition as OpenPartition } from "../topics/Partition.js"
 import { maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { TimestampSearch } from "../topics/timestamps.js"
@@ -64,34 +65,42 @@ const lookUnits = 1024
 interface Found {
   readonly offset: number
   readonly timestamp?: number
+  readonly leaderEpoch: number
 }
 
-const nothing: Found = { offset: -1 }
+const nothing: Found = { offset: -1, leaderEpoch: noEpoch }
 
-const find = (
-  shard: Shard,
-  timestamp: number,
-  search: TimestampSearch,
-  call: Call
-): Effect.Effect<Found, StorageError | OffsetOutOfRange> =>
+const at = (partition: OpenPartition, offset: number): Effect.Effect<Found> =>
+  offset < 0 ? Effect.succeed(nothing) : Effect.map(epochAt(partition, offset), (leaderEpoch) => ({ offset, leaderEpoch }))
+
+const findRecord = (partition: OpenPartition, timestamp: number, search: TimestampSearch, call: Call) =>
   Effect.gen(function* () {
-    if (timestamp === latest) return { offset: shard.committedOffset() }
-    if (timestamp === earliest) return { offset: shard.startOffset() }
-    if (timestamp === earliestLocal) return { offset: shard.localStartOffset?.() ?? shard.startOffset() }
-    if (timestamp === latestTiered) return { offset: (shard.tieredEndOffset?.() ?? 0) - 1 }
-    if (timestamp === earliestPendingUpload) {
-      const tieredEnd = shard.tieredEndOffset?.() ?? 0
-      return tieredEnd === 0 ? nothing : { offset: Math.max(tieredEnd, shard.startOffset()) }
-    }
+    const { shard } = partition
+    const tieredEnd = shard.tieredEndOffset?.() ?? 0
+    if (timestamp === latestTiered) return yield* at(partition, tieredEnd - 1)
+    if (timestamp === earliestPendingUpload)
+      return tieredEnd === 0 ? nothing : yield* at(partition, Math.max(tieredEnd, shard.startOffset()))
     const pause = charge(call, lookUnits)
-    const found = timestamp === greatestTimestamp ? search.newest(shard, pause) : search.firstSince(shard, timestamp, pause)
-    return (yield* found) ?? nothing
+    const found = yield* timestamp === greatestTimestamp
+      ? search.newest(shard, pause)
+      : search.firstSince(shard, timestamp, pause)
+    if (found === undefined) return nothing
+    return { ...found, leaderEpoch: partition.leaderEpoch === 0 ? 0 : (found.leaderEpoch ?? noEpoch) }
   })
 
-/** As a `read_committed` consumer is told. */
-const stable = (found: Found, timestamp: number, stableOffset: number): Found => {
-  if (timestamp === latest) return { offset: Math.min(found.offset, stableOffset) }
-  return timestamp >= 0 && found.offset >= stableOffset ? nothing : found
+/** As in Kafka, only the two starts of the log can lie at or beyond the offset up to which the consumer may read. */
+const find = (
+  partition: OpenPartition,
+  { isCommittedOnly, timestamp }: { readonly timestamp: number; readonly isCommittedOnly: boolean },
+  search: TimestampSearch,
+  call: Call
+): Effect.Effect<Found, StorageError | OffsetOutOfRange> => {
+  const { leaderEpoch, shard } = partition
+  const readableEnd = () => (isCommittedOnly ? partition.stableOffset() : shard.committedOffset())
+  if (timestamp === latest) return Effect.succeed({ offset: readableEnd(), leaderEpoch })
+  if (timestamp === earliest) return at(partition, shard.startOffset())
+  if (timestamp === earliestLocal) return at(partition, shard.localStartOffset?.() ?? shard.startOffset())
+  return Effect.map(findRecord(partition, timestamp, search, call), (found) => (found.offset < readableEnd() ? found : nothing))
 }
 
 const answerOf = (
@@ -112,22 +121,20 @@ const answerOf = (
   if (!client.topics.leads(topic, partitionIndex)) return refused(ErrorCode.notLeaderOrFollower)
   const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partitionIndex), wanted.currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return refused(epochError)
-  const leaderEpoch = client.topics.leaderEpoch(topic, partitionIndex)
   return client.topics.open(topic, partitionIndex).pipe(
+    Effect.flatMap((partition) => admitRead(partition, call)),
     Effect.flatMap((partition) =>
-      Effect.map(find(partition.shard, timestamp, search, call), (found) =>
-        isCommittedOnly ? stable(found, timestamp, partition.stableOffset()) : found
-      )
+      typeof partition === "number"
+        ? Effect.succeed(refused(partition))
+        : Effect.map(find(partition, { isCommittedOnly, timestamp }, search, call), (found) => ({
+            partitionIndex,
+            errorCode: ErrorCode.none,
+            ...found
+          }))
     ),
-    Effect.match({
-      onSuccess: (found): PartitionAnswer => ({
-        partitionIndex,
-        errorCode: ErrorCode.none,
-        leaderEpoch: found.offset < 0 ? -1 : leaderEpoch,
-        ...found
-      }),
-      onFailure: (error) => refused(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetNotAvailable)
-    })
+    Effect.catchAll((error) =>
+      Effect.succeed(refused(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetNotAvailable))
+    )
   )
 }
 

@@ -6,7 +6,6 @@ import { type Call, plainApi } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { codeIfLeading } from "../internal/codeIfLeading.js"
 import { openLed } from "../internal/openLed.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
@@ -59,20 +58,15 @@ const endOf = (name: string, wanted: Wanted, call: Call): Effect.Effect<Partitio
   const epochError = epochErrorCode(client.topics.leaderEpoch(topic, partition), currentLeaderEpoch)
   if (epochError !== ErrorCode.none) return Effect.succeed(refused(epochError))
   if (leaderEpoch < 0) return Effect.succeed(refused(ErrorCode.none))
-  // A later epoch either has never existed, or belongs to a successor of this leader.
-  if (leaderEpoch > client.topics.leaderEpoch(topic, partition))
-    return openLed(client, topic, partition).pipe(
-      Effect.flatMap((led) => (typeof led === "number" ? Effect.succeed(led) : codeIfLeading(led, ErrorCode.none, call))),
-      Effect.map(refused)
-    )
-  return client.topics.openOrLog(topic, partition).pipe(
-    Effect.flatMap(Effect.fromNullable),
-    Effect.flatMap((opened) => epochEndOffset(opened, leaderEpoch)),
-    Effect.match({
+  return Effect.flatMap(openLed(call, topic, partition), (led) => {
+    if (typeof led === "number") return Effect.succeed(refused(led))
+    // This node is the confirmed leader, so a later epoch has never existed.
+    if (leaderEpoch > client.topics.leaderEpoch(topic, partition)) return Effect.succeed(refused(ErrorCode.none))
+    return Effect.match(epochEndOffset(led, leaderEpoch), {
       onSuccess: (endOffset) => ({ errorCode: ErrorCode.none, partition, leaderEpoch, endOffset }),
       onFailure: () => refused(ErrorCode.kafkaStorageError)
     })
-  )
+  })
 }
 
 export const offsetForLeaderEpoch = plainApi(table, ({ topics }, call) =>

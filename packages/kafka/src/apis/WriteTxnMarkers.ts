@@ -46,7 +46,7 @@ const abort = (marker: Marker, name: string, index: number, call: Call, audit: A
     return Effect.succeed(ErrorCode.clusterAuthorizationFailed)
   }
   if (transactionResult) return Effect.succeed(ErrorCode.invalidRequest)
-  return Effect.flatMap(openLed(client, client.topics.get(name), index), (partition) =>
+  return Effect.flatMap(openLed(call, client.topics.get(name), index), (partition) =>
     Effect.async<number>((resume) => {
       const answer = (errorCode: number) => resume(Effect.succeed(errorCode))
       if (typeof partition === "number") return answer(partition)

@@ -62,7 +62,7 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
         const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups, yield* topics.of(tenant))
         // A topic may have been deleted, and made again, while nobody looked.
         forgetTopics(tenant, coordinator)
-        groupsByTenant.set(tenant, { coordinator, waiting: new Set() })
+        groupsByTenant.set(tenant, { coordinator, ownership: group.ownership, waiting: new Set() })
       }).pipe(opening)
 
     const stopFollowing = metadata.onChange((delta) => {

@@ -1,6 +1,7 @@
 /**
  * The consumer groups of one tenant on this node. Each is in the coordinator of the shard group that has its slot.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { type Answer, joinRefused, syncRefused } from "../groups/core/GroupMessages.js"
 import type { Group, GroupCoordinator } from "../groups/GroupCoordinator.js"
@@ -9,6 +10,7 @@ import type { Written } from "./CoordinatorLog.js"
 /** The part of one shard group. */
 export interface HostedCoordinator {
   readonly coordinator: GroupCoordinator
+  readonly ownership: Ownership
   /**
    * Each function refuses one request that is waiting for a rebalance or a write. The functions are called when the shard group leaves this
    * node, because a closed coordinator would never answer those requests.
@@ -53,6 +55,15 @@ export class Coordinators {
 
   has(groupId: string): boolean {
     return this.hostOf(groupId) !== undefined
+  }
+
+  /** The ownership of each shard group that coordinates groups here. */
+  ownerships(): ReadonlyArray<Ownership> {
+    return this.hosts().map(({ ownership }) => ownership)
+  }
+
+  ownershipOf(groupId: string): Ownership | undefined {
+    return this.hostOf(groupId)?.ownership
   }
 
   *groups(): IterableIterator<Group> {

@@ -14,7 +14,6 @@ import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
-import { isReplicated } from "@effectmq/metadata/core/Groups"
 import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -70,15 +69,11 @@ interface Delay {
   readonly delayMs: number
 }
 
-const activate = (engineName: EngineName, groupId: number, parts: Omit<HeldPorts, "run">) =>
+const activate = (engineName: EngineName, parts: Omit<HeldPorts, "run">) =>
   Effect.gen(function* () {
     const engine = (yield* ShardEngines).engine(engineName)
     const scope = yield* Effect.scope
-    const ports: HeldPorts = {
-      ...parts,
-      isReplicated: () => isReplicated(parts.metadata.image(), groupId),
-      run: yield* FiberSet.makeRuntime<never>()
-    }
+    const ports: HeldPorts = { ...parts, run: yield* FiberSet.makeRuntime<never>() }
     const heldByTenant = new Map<string, HeldRecords>()
     const opening = inTurns(1)
     const open = (tenant: string) =>
@@ -134,7 +129,7 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
     const recordRules = () => messaging?.recordRules?.() ?? new PublishRules()
     const rules = { mayWrite: mayWriteHeld(yield* actorPorts, recordRules), heldBytesMax: () => heldBytesMax }
     const writers = yield* makePartitionWriters
-    const groups = yield* register(({ groupId }) => activate(engineName, groupId, { metadata, rules, writers }), nodeId)
+    const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)
     const runPromise = Runtime.runPromise(yield* Effect.runtime<never>())
 
     /** The append of a batch can fail after its delayed records were stored, and those can fall due before the producer retries. */

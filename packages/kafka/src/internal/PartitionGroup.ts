@@ -1,6 +1,7 @@
 /**
  * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -13,6 +14,7 @@ import { ProducerStore } from "../producers/ProducerStore.js"
 
 export interface PartitionGroup {
   readonly engines: ShardEnginesService
+  readonly ownership: Ownership
   /** Those that are open. */
   readonly producersByTenant: ReadonlyMap<string, ProducerStore>
   producers(tenant: string): Effect.Effect<ProducerStore, StorageError | OffsetOutOfRange>
@@ -54,6 +56,6 @@ export const activatePartitions = (active: ActiveGroup, engineName: EngineName) 
       load: ({ name, tenant }, partition, snapshot) =>
         Effect.flatMap(producers(tenant), (store) => store.adopt(name, partition, snapshot))
     })
-    const group: PartitionGroup = { engines, producersByTenant, producers }
+    const group: PartitionGroup = { engines, ownership: active.ownership, producersByTenant, producers }
     return group
   })

@@ -9,7 +9,7 @@
  * |                 | then, unless the partition never had a transaction: startOffset of their index, open: count, then of   |
  * |                 | each producerId, firstOffset; aborted: count, then of each producerId, firstOffset, lastOffset         |
  * | /ids            | version, the first producer id that was never given                                                    |
- * | /leader         | never has a value: its tombstones show that the node can still write                                   |
+ * | /leader         | never has a value: release 0.7.0 wrote tombstones of it, which are ignored                             |
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"

@@ -19,7 +19,6 @@ import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { LeaderCheck } from "../internal/LeaderCheck.js"
 import { abridgeSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
 import {
   firstUnrecovered,
@@ -48,8 +47,6 @@ const bytesPerSnapshot = 64 * 1024 * 1024
 const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
 const tierPauseMs = 5000
-/** No topic has this name. */
-const leaderCheckKey = "/leader"
 const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
 export interface ProducerStoreOptions {
@@ -92,7 +89,6 @@ export class ProducerStore implements ProducerTableHost {
   private readonly opening = inTurns(1)
   private readonly giving = inTurns(1)
   private readonly builder = new RecordBatchBuilder()
-  private readonly leaderCheck: LeaderCheck
   private nextId: number
   /** One past the last id that is marked as used. */
   private idsEnd: number
@@ -105,7 +101,6 @@ export class ProducerStore implements ProducerTableHost {
     private limits: ProducerLimits,
     firstProducerId: number
   ) {
-    this.leaderCheck = new LeaderCheck(shard, leaderCheckKey, () => time.nowMs())
     this.nextId = firstProducerId
     this.idsEnd = firstProducerId
   }
@@ -175,10 +170,6 @@ export class ProducerStore implements ProducerTableHost {
   trims(table: ProducerTable, offset: number): void {
     const kept = this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))
     if (kept !== undefined && kept.offset < offset) this.save([table])
-  }
-
-  confirmLeader(done: (error: StorageError | undefined) => void): void {
-    this.leaderCheck.confirm(done)
   }
 
   /** Called every few seconds: forgets who is gone, and writes snapshots where much lies behind the last. */

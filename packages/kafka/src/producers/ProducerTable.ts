@@ -32,8 +32,6 @@ export interface ProducerTableHost {
   begins(table: ProducerTable): void
   /** The batches before `offset` are about to be removed, and cannot be replayed after that. */
   trims?(table: ProducerTable, offset: number): void
-  /** See `ProducerTable.confirmLeader`. Without this member, no other node can have led the partition. */
-  confirmLeader?(done: (error: StorageError | undefined) => void): void
 }
 
 export class ProducerTable {
@@ -73,12 +71,6 @@ export class ProducerTable {
 
   beforeTrim(offset: number): void {
     if (this.isKept) this.host.trims?.(this, offset)
-  }
-
-  /** Calls `done` with an error if another node may lead the partition by now, and may have stored batches that this table lacks. */
-  confirmLeader(done: (error: StorageError | undefined) => void): void {
-    if (this.host.confirmLeader === undefined) done(undefined)
-    else this.host.confirmLeader(done)
   }
 
   /** Whether the producer is in a transaction that this partition is known to be part of. */

@@ -1,6 +1,7 @@
 /**
  * A partition that is open: its shard, its producers, and who waits for its next records.
  */
+import { type Confirmed, type Ownership, soleOwnership } from "@effectmq/cluster/Ownership"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
@@ -23,6 +24,10 @@ export class Partition {
   isClosed = false
   /** It is closed when its shard group has a new epoch. */
   leaderEpoch = 0
+  /** The ownership of its shard group. */
+  ownership: Ownership = soleOwnership
+  /** It is in a store that all nodes use. */
+  isShared = false
 
   constructor(
     /** As the metadata has it now. */
@@ -54,8 +59,10 @@ export class Partition {
   }
 
   /** Calls `done` with an error if another node may lead the partition by now, and may have stored more records. */
-  confirmLeader(done: (error: StorageError | undefined) => void): void {
-    this.producers.confirmLeader((error) => done(error ?? (this.isClosed ? closed : undefined)))
+  confirmLeader(done: Confirmed): void {
+    const confirmed: Confirmed = (error) => done(error ?? (this.isClosed ? closed : undefined))
+    if (this.isShared) this.ownership.confirmByMetadata(confirmed)
+    else this.ownership.confirm(confirmed)
   }
 
   watch(watcher: PartitionWatcher): void {

@@ -231,6 +231,8 @@ export class TenantTopics {
       if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
       const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
       partition.leaderEpoch = this.leaderEpoch(topic, index)
+      partition.ownership = group.ownership
+      partition.isShared = engine.isShared === true
       this.groupByPartition.set(partition, group)
       const partitions = this.partitionsByTopic.get(topic.name) ?? []
       partitions[index] = partition

@@ -28,6 +28,26 @@ export const epochErrorCode = (current: number, believed: number): number => {
 export const batchEpochOf = (current: number, { isShared, name }: ShardEngineService): number =>
   isShared === true || name === "memory" ? noEpoch : current
 
+/** Monitoring tools ask for the start of every partition again and again, and that offset rarely changes. */
+const lastLookups = new WeakMap<Partition, { readonly offset: number; readonly epoch: number }>()
+
+/**
+ * The epoch in which the record at this offset was written, and the current epoch at the end of the log. It is unknown for a record that is only
+ * in the tier or cannot be read, because the start of a partition must be available without them.
+ */
+export const epochAt = (partition: Partition, offset: number): Effect.Effect<number> =>
+  Effect.gen(function* () {
+    const { batchEpoch, leaderEpoch, shard } = partition
+    if (leaderEpoch === 0 || offset >= shard.committedOffset()) return leaderEpoch
+    if (batchEpoch === noEpoch || offset < (shard.localStartOffset?.() ?? 0)) return noEpoch
+    const last = lastLookups.get(partition)
+    if (last?.offset === offset) return last.epoch
+    const [batch] = (yield* shard.read(offset, { bytesMax: 1 })).batches
+    const epoch = batch === undefined ? noEpoch : readBatchHeader(batch).partitionLeaderEpoch
+    lastLookups.set(partition, { offset, epoch })
+    return epoch
+  }).pipe(Effect.orElseSucceed(() => noEpoch))
+
 /** The offset up to which a consumer that last read in `epoch` may trust its position. */
 export const epochEndOffset = (partition: Partition, epoch: number): Effect.Effect<number, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {

@@ -3,7 +3,7 @@
  * records that were deleted.
  */
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { batchBaseOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchMaxTimestampMs, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -13,6 +13,8 @@ import * as Effect from "effect/Effect"
 export interface Stamped {
   readonly offset: number
   readonly timestamp: number
+  /** The leader epoch in the record's batch. */
+  readonly leaderEpoch?: number
 }
 
 type Found = Effect.Effect<Stamped | undefined, StorageError | OffsetOutOfRange>
@@ -73,7 +75,9 @@ export class TimestampSearch {
         for (const batch of batches) {
           const leastMs = found === undefined ? sinceMs : found.timestamp + 1
           if (batchMaxTimestampMs(batch) < leastMs) continue
-          found = (yield* this.look(batch, from, leastMs, wanted)) ?? found
+          const { partitionLeaderEpoch: leaderEpoch } = readBatchHeader(batch)
+          const record = yield* this.look(batch, from, leastMs, wanted)
+          if (record !== undefined) found = { ...record, leaderEpoch }
           if (found !== undefined && wanted === "first") return found
           yield* pause
         }

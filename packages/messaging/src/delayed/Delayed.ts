@@ -233,11 +233,6 @@ export class Delayed {
     return true
   }
 
-  /** Appends a record that changes nothing: the removal of a key that no message has. */
-  writeBarrier(done: (error: StorageError | undefined) => void): void {
-    this.table.write({ key: "barrier", value: undefined, atMs: 0, done })
-  }
-
   /** Appends what has gathered in this tick. */
   flush(): void {
     this.table.flush()

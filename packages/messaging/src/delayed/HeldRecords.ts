@@ -3,9 +3,10 @@
  *
  * Invariants
  * - A record is removed here only after its partition has it. A crash or a failover between the two appends it twice.
- * - In a cluster, a due record is appended only after this shard has committed a write that began after the record was due. A former owner
- *   cannot achieve that. It would otherwise append the records that the new owner has delivered or recalled.
+ * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
+ *   otherwise append the records that the new owner has delivered or recalled.
  */
+import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
@@ -21,7 +22,6 @@ import {
 import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
-import { provesOwnership } from "@effectmq/storage/provesOwnership"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
@@ -48,8 +48,8 @@ export interface HeldPorts {
   readonly rules: Omit<HeldRules, "checkTimes"> & Partial<HeldRules>
   readonly metadata: MetadataService
   readonly writers: PartitionWriters
-  /** Whether the shard group can fail over. Absent: yes. */
-  readonly isReplicated?: (() => boolean) | undefined
+  /** Absent on a node without a cluster. */
+  readonly ownership?: Ownership | undefined
   /** Until the shard group leaves. */
   run(effect: Effect.Effect<unknown>): void
 }
@@ -81,8 +81,6 @@ export class HeldRecords {
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
-  /** Records that have just fallen due together, and share the next barrier. */
-  private readonly barrierWaiters: Array<(outcome: Effect.Effect<void, ConsumerRefused>) => void> = []
 
   private constructor(
     private readonly tenant: string,
@@ -204,20 +202,7 @@ export class HeldRecords {
   }
 
   private confirmOwnership(): Effect.Effect<void, ConsumerRefused> {
-    if (this.ports.metadata.image().nodesById.size < 2) return Effect.void
-    return Effect.async((resume) => {
-      if (this.barrierWaiters.push(resume) === 1) queueMicrotask(() => this.writeBarrier())
-    })
-  }
-
-  /** A record must not join a barrier that is under way: the replicas may have confirmed that one before this process was paused. */
-  private writeBarrier(): void {
-    const waiters = this.barrierWaiters.splice(0)
-    this.delayed.writeBarrier((error) => {
-      const isOwner = provesOwnership(error, this.ports.isReplicated?.() ?? true)
-      const outcome = error === undefined || isOwner ? Effect.void : Effect.fail(unavailable(error))
-      for (const waiter of waiters) waiter(outcome)
-    })
+    return Effect.mapError(requireOwnership(this.ports.ownership ?? soleOwnership, "confirmed"), unavailable)
   }
 
   /** The record of a deleted topic is dropped, and so is one whose owner has lost the right to the topic. */

@@ -139,6 +139,14 @@ export class ConnectionHome {
     for (const connection of [...this.connections]) if (connection.state === open) connection.handler.onShutdown()
   }
 
+  /** Has every handler say goodbye as at a shutdown, and closes the connections without waiting for the peers' answers. */
+  dismissAll(): void {
+    for (const connection of [...this.connections]) {
+      if (connection.state === open) connection.handler.onShutdown()
+      connection.close("drain")
+    }
+  }
+
   destroyAll(): void {
     for (const connection of [...this.connections]) connection.destroy("drain")
   }

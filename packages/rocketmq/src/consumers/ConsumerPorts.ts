@@ -1,6 +1,7 @@
 /**
  * What the parts of `Consumers` need of their protocol and of each other.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { HeldRules } from "@effectmq/messaging/delayed/HeldRecords"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -36,8 +37,8 @@ export interface ConsumerPorts extends Calls<"Read"> {
   readonly rules: ConsumerRules
   readonly metadata: MetadataService
   readonly writers: PartitionWriters
-  /** Whether the shard group can fail over. Absent: yes. */
-  readonly isReplicated?: (() => boolean) | undefined
+  /** Absent on a node without a cluster. */
+  readonly ownership?: Ownership | undefined
   /** Until the shard group leaves. */
   run(effect: Effect.Effect<unknown>): void
 }

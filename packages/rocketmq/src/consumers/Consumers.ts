@@ -4,9 +4,10 @@
  *
  * Consumer groups and held records share the slots of Kafka's groups, and so are placed, replicated and moved as those are.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { register } from "@effectmq/cluster/ShardGroups"
-import { generalGroupsOf, isReplicated } from "@effectmq/metadata/core/Groups"
+import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -29,6 +30,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import * as Scope from "effect/Scope"
+import { admitCall, type SlotCall } from "../internal/admitCall.js"
 import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
@@ -58,17 +60,13 @@ export const pollMsMax = fetchWaitMsMax
 const remoteReadsMax = 16
 const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
-type NodeParts = Omit<ConsumerPorts, "isReplicated" | "run">
+type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
 
-const activate = (parts: NodeParts, groupId: number) =>
+const activate = (parts: NodeParts, ownership: Ownership) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const scope = yield* Effect.scope
-    const ports: ConsumerPorts = {
-      ...parts,
-      isReplicated: () => isReplicated(parts.metadata.image(), groupId),
-      run: yield* FiberSet.makeRuntime<never>()
-    }
+    const ports: ConsumerPorts = { ...parts, ownership, run: yield* FiberSet.makeRuntime<never>() }
     const engine = engines.engine(engines.all.some(({ name }) => name === "file") ? "file" : "memory")
     const homesByTenant = new Map<string, ConsumerHome>()
     const opening = inTurns(1)
@@ -105,7 +103,7 @@ const activate = (parts: NodeParts, groupId: number) =>
       const home = homesByTenant.get(tenant)
       return home === undefined ? openAnew(tenant) : Effect.succeed(home)
     }
-    return { homesByTenant, open, left }
+    return { homesByTenant, open, left, ownership }
   })
 
 /** The calls that this node answers. */
@@ -113,19 +111,26 @@ const serve = (parts: NodeParts) =>
   Effect.gen(function* () {
     const { metadata } = parts
     const reads = yield* partitionReads
-    const local = yield* register(({ groupId }) => activate(parts, groupId))
+    const local = yield* register(({ ownership }) => activate(parts, ownership))
     const hostOf = (shardGroupId: number | undefined) => {
       const host = sharesPartitions(metadata.image()) ? local.get(shardGroupId) : local.all()[0]
       return host === undefined ? Effect.fail(refused("elsewhere", "the shard group is not available")) : Effect.succeed(host)
     }
     const slotHostOf = (tenant: string, name: string) =>
       Effect.suspend(() => hostOf(consumerShardGroupOf(metadata.image(), tenant, name)))
-    const inSlot = <A>(tenant: string, name: string, use: (home: ConsumerHome) => Effect.Effect<A, ConsumerRefused>) =>
-      Effect.flatMap(slotHostOf(tenant, name), (host) => Effect.flatMap(host.open(tenant), use))
+    const inSlot = <A>(
+      tag: SlotCall,
+      tenant: string,
+      name: string,
+      use: (home: ConsumerHome) => Effect.Effect<A, ConsumerRefused>
+    ) =>
+      Effect.flatMap(slotHostOf(tenant, name), (host) =>
+        Effect.flatMap(Effect.zipRight(admitCall(host.ownership, tag), host.open(tenant)), use)
+      )
     const ofGroup =
       <Tag extends GroupCall>(tag: Tag) =>
       (call: CallOf<Tag> & CallOf<"Describe">) =>
-        inSlot(call.tenant, call.group, ({ coordinator }) => (coordinator as Calls<GroupCall>)[tag](call))
+        inSlot(tag, call.tenant, call.group, ({ coordinator }) => (coordinator as Calls<GroupCall>)[tag](call))
     const calls: Calls = {
       ...reads,
       Report: ofGroup("Report"),
@@ -139,8 +144,8 @@ const serve = (parts: NodeParts) =>
         Effect.flatMap(slotHostOf(call.tenant, call.group), ({ left }) =>
           Effect.raceFirst(ofGroup("Receive")(call), Deferred.await(left))
         ),
-      Hold: (call) => inSlot(call.tenant, call.id, ({ held }) => held.hold(call)),
-      Resolve: (call) => inSlot(call.tenant, call.id, ({ held }) => held.resolve(call)),
+      Hold: (call) => inSlot("Hold", call.tenant, call.id, ({ held }) => held.hold(call)),
+      Resolve: (call) => inSlot("Resolve", call.tenant, call.id, ({ held }) => held.resolve(call)),
       Unresolved: ({ producers, shardGroupId, tenant }) =>
         Effect.map(
           Effect.suspend(() => hostOf(shardGroupId)),

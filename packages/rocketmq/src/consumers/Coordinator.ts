@@ -54,11 +54,8 @@ export class Coordinator implements Calls<GroupCall> {
     return call.isLazy ? Effect.succeed(this.cursors.saveLazily(cursor)) : this.cursors.save([cursor])
   }
 
-  /** A client that finds no position may start at the end. A former coordinator must not give that answer: its successor may have one. */
   Position(call: CallOf<"Position">): Effect.Effect<number, ConsumerRefused> {
-    const position = this.positionOf(call)
-    if (position >= 0 || this.ports.metadata.image().nodesById.size < 2) return Effect.succeed(position)
-    return Effect.map(this.cursors.confirmOwnership(this.ports.isReplicated), () => this.positionOf(call))
+    return Effect.succeed(this.positionOf(call))
   }
 
   /** A lock is stored, so that it holds over a failover. */

@@ -10,7 +10,6 @@ import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { CursorState } from "@effectmq/schemas/state/CursorState"
 import type { Leases, LeasesState } from "@effectmq/queues/core/Leases"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
-import { provesOwnership } from "@effectmq/storage/provesOwnership"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -40,9 +39,6 @@ const cursorsMax = 200_000
 const noPosition: LeasesState = { end: -1, runs: [] }
 
 const keyOf = ({ group, partition, topicId }: CursorPlace) => `${topicId}/${partition}:${group}`
-
-/** No cursor has this key, so its removal changes nothing. */
-const barrierKey = keyOf({ group: "", topic: "", topicId: 0, partition: 0 })
 
 export const stateOf = (cursor: Cursor): LeasesState => cursor.leases?.state() ?? cursor.state
 
@@ -127,15 +123,6 @@ export class Cursors {
         this.enqueue(key).push(done)
       }
       if (left === 0) resume(Effect.void)
-    })
-  }
-
-  /** Waits until a write has shown that this node still owns the shard. */
-  confirmOwnership(isReplicated = () => true): Effect.Effect<void, ConsumerRefused> {
-    return Effect.async((resume) => {
-      this.enqueue(barrierKey).push((error) =>
-        resume(error === undefined || provesOwnership(error, isReplicated()) ? Effect.void : Effect.fail(unavailable(error)))
-      )
     })
   }
 

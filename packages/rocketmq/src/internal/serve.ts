@@ -3,6 +3,7 @@
  */
 import type { ProtocolListener } from "@effectmq/admin/ProtocolListeners"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
+import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { makeConsumers } from "../consumers/Consumers.js"
 import { makeMembers } from "../consumers/Members.js"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
@@ -18,7 +19,6 @@ import type { Connection, ConnectionHandler } from "@effectmq/network/Connection
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { GrpcConnection, http2Preface } from "@effectmq/network/GrpcConnection"
 import type { BoundListener } from "@effectmq/network/Listener"
-import { listenWhereFree } from "@effectmq/network/ListenWhereFree"
 import { Network } from "@effectmq/network/Network"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -176,7 +176,7 @@ export const serve = (settings: Live<Settings>, wanted: ReadonlyArray<ProtocolLi
     yield* Effect.forkScoped(checkBack(broker))
     const listeners: Array<BoundListener> = []
     for (const listener of wanted) {
-      const bound = yield* listenWhereFree(network, listener, (connection) => accept(broker, connection), "RocketMQ")
+      const bound = yield* listenForClients(network, listener, (connection) => accept(broker, connection), "RocketMQ")
       if (bound !== undefined) listeners.push(bound)
     }
     yield* FixedPlacement.start(settings.current["node.id"])

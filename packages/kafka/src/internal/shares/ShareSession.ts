@@ -9,6 +9,7 @@ import { mayUseGroup } from "../../groups/groupRights.js"
 import type { Session } from "../../Session.js"
 import { mayRead } from "../../topics/rights.js"
 import { failed, type Outcome, succeeded } from "../admin/Administration.js"
+import { admitRead } from "../consistency.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
 import { limits } from "../limits.js"
 import { openLed } from "../openLed.js"
@@ -62,7 +63,8 @@ export class ShareSession {
   }
 
   /** The partition, if this node leads it and the client may read it, or an error code. */
-  open(place: SharePlace, { client }: Call): Effect.Effect<SharePartition | number> {
+  open(place: SharePlace, call: Call): Effect.Effect<SharePartition | number> {
+    const { client } = call
     const topic = client.topics.byUuid(place.topicId)
     const key = placeKey(place)
     const known = this.entered.get(key)
@@ -72,8 +74,9 @@ export class ShareSession {
     }
     if (topic === undefined) return Effect.succeed(ErrorCode.unknownTopicId)
     if (!mayRead(client, topic)) return Effect.succeed(ErrorCode.topicAuthorizationFailed)
-    if (known?.partition.isClosed === false) return Effect.succeed(known)
-    return Effect.map(openLed(client, topic, place.partitionIndex), (partition) => {
+    if (known?.partition.isClosed === false)
+      return Effect.map(admitRead(known.partition, call), (admitted) => (typeof admitted === "number" ? admitted : known))
+    return Effect.map(openLed(call, topic, place.partitionIndex), (partition) => {
       if (typeof partition === "number") return partition
       if (this.isClosed) return ErrorCode.shareSessionNotFound
       const share = this.shares.open(partition, this.groupId)

@@ -3,10 +3,11 @@
  *
  * Invariants
  * - A command is decided on the newest state, and answered when that is durable. If its write fails, the id returns to its durable state.
- * - A final answer of the decider follows a write, if only of the unchanged state. A coordinator that is cut off may have a successor with a newer state.
+ * - A final answer of the decider follows a write or a proof of ownership. A coordinator that is cut off may have a successor with a newer state.
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { Time } from "@effectmq/messaging/Time"
 import type { TransactionOptions } from "../../TransactionOptions.js"
 import type { CoordinatorLog } from "../CoordinatorLog.js"
@@ -20,6 +21,7 @@ export type Reply = Transaction | Refusal | "notCoordinator" | "coordinatorNotAv
 
 export interface CoordinatorHost {
   readonly time: Time
+  readonly ownership: Pick<Ownership, "confirm">
   options(): TransactionOptions
   /** undefined where none can be had now. */
   newProducerId(done: (producerId: number | undefined) => void): void
@@ -145,15 +147,17 @@ export class TransactionCoordinator {
       if (!this.allows(entry, command, stored)) return reply("policyViolation")
       if (next.producer.producerId === spareProducerId) request.spareProducerId = undefined
       this.write(entry, stored, value)
-    } else if (isFinal(command, refusal)) {
-      const { newest } = entry
-      this.write(entry, newest, newest.state && encodeTransaction(newest.state))
     }
     if (refusal === "concurrentTransactions" && mayWait) return this.block(entry, request)
     if (refusal === undefined) entry.connectionId = Math.max(entry.connectionId, connectionId)
     const result = refusal ?? entry.newest.state ?? "invalidProducerIdMapping"
-    if (entry.waiting === undefined) reply(result)
-    else entry.waiting.push((isStored) => reply(isStored ? result : this.isClosed ? "notCoordinator" : "coordinatorNotAvailable"))
+    const answer = (isCertain: boolean) =>
+      reply(isCertain ? result : this.isClosed ? "notCoordinator" : "coordinatorNotAvailable")
+    const needsProof = next === undefined && isFinal(command, refusal)
+    const whenStored = (isStored: boolean) =>
+      isStored && needsProof ? this.host.ownership.confirm((error) => answer(error === undefined)) : answer(isStored)
+    if (entry.waiting === undefined) whenStored(true)
+    else entry.waiting.push(whenStored)
   }
 
   /** Only growth is refused: a transaction can always end. */

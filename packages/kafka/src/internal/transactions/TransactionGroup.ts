@@ -59,6 +59,7 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         const pending = new PendingOffsets(log)
         const coordinator = new TransactionCoordinator(log, {
           time: systemTime,
+          ownership: group.ownership,
           options: host.options,
           newProducerId: (done) => {
             const giving = run(host.newProducerId(tenant))

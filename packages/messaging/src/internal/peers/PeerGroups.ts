@@ -457,7 +457,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     }
     const { missing, waiters } = this
     const isCertain = missing !== undefined && (missing.size === 0 || nowMs > this.missingUntilMs)
-    const isOpen = this.gate.renew(nowMs, isCertain && this.isRestored)
+    const isOpen = this.gate.renew(isCertain && this.isRestored)
     if (isCertain && this.joining.length > 0) {
       const groups = [...missing].join(" ")
       if (missing.size > 0)

@@ -1,6 +1,7 @@
 /**
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import { groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -29,6 +30,7 @@ import type { Router } from "./Router.js"
 export interface PeerLinksParts {
   readonly transport: NodeTransportService
   readonly metadata: MetadataService
+  readonly ownership: Ownership
   readonly meters: typeof Meters.Service
   readonly router: Router
   readonly time: Time
@@ -72,9 +74,8 @@ export const make = (
       router,
       time,
       open: parts.open,
-      isCut: () => metadata.isStale(),
+      ownership: parts.ownership,
       fault: () => metadata.fault(),
-      catchUp: (done) => void runFork(Effect.map(Effect.isSuccess(metadata.sync), done)),
       warn
     })
     const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn)

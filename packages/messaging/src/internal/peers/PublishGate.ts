@@ -3,6 +3,7 @@
  *
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
+import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
@@ -13,12 +14,9 @@ import { tickMs } from "./Router.js"
 
 export interface GateParts {
   readonly time: Time
-  /** Whether the cluster may consider this node gone. */
-  readonly isCut: () => boolean
+  readonly ownership: Pick<Ownership, "hasCaughtUp">
   /** A cause that keeps it cut off until an operator acts, such as a full disk. Publishers do not wait for that. */
   readonly fault?: () => string | undefined
-  /** Makes the metadata here as new as the leader's, and says whether that worked. */
-  readonly catchUp: (done: (isCaughtUp: boolean) => void) => void
 }
 
 interface Held {
@@ -28,17 +26,14 @@ interface Held {
   readonly token: number
 }
 
-/** A tick that comes this long after the previous one shows that the process stood still. */
+/** The gate closes by itself if the next tick is much too late. */
 const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
 const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
 
-export class PublishGate {
+export class PublishGate implements OwnershipWaiter {
   openUntilMs = 0
-  /** `behind`: this node was cut off or stood still, and may have been fenced without knowing it. */
-  private metadata: "current" | "behind" | "catching up" = "current"
-  private checkedAtMs = Number.POSITIVE_INFINITY
   private held: Array<Held> = []
   private heldBytes = 0
 
@@ -52,10 +47,13 @@ export class PublishGate {
     return this.held.length
   }
 
-  /** Returns whether the gate is open. */
-  renew(uptimeMs: number, hasRoutes: boolean): boolean {
-    this.checkMetadata(uptimeMs)
-    const isOpen = hasRoutes && this.metadata === "current"
+  wake(): void {
+    this.caughtUp()
+  }
+
+  /** Returns whether the gate is open. Hearing of a leader again is not enough, since the news that this node was fenced comes after that. */
+  renew(hasRoutes: boolean): boolean {
+    const isOpen = this.parts.ownership.hasCaughtUp(this) && hasRoutes
     this.openUntilMs = isOpen ? this.parts.time.nowMs() + leaseMs : 0
     return isOpen
   }
@@ -99,18 +97,5 @@ export class PublishGate {
     this.openUntilMs = 0
     acknowledger.acknowledged(token, outOfOrder, 0, -1, -1)
     this.openUntilMs = openUntilMs
-  }
-
-  /** Hearing of a leader again is not enough, since the news that this node was fenced comes after that. */
-  private checkMetadata(uptimeMs: number): void {
-    const isCut = this.parts.isCut()
-    if (isCut || uptimeMs - this.checkedAtMs > leaseMs) this.metadata = "behind"
-    this.checkedAtMs = uptimeMs
-    if (isCut || this.metadata !== "behind") return
-    this.metadata = "catching up"
-    this.parts.catchUp((isCaughtUp) => {
-      if (this.metadata === "catching up") this.metadata = isCaughtUp ? "current" : "behind"
-      if (isCaughtUp) this.caughtUp()
-    })
   }
 }
