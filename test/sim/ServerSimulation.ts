@@ -13,7 +13,17 @@ export const nodesOf = (count: number): Scenario["nodes"] =>
 export const serverScenarioOf = (seed: number): Scenario =>
   seed % 10 === 9 ? scenarioOf(seed, nodesOf(seed % 20 === 9 ? 9 : 7)) : scenarioOf(seed)
 
-export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol>) => {
+/** One node is cut off and then another is paused, each for long enough that its groups fail over while clients still ask it. */
+export const formerOwnerScenarioOf = (seed: number): Scenario => ({
+  seed,
+  nodes: nodesOf(3),
+  faults: [
+    { kind: "isolate", node: seed, afterMs: 3_000, durationMs: 12_000 },
+    { kind: "pause", node: seed + 1, afterMs: 16_000, durationMs: 7_000 }
+  ]
+})
+
+export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol>, scenario = serverScenarioOf(seed)) => {
   const acknowledged: Record<string, number> = {}
   const onAcknowledged = (name: string) => {
     acknowledged[`acknowledged to ${name}`] = (acknowledged[`acknowledged to ${name}`] ?? 0) + 1
@@ -21,6 +31,6 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
   const hasRealClients = only === undefined && seed % 4 === 2
   const application = hasRealClients ? (await import("./realClients.js")).realClients({ onAcknowledged }) : undefined
   const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp"] as const) }
-  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, serverScenarioOf(seed), options)
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, scenario, options)
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
 }

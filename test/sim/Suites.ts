@@ -10,7 +10,7 @@ import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
-import { serverScenarioOf, simulateServer } from "./ServerSimulation.js"
+import { formerOwnerScenarioOf, serverScenarioOf, simulateServer } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
 
 export interface Ran {
@@ -40,6 +40,8 @@ export const suites = {
   kafka: simulateKafka,
   /** The server's cluster with transactional Kafka clients. */
   transactions: (seed: number) => simulateServer(seed, ["transactions"]),
+  /** The server's cluster, whose former owners are still asked by Kafka and AMQP clients. */
+  owners: (seed: number) => simulateServer(seed, ["kafka", "amqp"], formerOwnerScenarioOf(seed)),
   /** A replicated shard group. */
   journal: simulateJournal,
   /** A Raft group. */
@@ -58,7 +60,7 @@ export type SuiteName = keyof typeof suites
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
-  if (suite === "broker" || suite === "journal") return count === 3
+  if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0
 }

@@ -428,6 +428,27 @@ export const mutants = {
     replace: "true",
     seed: 4
   },
+  "a former owner confirms its ownership for Kafka's offsets": {
+    suite: "owners",
+    path: "packages/cluster/src/internal/GroupOwnership.ts",
+    find: "this.proof.request(done)",
+    replace: "queueMicrotask(() => done(undefined))",
+    seed: 1
+  },
+  "a former owner delivers the messages of its queues": {
+    suite: "owners",
+    path: "packages/cluster/src/internal/GroupOwnership.ts",
+    find: "nowMs < this.leaseEndMs || !this.host.doubt.isActive(nowMs)",
+    replace: "true",
+    seed: 1
+  },
+  "a node without a quorum keeps its clients": {
+    suite: "owners",
+    path: "packages/cluster/src/internal/StepDown.ts",
+    find: "if (cutOffTicks < patienceTicks) return false",
+    replace: "return false",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/internal/LocalGroup.ts",

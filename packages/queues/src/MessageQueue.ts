@@ -241,7 +241,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   private serve(nowMs: number): boolean {
-    if (this.getting.length + this.consumers.count > 0 && !this.mayDeliver()) return false
+    if (this.getting.length + this.consumers.count > 0 && !this.mayDeliver(this.getting.length > 0)) return false
     while (this.getting.length > 0) {
       const entry = this.first(nowMs)
       if (entry === undefined && this.readyCount > 0) return true
@@ -269,8 +269,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   /** A former owner must not answer a get with "empty" either, because its successor may have messages. */
-  private mayDeliver(): boolean {
-    return this.readyCount + this.getting.length === 0 || this.turns.lease?.allows(this) !== false
+  private mayDeliver(isGet: boolean): boolean {
+    return (this.readyCount === 0 && !isGet) || this.turns.lease?.allows(this) !== false
   }
 
   private asDelivered(entry: Entry): QueueMessage {
@@ -351,8 +351,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   get(noAck: boolean, callback: GetCallback): void {
     this.touch()
-    const entry = this.getting.length + this.late.length === 0 && this.mayDeliver() ? this.first(this.turns.now()) : undefined
-    if (entry !== undefined || this.readyCount + this.late.length === 0) this.answer(entry, noAck, callback)
+    const isNext = this.getting.length + this.late.length === 0 && this.mayDeliver(true)
+    const entry = isNext ? this.first(this.turns.now()) : undefined
+    if (entry !== undefined || (isNext && this.readyCount === 0)) this.answer(entry, noAck, callback)
     else {
       this.getting.push({ noAck, callback })
       this.wake()

@@ -144,6 +144,15 @@ export class KafkaConnection {
     return { errorCode, highWatermark, records: reader.bytes(Math.max(0, reader.int32())) }
   }
 
+  /** The end of the partition, by ListOffsets. */
+  async endOffset(partition: Partition): Promise<number> {
+    const reader = await this.call(2, 1, int32(-1), only(partition), int64(-1))
+    skipPartition(reader)
+    check("ListOffsets", reader.int16())
+    reader.skip(8)
+    return reader.int64()
+  }
+
   async commit(group: string, partition: Partition, offset: number): Promise<void> {
     const reader = await this.call(
       8,

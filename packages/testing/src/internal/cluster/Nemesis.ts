@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import type { Fault, FaultKind } from "../../Scenario.js"
 import { ClusterNode } from "./ClusterNode.js"
 import { DiskDamage } from "./DiskDamage.js"
+import { expectStepDown } from "./expectStepDown.js"
 import { addNode, command, reassignFor, removeNode } from "./operator.js"
 import { Recreation } from "./Recreation.js"
 import type { Run } from "./Run.js"
@@ -129,7 +130,7 @@ export class Nemesis {
       case "isolate":
         return this.cut(
           run.nodes.flatMap((one) => (one === node ? [] : both(node, one))),
-          lasts
+          () => expectStepDown(run, node, lasts())
         )
       case "loseQuorum":
         return this.trouble(run.random.pick<FaultKind>(["kill", "pause", "isolate"]), node, other, lasts)

@@ -3,6 +3,8 @@
  *
  * A producer's records are numbered from 0 and it is alone on its partition. So whoever sees record n anywhere but at offset n has found a loss,
  * a duplicate or a wrong order. Each batch is different when it is sent again, so a read of what was not committed shows too.
+ *
+ * Every answer is judged when it arrives. Observers stay with a leader or coordinator for as long as it answers, so they also ask former ones.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
@@ -17,6 +19,7 @@ const sequenceErrors = [45, 46, 59]
 /** NOT_ENOUGH_REPLICAS and KAFKA_STORAGE_ERROR: librdkafka concludes that the batch was not stored, and may give it another sequence. */
 const notStoredErrors = [19, 56]
 const offsetOutOfRange = 1
+const observerPausesMs = [300, 700, 1500]
 
 interface Topic {
   readonly name: string
@@ -54,6 +57,7 @@ class PartitionClients {
     this.partition = { topic: topic.name, index }
     run.client(`producer of ${this.name}`, (client) => this.produce(client))
     run.client(`reader of ${this.name}`, (client) => this.read(client))
+    run.client(`observer of ${this.name}`, (client) => this.observe(client))
   }
 
   missing(): ReadonlyArray<string> {
@@ -103,6 +107,20 @@ class PartitionClients {
     } while (run.isWriting)
   }
 
+  private async observe(client: Client): Promise<void> {
+    const { name, run } = this
+    if (!run.isWriting) return
+    const connection = await this.leader(client)
+    while (run.isWriting) {
+      const { acknowledged } = this
+      const end = await connection.endOffset(this.partition)
+      if (end < acknowledged || end > this.sent)
+        run.violation(`${name}: ListOffsets gives the end ${end}, with ${acknowledged} of ${this.sent} records acknowledged`)
+      client.succeeded("kafka offset lookups")
+      await run.pause(observerPausesMs)
+    }
+  }
+
   private async read(client: Client): Promise<void> {
     const { name, run, values } = this
     const connection = await this.leader(client)
@@ -137,18 +155,34 @@ const committer = (run: Run, group: string, topic: Topic): (() => ReadonlyArray<
   /** A commit without an answer may take effect at any later time. */
   const unanswered = new Set<number>()
   let [acknowledged, last, isConfirmed] = [-1, 0, false]
+  const connect = async (client: Client) => {
+    await ensure(client, topic)
+    return new KafkaConnection(client, await new KafkaConnection(client).coordinatorOf(group))
+  }
+  const judgeOffset = async (connection: KafkaConnection) => {
+    const before = acknowledged
+    const wereUnanswered = new Set(unanswered)
+    const found = await connection.committed(group, partition)
+    if (found > last || (found < before && !wereUnanswered.has(found)))
+      run.violation(`${group} is at ${found}, and had committed ${before}`)
+  }
+  run.client(`observer of ${group}`, async (client) => {
+    if (!run.isWriting) return
+    const connection = await connect(client)
+    while (run.isWriting) {
+      await judgeOffset(connection)
+      client.succeeded("kafka offset fetches")
+      await run.pause(observerPausesMs)
+    }
+  })
   run.client(group, async (client) => {
     if (isConfirmed) return
-    await ensure(client, topic)
-    const connection = new KafkaConnection(client, await new KafkaConnection(client).coordinatorOf(group))
+    const connection = await connect(client)
     do {
       const isFinal = !run.isWriting
-      const found = await connection.committed(group, partition)
+      await judgeOffset(connection)
       unanswered.add(++last)
       await connection.commit(group, partition, last)
-      // Only now is it certain that the answer came from the coordinator, and not from one that was replaced.
-      if (found !== acknowledged && !unanswered.has(found))
-        run.violation(`${group} is at ${found}, and had committed ${acknowledged}`)
       unanswered.delete(last)
       acknowledged = last
       isConfirmed = isFinal
