@@ -133,6 +133,20 @@ describe("calls between nodes", () => {
     )
   })
 
+  it("have the frozen form for the rebuild of a store", () => {
+    const member = { nodeId: 1, address: "a:1" }
+    const membership = { voters: [1], outgoingVoters: [], learners: [], members: [member] }
+    const encoded = [
+      Schema.encodeSync(Rpcs.Identify.successSchema)({ nodeId: 1, storeId: "s", memberIds: [1], rebuildsFrom: member }),
+      Schema.encodeSync(Rpcs.RebuildStore.payloadSchema)({ nodeId: 2, storeId: "t", keepsShards: true }),
+      Schema.encodeSync(Rpcs.RebuildItem)({ _tag: "Position", term: 3, membership }),
+      Schema.encodeSync(Rpcs.RebuildItem)({ _tag: "Chunk", data: Uint8Array.of(1, 2) })
+    ]
+    expect(encoded.map((value) => `${stableJson(plain(value))}\n`).join("")).toBe(
+      readFileSync(new URL("../golden/metadata-rebuild-1.jsonl", import.meta.url), "utf8")
+    )
+  })
+
   it("are read back as what they were", () => {
     for (const [, schema, value] of samples) {
       const again = Schema.decodeUnknownSync(schema)(structuredClone(Schema.encodeSync(schema)(value)))
@@ -149,6 +163,7 @@ describe("calls between nodes", () => {
         "Heartbeat",
         "Identify",
         "ReadBarrier",
+        "RebuildStore",
         "Report",
         "Status",
         "Submit",

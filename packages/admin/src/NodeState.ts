@@ -30,6 +30,8 @@ export interface NodeStateService {
   faultOfProcesses?: Effect.Effect<string | undefined> | undefined
   /** One pass of the scrub over the Raft store, as `RaftStore.scrub`. Absent on a node without one. */
   metadataScrub?: Stream.Stream<number, { readonly reason: string; readonly message: string }> | undefined
+  /** Stops the node in order and starts it again in the same process. Absent if nothing would start it again. */
+  restart?: ((reason: string) => void) | undefined
   /** Each reads certificates again from their files. */
   readonly certificates?: Array<Effect.Effect<void, { readonly message: string }>>
 }

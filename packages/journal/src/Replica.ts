@@ -347,13 +347,20 @@ export class Replica {
     const { catalog, checkpoint = noCopy } = await this.store.readState()
     this.state = checkpoint
     this.resetToCheckpoint()
+    if (checkpoint.isWhole) {
+      await this.store.readEntries(checkpoint.offset, (entry, nextOffset) => {
+        this.tail.cutAfter(entryIndex(entry) - 1)
+        this.tail.push(entry, { nextOffset })
+      })
+      this.synced = this.tail.last
+      // Loading creates a missing shard, so its loss must be stored first.
+      const [lost] = await this.shards.missing(catalog, checkpoint.applied.index)
+      if (lost !== undefined) {
+        this.options.warn(`shard ${lost} is missing from its engine, so this replica is copied again`)
+        await this.giveUpWhole()
+      }
+    }
     await this.shards.load(catalog)
-    if (!checkpoint.isWhole) return
-    await this.store.readEntries(checkpoint.offset, (entry, nextOffset) => {
-      this.tail.cutAfter(entryIndex(entry) - 1)
-      this.tail.push(entry, { nextOffset })
-    })
-    this.synced = this.tail.last
   }
 
   private resetToCheckpoint(): void {

@@ -4,6 +4,7 @@
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { batchOf, run, start } from "@effectmq/testing/EngineHarness"
+import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Replica } from "../src/Replica.js"
 
@@ -77,4 +78,24 @@ it("does not take an uncommitted removal for the reason why a shard lacks record
   replica.commit(2, 0)
   await until(() => replica.applied === 2 || !replica.isWhole)
   expect(replica.isWhole).toBe(false)
+})
+
+it("gives up being whole when another engine has lost a quiet shard, also after a second restart", async () => {
+  const [log, first, second] = await Promise.all([1, 2, 3].map(() => start(MemoryEngine.layer())))
+  onTestFinished(async () => void (await Promise.all([log, first, second].map(({ close }) => close()))))
+  const open = async ({ engine }: typeof log) => {
+    const engines = [log.engine, { ...engine, name: "rocksdb", sync: Effect.void }]
+    const replica = new Replica({ engines, logEngine: log.engine, volatileEngines: [], run, warn: () => {} })
+    await replica.loaded()
+    await replica.close()
+    return replica
+  }
+  const shard = await run(first.engine.open(id, { durability: "fsync", cleanup: "delete" }))
+  await new Promise((resolve) => shard.append(appendAt(0).payload, resolve))
+  await (await open(first)).found(1)
+  const { end, isWhole } = (await open(first)).position
+  expect(isWhole).toBe(true)
+
+  expect((await open(second)).position).toMatchObject({ isWhole: false, end })
+  expect((await open(second)).position).toMatchObject({ isWhole: false, end })
 })

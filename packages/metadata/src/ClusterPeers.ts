@@ -14,6 +14,8 @@ import type {
   Heartbeat,
   Identify,
   ReadBarrier,
+  RebuildItem,
+  RebuildStore,
   Submit,
   SubmitOutcome,
   TransferLeadership
@@ -42,6 +44,8 @@ export interface MetadataPeer<Failure = PeerUnavailable> {
   changeMembership(request: Rpc.Payload<typeof ChangeMembership>): Effect.Effect<void, MetadataError | Failure>
   transferLeadership(request: Rpc.Payload<typeof TransferLeadership>): Effect.Effect<void, MetadataError | Failure>
   readonly takeSnapshot: Effect.Effect<SnapshotTaken, MetadataError | Failure>
+  /** Without it, a member that has lost its store must be removed and added again. */
+  rebuildStore?(request: Rpc.Payload<typeof RebuildStore>): Stream.Stream<RebuildItem, MetadataError | Failure>
 }
 
 export interface ClusterPeersService {

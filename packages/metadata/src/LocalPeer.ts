@@ -14,6 +14,7 @@ import * as Stream from "effect/Stream"
 import type { MetadataPeer } from "./ClusterPeers.js"
 import { isEmpty } from "./internal/Introduction.js"
 import { notLeader } from "./internal/Outcomes.js"
+import { rebuildStoreAt } from "./internal/rebuildStoreAt.js"
 
 export interface LocalPeerService {
   /** What others call. */
@@ -71,7 +72,8 @@ export const make = (nodeId: number, storeId: string, holdsLog: boolean): LocalP
       status: Effect.suspend(() => now.status),
       changeMembership: (request) => now.changeMembership(request),
       transferLeadership: (request) => now.transferLeadership(request),
-      takeSnapshot: Effect.suspend(() => now.takeSnapshot)
+      takeSnapshot: Effect.suspend(() => now.takeSnapshot),
+      rebuildStore: (request) => Stream.suspend(() => rebuildStoreAt(now, request))
     },
     install: (peer) =>
       Effect.acquireRelease(

@@ -8,6 +8,8 @@ import {
   Heartbeat,
   Identify,
   ReadBarrier,
+  RebuildItem,
+  RebuildStore,
   Report,
   Status,
   Submit,
@@ -19,6 +21,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { ClusterPeers, type ClusterPeersService, type MetadataPeer, PeerUnavailable } from "./ClusterPeers.js"
+import { rebuildStoreAt } from "./internal/rebuildStoreAt.js"
 import { LocalPeer } from "./LocalPeer.js"
 
 const unreachable = (from: number, to: number) =>
@@ -67,6 +70,22 @@ export class MemoryClusterHub {
     })
   }
 
+  private stream<A, I, E>(
+    { from, to }: { readonly from: number; readonly to: number },
+    itemSchema: Schema.Schema<A, I>,
+    run: (peer: MetadataPeer<never>) => Stream.Stream<A, E>
+  ): Stream.Stream<A, E | PeerUnavailable> {
+    return Stream.suspend((): Stream.Stream<A, E | PeerUnavailable> => {
+      const peer = this.peersByNode.get(to)
+      if (peer === undefined || this.cuts(from, to)) return Stream.fail(unreachable(from, to))
+      return Stream.mapEffect(run(peer), (item) =>
+        this.peersByNode.get(to) !== peer || this.cuts(to, from)
+          ? Effect.fail(broken(from, to))
+          : Effect.succeed(carried(itemSchema, item))
+      )
+    })
+  }
+
   peers(from: number): ClusterPeersService {
     return {
       at: ({ nodeId: to }) => {
@@ -84,19 +103,9 @@ export class MemoryClusterHub {
             this.call(ends, TransferLeadership, request, (peer, payload) => peer.transferLeadership(payload)),
           takeSnapshot: this.call(ends, TakeSnapshot, undefined, (peer) => peer.takeSnapshot),
           follow: (request) =>
-            Stream.suspend(() => {
-              const peer = this.peersByNode.get(to)
-              if (peer === undefined || this.cuts(from, to)) return Stream.fail(unreachable(from, to))
-              return peer
-                .follow(carried(Follow.payloadSchema, request))
-                .pipe(
-                  Stream.mapEffect((item) =>
-                    this.peersByNode.get(to) !== peer || this.cuts(to, from)
-                      ? Effect.fail(broken(from, to))
-                      : Effect.succeed(carried(Follow.successSchema.success, item))
-                  )
-                )
-            })
+            this.stream(ends, Follow.successSchema.success, (peer) => peer.follow(carried(Follow.payloadSchema, request))),
+          rebuildStore: (request) =>
+            this.stream(ends, RebuildItem, (peer) => rebuildStoreAt(peer, carried(RebuildStore.payloadSchema, request)))
         }
       }
     }

@@ -2,7 +2,8 @@
  * `Metadata`, `Controller` and `ClusterControl` of a node that is a member of the Raft group.
  *
  * The services are there as soon as the member is at work, whether or not a majority is: `ready` waits until the node can serve.
- * A node whose store is empty first asks the others whether they know it (internal/Introduction).
+ * A node whose store is empty first asks the others whether they know it (internal/Introduction). If they know it with a store that
+ * it has lost, the leader rebuilds that store (internal/StoreRebuild).
  */
 import { leadershipOf } from "./internal/leadershipOf.js"
 import * as RaftNode from "@effectmq/raft/RaftNode"
@@ -29,7 +30,7 @@ import { clusterStatus } from "./internal/clusterStatus.js"
 import * as Control from "./internal/Control.js"
 import { Deadlines } from "./internal/Deadlines.js"
 import { Forwarder } from "./internal/Forwarder.js"
-import { type IntroductionError, introduce, isEmpty } from "./internal/Introduction.js"
+import { type IntroductionError, type IntroductionParts, introduce, isEmpty } from "./internal/Introduction.js"
 import * as Leaders from "./internal/Leaders.js"
 import * as Liveness from "./internal/Liveness.js"
 import * as MemberPeer from "./internal/MemberPeer.js"
@@ -39,6 +40,7 @@ import { register, usable } from "./internal/Registration.js"
 import { NodeLiveness } from "./internal/NodeLiveness.js"
 import { watchMembership } from "./internal/MembershipWatch.js"
 import { staleClock } from "./internal/staleClock.js"
+import { isBeingRebuilt, StoreRebuild } from "./internal/StoreRebuild.js"
 import * as Submitter from "./internal/Submitter.js"
 import { watchOwnFencing } from "./internal/watchOwnFencing.js"
 import { LocalPeer } from "./LocalPeer.js"
@@ -63,6 +65,8 @@ export interface MetadataMemberOptions {
   readonly syncMsMax?: number | undefined
   /** Is told what this node waits for before it can serve. */
   readonly waits?: Waits | undefined
+  /** If the Raft store is new, the node still has the shards that it stored. It may then rejoin although it has the only replica of some. */
+  readonly keepsShards?: boolean | undefined
 }
 
 const submitMsMax = 5_000
@@ -175,9 +179,19 @@ export const make = (
     const others = contacts.filter((member) => member.nodeId !== nodeId)
     const waits = options.waits ?? new Waits()
     const waitsFor = (what: string | undefined) => waits.set("introduction", what)
-    const introduced = isEmpty(store.stored)
-      ? yield* introduce({ nodeId, storeId, others, initialMembers: options.initialMembers, peers, waitsFor })
-      : "joins"
+    const rebuild = new StoreRebuild({ nodeId, store, keepsShards: options.keepsShards === true })
+    const introduction: IntroductionParts = {
+      nodeId,
+      storeId,
+      others,
+      initialMembers: options.initialMembers,
+      peers,
+      waitsFor,
+      isBeingRebuilt: isBeingRebuilt(store.stored, nodeId),
+      rebuildFrom: (leader) => rebuild.from(leader)
+    }
+    const introduced = isEmpty(store.stored) || introduction.isBeingRebuilt === true ? yield* introduce(introduction) : "joins"
+    const { stored } = rebuild
     const initialMembers = introduced === "begins" ? options.initialMembers : []
 
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
@@ -188,10 +202,10 @@ export const make = (
     const raft = yield* RaftNode.make(
       { ...raftDefaults, readTimeoutMs, ...options.raft, nodeId, initialMembers, contacts },
       machine
-    )
+    ).pipe(Effect.provideService(RaftStore, stored === store.stored ? store : { ...store, stored }))
     yield* machine.serve(raft)
 
-    const membershipState = new MembershipState(nodeId, store.stored, machine.view)
+    const membershipState = new MembershipState(nodeId, stored, machine.view)
     const problemNow = () => membershipState.look(raft.status())
     const stopLooking = raft.onStatus((status) => membershipState.look(status))
     yield* Effect.addFinalizer(() => Effect.sync(stopLooking))
@@ -223,7 +237,7 @@ export const make = (
     const membership = () => raft.status().membership
     const local = { report: MemberPeer.report(raft, machine, membershipState) }
     const status = clusterStatus({ nodeId, local, peers, membership, metadata })
-    const peer = MemberPeer.make({ raft, machine, nodeLiveness, report: local.report, status })
+    const peer = MemberPeer.make({ raft, machine, nodeLiveness, peers, report: local.report, status })
     yield* localPeer.install(peer)
 
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }

@@ -7,6 +7,7 @@ import { metadataChannel, MetadataRpcs } from "@effectmq/schemas/rpc/MetadataRpc
 import type { Headers } from "@effect/platform/Headers"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { rebuildStoreAt } from "./internal/rebuildStoreAt.js"
 import { LocalPeer } from "./LocalPeer.js"
 
 const callerOf = (headers: Headers): number => Number(headers[NodeRpc.nodeHeader])
@@ -22,7 +23,8 @@ const handlers = MetadataRpcs.toLayer(
     "metadata1.Status": () => peer.status,
     "metadata1.ChangeMembership": (request) => peer.changeMembership(request),
     "metadata1.TransferLeadership": (request) => peer.transferLeadership(request),
-    "metadata1.TakeSnapshot": () => peer.takeSnapshot
+    "metadata1.TakeSnapshot": () => peer.takeSnapshot,
+    "metadata1.RebuildStore": (request, { headers }) => rebuildStoreAt(peer, { ...request, nodeId: callerOf(headers) })
   }))
 )
 

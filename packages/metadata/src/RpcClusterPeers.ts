@@ -58,7 +58,12 @@ const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataP
     status: call((rpc) => rpc.Status()),
     changeMembership: (request) => call((rpc) => rpc.ChangeMembership(request)),
     transferLeadership: (request) => call((rpc) => rpc.TransferLeadership(request)),
-    takeSnapshot: call((rpc) => rpc.TakeSnapshot())
+    takeSnapshot: call((rpc) => rpc.TakeSnapshot()),
+    rebuildStore: (request) =>
+      Stream.mapError(
+        Stream.suspend(() => client().metadata1.RebuildStore(request)),
+        unavailable
+      )
   }
 }
 

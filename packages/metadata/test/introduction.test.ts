@@ -31,7 +31,15 @@ const outcome = async (
         })
     })
   } as unknown as ClusterPeersService
-  const parts = { nodeId: 3, storeId: "s", others, initialMembers: first.map(memberOf), peers, waitsFor }
+  const parts = {
+    nodeId: 3,
+    storeId: "s",
+    others,
+    initialMembers: first.map(memberOf),
+    peers,
+    waitsFor,
+    rebuildFrom: () => Effect.void
+  }
   let ended: unknown
   const asking = Effect.runFork(
     Effect.match(introduce(parts), {
@@ -62,6 +70,11 @@ describe("a node with an empty store", () => {
     expect(await outcome({ 1: { ...cluster, knownStoreId: "s" }, 2: nothing })).toBe("joins")
     expect(await outcome({ 1: { ...cluster, knownStoreId: "older" }, 2: nothing })).toBe("NodeIdTaken")
     expect(await outcome({ 1: cluster, 2: nothing }, [])).toBe("joins")
+  })
+
+  it("never begins a cluster while a node knows it with another store", async () => {
+    const knowing = { ...cluster, knownStoreId: "older", isConfirmed: false }
+    expect(await outcome({ 1: knowing, 2: nothing, 4: nothing, 5: nothing }, [1, 2, 3, 4, 5])).toBe("waits")
   })
 
   it("waits where the one that holds a log cannot say for sure", async () => {

@@ -10,18 +10,19 @@
  * - Everything is checked at open; what SQLite does to the file is heard of: it makes no checkpoint of its own accord.
  */
 import * as SqlClient from "@effect/sql/SqlClient"
-import type { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
 import { serve } from "./internal/store/ServedStore.js"
 import { checkTables, connect } from "./internal/store/SqliteFile.js"
 import { readContent } from "./internal/store/StoreContent.js"
 import { guarded } from "./internal/store/StoreFailure.js"
-import { makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
+import { checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
 import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftStore.js"
 
 export interface SqliteRaftStoreOptions {
@@ -60,7 +61,9 @@ export const make = (
       const content = yield* readContent(database)
       const wal = yield* openLog(filename)
       const witness = yield* openWitness(filename, content, outerWitness?.path)
-      return serve(options, { database, content, wal, witness })
+      const served = serve(options, { database, content, wal, witness })
+      const present = Stream.execute(guarded("checking", filename, checkPresent(yield* Disk, filename)))
+      return { ...served, scrub: Stream.concat(present, served.scrub ?? Stream.empty) }
     })
   )
 }

@@ -1,6 +1,6 @@
 /**
  * Moves the files of a file engine that cannot start into its folder `damaged`, so that it starts empty and can be rebuilt from other
- * replicas. Nothing is deleted: the operator removes that folder once the node has its data back.
+ * replicas. The operator removes that folder once the node has its data back. The node itself does so only to make room for a later incident.
  */
 import { basename, dirname, join } from "node:path"
 import { DiskError, type DiskService, writeFully } from "./Disk.js"
@@ -41,6 +41,27 @@ export const takeSweepRequest = (disk: DiskService, directory: string): boolean 
   }
 }
 
+/** Deletes the files of an earlier incident. After a crash in the middle they still count as present, and another call finishes the work. */
+export const discardDamagedFiles = async (disk: DiskService, directory: string): Promise<void> => {
+  const target = damagedFolder(directory)
+  for (const folder of folders.map((name) => join(target, name))) {
+    const names = namesIn(disk, folder)
+    for (const name of names) disk.unlink(join(folder, name))
+    if (names.length > 0) await disk.syncDirectory(folder)
+  }
+  for (const name of ["catalog", reasonName]) if (namesIn(disk, target).includes(name)) disk.unlink(join(target, name))
+  await disk.syncDirectory(target)
+}
+
+/** Whether `setAside` has files to move, for which those of an earlier incident would have to be discarded. */
+export const isSecondIncident = (disk: DiskService, directory: string): boolean =>
+  hasDamagedFiles(disk, directory) && enginePaths(disk, directory).length > 0
+
+const enginePaths = (disk: DiskService, directory: string): ReadonlyArray<string> => [
+  ...namesIn(disk, directory).filter((name) => name === "catalog"),
+  ...folders.flatMap((folder) => namesIn(disk, join(directory, folder)).map((name) => join(folder, name)))
+]
+
 export interface DamagedEngine {
   readonly directory: string
   readonly witnessPath: string
@@ -54,10 +75,7 @@ export interface DamagedEngine {
  */
 export const setAside = async (disk: DiskService, { directory, reason, witnessPath }: DamagedEngine): Promise<void> => {
   const target = damagedFolder(directory)
-  const paths = [
-    ...namesIn(disk, directory).filter((name) => name === "catalog"),
-    ...folders.flatMap((folder) => namesIn(disk, join(directory, folder)).map((name) => join(folder, name)))
-  ]
+  const paths = enginePaths(disk, directory)
   if (paths.length > 0) {
     if (hasDamagedFiles(disk, directory))
       throw corrupt(

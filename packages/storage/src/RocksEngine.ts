@@ -10,10 +10,11 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
+import { markedDamage } from "./DamagedRocks.js"
 import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
 import { compact } from "./internal/rocks/RocksCompaction.js"
-import { missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
+import { isDamageText, missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump, prepareDump } from "./internal/rocks/RocksDump.js"
 import { checkWitness, loadShards } from "./internal/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./internal/rocks/RocksLog.js"
@@ -64,13 +65,14 @@ const logOptions = (options: RocksEngineOptions): RocksLogOptions => ({
 /** Anything but an error of the port comes from the database. */
 const failed =
   (action: string) =>
-  (cause: unknown): StorageError =>
-    cause instanceof StorageError
-      ? cause
-      : new StorageError({ reason: "io", message: `${action}: ${(cause as Error).message}`, cause })
+  (cause: unknown): StorageError => {
+    if (cause instanceof StorageError) return cause
+    const { message } = cause as Error
+    return new StorageError({ reason: isDamageText(message) ? "corrupt" : "io", message: `${action}: ${message}`, cause })
+  }
 
 const isUsed = (directory: string): boolean =>
-  existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory)
+  existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory) || markedDamage(directory) !== undefined
 
 /** The engine of a directory; released with the scope. `syncIntervalMs` may change; the rest stays as it was first. */
 export const make = (given: Options<RocksEngineOptions>) =>
@@ -80,6 +82,8 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const clock = yield* Effect.clock
     const now = () => clock.unsafeCurrentTimeMillis()
     const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
+    const damage = markedDamage(options.directory)
+    if (damage !== undefined) return yield* new StorageError({ reason: "corrupt", message: damage })
     const isNew = !isUsed(options.directory)
     const problem = yield* Effect.tryPromise({ try: () => rebuildIfWanted(databaseOptions), catch: failed("rebuilding") })
     if (problem !== undefined) yield* Effect.logWarning(`RocksDB keeps replaced records until another start: ${problem}`)

@@ -156,10 +156,13 @@ export class UnknownNode extends Schema.TaggedError<UnknownNode>()("UnknownNode"
 export class NodeIdTaken extends Schema.TaggedError<NodeIdTaken>()("NodeIdTaken", {
   nodeId: Schema.Int,
   /** The store it is known with. */
-  storeId: Schema.String
+  storeId: Schema.String,
+  /** Why the leader does not rebuild the store, and what to do. */
+  reason: Schema.optional(Schema.String)
 }) {
   override get message() {
-    return `node ${this.nodeId} is registered with another store, ${this.storeId}: remove it and add it again, or give this node another id`
+    const advice = this.reason ?? "remove it and add it again, or give this node another id"
+    return `node ${this.nodeId} is registered with another store, ${this.storeId}: ${advice}`
   }
 }
 

@@ -32,7 +32,11 @@ const name = Schema.String
 
 export const CreateCluster = command("CreateCluster", { clusterId: Schema.String })
 /** Registering a node again replaces what is known of it and ends its fencing; refused where it comes with another store. */
-export const RegisterNode = command("RegisterNode", nodeFields)
+export const RegisterNode = command("RegisterNode", {
+  ...nodeFields,
+  /** Set only by the leader, for a node that has lost this store. The node gets the new store and stays fenced. */
+  replacesStoreId: Schema.optional(Schema.String)
+})
 /** The node is silent. */
 export const FenceNode = command("FenceNode", { nodeId: Schema.Int })
 /** It was heard of again. */

@@ -1,5 +1,5 @@
 /**
- * What decides whether a node may join. Both kinds are kept in the tenant `default`, and are named by the node's id.
+ * What decides whether a node may join. These kinds are kept in the tenant `default`, and are named by the node's id.
  */
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
@@ -9,6 +9,11 @@ export const encryptedNodes = definitionKind("encrypted-nodes", Schema.Struct({ 
 
 /** A node that `effectmq cluster recover` has given up. `disk` is its own id or, for a further process, that of the first one. */
 export const lostNodes = definitionKind("lost-nodes", Schema.Struct({ disk: Schema.Int }), { countMax: 100_000 })
+
+/** A node that has found damage in these stores. Other nodes do not count on its copy when they decide to give up their own. */
+export const damagedNodes = definitionKind("damaged-nodes", Schema.Struct({ stores: Schema.Array(Schema.String) }), {
+  countMax: 100_000
+})
 
 /** What an encrypted cluster asks of a node. */
 export const KeyDemand = Schema.Struct({

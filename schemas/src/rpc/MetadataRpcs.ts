@@ -11,7 +11,7 @@ import { ClusterStatus, NodeReport, SnapshotTaken } from "../admin/Cluster.js"
 import { MetadataError, MetadataRefusal, MetadataUnavailable } from "../errors/MetadataError.js"
 import { MetadataReply } from "../metadata/MetadataReply.js"
 import { KeyDemand } from "../metadata/NodeAdmission.js"
-import { Member } from "../raft/Membership.js"
+import { Member, Membership } from "../raft/Membership.js"
 
 /** A command on its way to the leader. */
 export const SubmittedCommand = Schema.Struct({
@@ -155,7 +155,9 @@ export const Identify = Rpc.make("Identify", {
     /** True: what is said here of the caller is what the leader knew since the call, as a majority confirmed. */
     isConfirmed: Schema.optional(Schema.Boolean),
     /** Absent if the cluster is not encrypted, and up to release 0.6.0. */
-    keyDemand: Schema.optional(KeyDemand)
+    keyDemand: Schema.optional(KeyDemand),
+    /** The leader, if the caller is known with a store and every other node knows the call `RebuildStore`. */
+    rebuildsFrom: Schema.optional(Member)
   })
 })
 
@@ -185,6 +187,29 @@ export const TransferLeadership = Rpc.make("TransferLeadership", { payload: { to
 /** On the node that is asked. */
 export const TakeSnapshot = Rpc.make("TakeSnapshot", { success: SnapshotTaken, error: MetadataError })
 
+/** The chunks of a metadata snapshot follow `Position`, which is the leader's term and the membership at the end of that snapshot. */
+export const RebuildItem = Schema.Union(
+  Schema.Struct({ _tag: Schema.Literal("Position"), term: Schema.Int, membership: Membership }),
+  Schema.Struct({ _tag: Schema.Literal("Chunk"), data: Schema.Uint8ArrayFromSelf })
+)
+export type RebuildItem = typeof RebuildItem.Type
+
+/**
+ * Called on the leader, since release 0.7.1, by a member that has lost its store and takes no part in Raft. The leader commits the change
+ * to the new store, and sends a snapshot that includes this change. The caller may try again after `MetadataUnavailable`.
+ */
+export const RebuildStore = Rpc.make("RebuildStore", {
+  payload: {
+    nodeId: Schema.Int,
+    storeId: Schema.String,
+    /** The caller has lost only its Raft store, and still has the shards that it stored. */
+    keepsShards: Schema.Boolean
+  },
+  success: RebuildItem,
+  error: MetadataError,
+  stream: true
+})
+
 /** What the group is spoken on. */
 export const metadataChannel = "metadata/1"
 
@@ -198,5 +223,6 @@ export class MetadataRpcs extends RpcGroup.make(
   Status,
   ChangeMembership,
   TransferLeadership,
-  TakeSnapshot
+  TakeSnapshot,
+  RebuildStore
 ).prefix("metadata1.") {}

@@ -4,6 +4,7 @@
 import { join } from "node:path"
 import { RollbackGuard } from "@effectmq/cluster/RollbackGuard"
 import type { Meters } from "@effectmq/metrics/Meters"
+import { awaitMajority } from "@effectmq/metadata/awaitMajority"
 import { Belonging } from "@effectmq/metadata/Belonging"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -23,11 +24,13 @@ import * as KnownAddresses from "@effectmq/network/KnownAddresses"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as Relay from "@effectmq/network/Relay"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
-import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
+import { setAside } from "@effectmq/raft/DamagedStore"
+import { RaftStore, RaftStoreError } from "@effectmq/raft/RaftStore"
 import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
 import { isObserver, membersOf, rolesOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Member } from "@effectmq/schemas/raft/Membership"
+import { Disk } from "@effectmq/storage/Disk"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -35,7 +38,7 @@ import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
 import * as Encryption from "./Encryption.js"
 import * as Machine from "./Machine.js"
-import { witnessPath } from "./Storage.js"
+import { damagedRaftFolder, witnessPath } from "./Storage.js"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { version } from "@effectmq/schemas/Version"
 
@@ -55,6 +58,10 @@ export const raftStore = (settings: Settings): Layer.Layer<RaftStore, RaftStoreE
       })
     )
   )
+
+/** The nodes in `cluster.nodes` besides this one. */
+export const otherNodesOf = (settings: Settings): ReadonlyArray<Member> =>
+  membersOf(settings["cluster.nodes"]).filter(({ nodeId }) => nodeId !== settings["node.id"])
 
 /** Where the others reach this node. */
 export const addressOf = (settings: Settings): string => {
@@ -160,22 +167,67 @@ const waitsTold = (waits: Waits) =>
     })
   )
 
-const member = (settings: Settings) => {
+/** Sets a damaged Raft store aside once the other voters have a leader without it. Until then the node only asks, and its files stay as they are. */
+const giveUpStore = (settings: Settings, damage: RaftStoreError) =>
+  Effect.gen(function* () {
+    yield* Effect.logError(`the Raft store of this node is damaged: ${damage.message}`)
+    const waits = new Waits()
+    const known = new KnownNodes(membersOf(settings["cluster.nodes"]))
+    const links = Layer.provide(
+      RpcClusterPeers.layer,
+      transport(settings, new Belonging(), known, rollbackGuard(settings, waits))
+    )
+    const asking = awaitMajority(settings["node.id"], otherNodesOf(settings), (what) => waits.set("introduction", what))
+    if (!(yield* Effect.provide(Effect.interruptible(asking), Layer.merge(links, waitsTold(waits))))) return yield* damage
+    const disk = yield* Disk
+    const folder = damagedRaftFolder(settings)
+    const files = { filename: storeFile(settings), outerWitnessPath: witnessPath(settings, "metadata"), folder }
+    yield* Effect.uninterruptible(
+      Effect.tryPromise({
+        try: () => setAside(disk, { ...files, reason: damage.message }),
+        catch: (cause) => new RaftStoreError({ reason: "io", message: `${damage.message} Moving them failed: ${cause}`, cause })
+      })
+    )
+    yield* Effect.logWarning(`this node rebuilds its Raft store from the other nodes; the damaged files are now in ${folder}`)
+  }).pipe(Layer.effectDiscard, Layer.provide(Machine.disk))
+
+export interface ClusterOptions {
+  /** The node's engines hold shards, so its data directory has not been lost as a whole. */
+  readonly keepsShards?: boolean
+}
+
+const member = (settings: Settings, options: ClusterOptions) => {
+  const open = () => store(settings, { nodeId: settings["node.id"], address: addressOf(settings) })
+  const rebuilt = (damage: RaftStoreError) =>
+    Layer.provide(memberOn(settings, [], options), Layer.provide(open(), giveUpStore(settings, damage)))
+  type Failure = Layer.Layer.Error<ReturnType<typeof rebuilt>>
+  return Layer.match(open(), {
+    onSuccess: (opened) => {
+      const initialMembers = settings["cluster.join"] ? [] : membersOf(settings["cluster.nodes"])
+      return Layer.provide(memberOn(settings, initialMembers, options), Layer.succeedContext(opened))
+    },
+    onFailure: (error): ReturnType<typeof rebuilt> =>
+      error._tag === "RaftStoreError" && error.reason === "damaged" && otherNodesOf(settings).length > 0
+        ? rebuilt(error)
+        : Layer.fail<Failure>(error)
+  })
+}
+
+const memberOn = (settings: Settings, initialMembers: ReadonlyArray<Member>, { keepsShards }: ClusterOptions) => {
   const waits = new Waits()
   const address = addressOf(settings)
   const contacts = membersOf(settings["cluster.nodes"])
-  const initialMembers = settings["cluster.join"] ? [] : contacts
   const links = Layer.mergeAll(RpcClusterPeers.layer, RpcRaftTransport.layer({ address }), MetadataRpcServer.layer, told)
   const belonging = new Belonging()
   const known = new KnownNodes(contacts)
   const guard = rollbackGuard(settings, waits)
-  const kept = store(settings, { nodeId: settings["node.id"], address })
   return Layer.mergeAll(MetadataMember.ready, belonging.layerCluster, known.layer, guard.layerMetadata).pipe(
     Layer.provideMerge(
       MetadataMember.layer({
         node: { ...nodeOf(settings), rpcAddress: address },
         initialMembers,
         contacts,
+        keepsShards,
         raft: raftOptions(settings),
         waits,
         ...timesAmongOthers(settings)
@@ -186,8 +238,7 @@ const member = (settings: Settings) => {
     Layer.provide(LocalPeer.layer({ nodeId: settings["node.id"] })),
     Layer.provideMerge(transport(settings, belonging, known, guard)),
     // Before anybody is heard.
-    Layer.provide(belonging.layerFirst(initialMembers)),
-    Layer.provide(kept)
+    Layer.provide(belonging.layerFirst(initialMembers))
   )
 }
 
@@ -229,9 +280,9 @@ type Parts = Metadata | Controller | ClusterControl
 type Failure = Layer.Layer.Error<ReturnType<typeof alone> | ReturnType<typeof member> | ReturnType<typeof observer>>
 
 /** A node among others gives the layers above its `NodeTransport` and `Relay` too: they find them in `ClusterContext`. */
-export const layer = (settings: Settings): Layer.Layer<Parts, Failure, Meters | NodeState> => {
+export const layer = (settings: Settings, options: ClusterOptions = {}): Layer.Layer<Parts, Failure, Meters | NodeState> => {
   if (isObserver(settings)) return Layer.provideMerge(faultTold, observer(settings))
   return settings["cluster.nodes"].length === 0
     ? Layer.provideMerge(faultTold, alone(settings))
-    : Layer.provideMerge(faultTold, member(settings))
+    : Layer.provideMerge(faultTold, member(settings, options))
 }

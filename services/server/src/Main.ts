@@ -62,31 +62,44 @@ export const run = (
         AuditTrail,
         Context.get(built, AuditTrail)
       )
-    const started = yield* Deferred.make<Context.Context<NodeState>>()
-    yield* onHangup(Effect.flatMap(Deferred.await(started), reloadIn))
+    let started = yield* Deferred.make<Context.Context<NodeState>>()
+    yield* onHangup(
+      Effect.flatMap(
+        Effect.suspend(() => started),
+        reloadIn
+      )
+    )
     if (settings["node.warmUp"]) {
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
       yield* warmUp(settings, protocols, reservedPorts)
     }
-    const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
-    const state = Context.get(context, NodeState)
-    // Released first: who asks whether the node is ready hears of the drain before it begins.
-    yield* Effect.addFinalizer(() =>
-      Effect.sync(() => {
-        state.phase = "draining"
-      })
-    )
-    yield* Deferred.succeed(started, context)
-    const sqlite = yield* SqliteDriver.available
-    state.startMs = Math.round(performance.now())
-    state.phase = "serving"
-    if (!isQuiet) yield* print(bannerLines(settings, state, protocols))
-    yield* Effect.logInfo("serving").pipe(
-      Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite })
-    )
-    const warning = roomWarning(serverSettings.live.current, openFilesMax())
-    if (warning !== undefined) yield* Effect.logWarning(warning)
-    return yield* Effect.never
+    const serveUntilRestart = (beganAtMs: number) =>
+      Effect.gen(function* () {
+        const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
+        const state = Context.get(context, NodeState)
+        // Released first: who asks whether the node is ready hears of the drain before it begins.
+        yield* Effect.addFinalizer(() =>
+          Effect.sync(() => {
+            state.phase = "draining"
+          })
+        )
+        const restartReason = yield* Deferred.make<string>()
+        state.restart = (reason) => Deferred.unsafeDone(restartReason, Effect.succeed(reason))
+        yield* Deferred.succeed(started, context)
+        const sqlite = yield* SqliteDriver.available
+        state.startMs = Math.round(performance.now() - beganAtMs)
+        state.phase = "serving"
+        if (!isQuiet && beganAtMs === 0) yield* print(bannerLines(settings, state, protocols))
+        yield* Effect.logInfo("serving").pipe(
+          Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite })
+        )
+        const warning = roomWarning(serverSettings.live.current, openFilesMax())
+        if (warning !== undefined) yield* Effect.logWarning(warning)
+        yield* Effect.logWarning(`this node restarts: ${yield* restartReason}`)
+        started = yield* Deferred.make<Context.Context<NodeState>>()
+      }).pipe(Effect.scoped)
+    yield* serveUntilRestart(0)
+    return yield* Effect.forever(Effect.suspend(() => serveUntilRestart(performance.now())))
   }).pipe(
     Effect.scoped,
     Effect.onInterrupt(() => Effect.logInfo("stopped")),

@@ -27,6 +27,7 @@ import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
@@ -40,6 +41,7 @@ import * as ClusterSettings from "./ClusterSettings.js"
 import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import * as Encryption from "./Encryption.js"
+import { healStores } from "./internal/healStores.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
 import * as NodeState from "@effectmq/admin/NodeState"
@@ -127,7 +129,7 @@ const roles = (
       Layer.mergeAll(
         AlarmRules.layer(liveWithRoom),
         ClusterAlarms.layer,
-        StorageAlarms.layer(live),
+        Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
         StorageFault.layer,
         TenantRemoval.layer,
         AuditParts.topic(settings),

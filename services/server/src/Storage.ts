@@ -6,7 +6,8 @@
 import { join } from "node:path"
 import { type Live, liveOf } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { damagedFolder, setAside } from "@effectmq/storage/DamagedFiles"
+import { damagedFolder, discardDamagedFiles, isSecondIncident, setAside } from "@effectmq/storage/DamagedFiles"
+import { damagedRocksFolder, setAsideRocks } from "@effectmq/storage/DamagedRocks"
 import { Disk } from "@effectmq/storage/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
@@ -27,6 +28,20 @@ type EngineLayer = Layer.Layer<ShardEngine, StorageError>
 
 export const shardsDirectory = (settings: Settings): string => join(settings["data.dir"], "shards")
 
+export const rocksDirectory = (settings: Settings): string => join(settings["data.dir"], "rocksdb")
+
+export const damagedRaftFolder = (settings: Settings): string => join(settings["data.dir"], "raft-damaged")
+
+export interface DamageOptions {
+  /** Other nodes have all that this node stores, so damage to the file engine does not stop the start. */
+  readonly isReplicated?: boolean
+  /**
+   * Fails unless other nodes are known to have complete, undamaged replicas. RocksDB is given up only then, and so are the files that the file
+   * engine has set aside in an earlier incident.
+   */
+  readonly requireSoundCopies?: (engine: "file" | "rocksdb", damage: StorageError) => Effect.Effect<void, StorageError>
+}
+
 /** The witnesses are in a folder of their own, so that they outlast the loss or replacement of the files that they vouch for. */
 export const witnessPath = (settings: Settings, store: "shards" | "rocksdb" | "metadata" | "generations" | "tier"): string =>
   join(settings["data.dir"], "witness", store)
@@ -36,15 +51,39 @@ const encrypted = (live: Live<Settings>, engine: EngineLayer | undefined) => eng
 const rocksdb = (live: Live<Settings>): EngineLayer =>
   RocksEngine.layerOnDemand(
     live.map((now) => ({
-      directory: join(now["data.dir"], "rocksdb"),
+      directory: rocksDirectory(now),
       witnessPath: witnessPath(now, "rocksdb"),
       syncIntervalMs: now["storage.wal.syncIntervalMs"]
     }))
   )
 
-const others = (live: Live<Settings>, shared: SharedStores): ReadonlyArray<EngineLayer> =>
+const moveFiles = ({ message: reason }: StorageError, move: () => Promise<void>): Effect.Effect<void, StorageError> =>
+  Effect.uninterruptible(
+    Effect.tryPromise({
+      try: move,
+      catch: (cause) =>
+        cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: `${reason}; ${cause}`, cause })
+    })
+  )
+
+/** After damage RocksDB starts empty. Each journal then finds its shards missing, and copies only those. */
+const healingRocksdb = (live: Live<Settings>, { requireSoundCopies }: DamageOptions): EngineLayer =>
+  Layer.catchAll(rocksdb(live), (damage) => {
+    if (requireSoundCopies === undefined || damage.reason !== "corrupt") return Layer.fail(damage)
+    const directory = rocksDirectory(live.current)
+    const givenUp = Effect.gen(function* () {
+      yield* requireSoundCopies("rocksdb", damage)
+      yield* moveFiles(damage, () => setAsideRocks(directory, witnessPath(live.current, "rocksdb"), damage.message))
+      yield* Effect.logWarning(
+        `this node copies its RocksDB shards again; the damaged files are now in ${damagedRocksFolder(directory)}`
+      )
+    })
+    return Layer.provide(rocksdb(live), Layer.effectDiscard(givenUp))
+  })
+
+const others = (live: Live<Settings>, shared: SharedStores, options: DamageOptions): ReadonlyArray<EngineLayer> =>
   [
-    encrypted(live, rocksdb(live)),
+    encrypted(live, healingRocksdb(live, options)),
     shared.add(encrypted(live, S3Storage.layer(live.current, shared))),
     shared.add(encrypted(live, HdfsStorage.layer(live.current, shared)))
   ].filter((engine) => engine !== undefined)
@@ -68,24 +107,30 @@ export const checkEngines = (settings: Settings): Effect.Effect<void, StorageErr
     discard: true
   })
 
-const setAsideFiles = (settings: Settings, { message: reason }: StorageError) =>
+const setAsideFiles = (settings: Settings, damage: StorageError, { requireSoundCopies }: DamageOptions) =>
   Effect.gen(function* () {
     const disk = yield* Disk
     const directory = shardsDirectory(settings)
-    yield* Effect.tryPromise({
-      try: () => setAside(disk, { directory, witnessPath: witnessPath(settings, "shards"), reason }),
-      catch: (cause) =>
-        cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: `${reason}; ${cause}`, cause })
-    })
+    if (requireSoundCopies !== undefined && isSecondIncident(disk, directory)) {
+      const message = `${damage.message}. ${damagedFolder(directory)} holds earlier damaged files, and must be deleted or moved first`
+      yield* requireSoundCopies("file", new StorageError({ reason: "corrupt", message }))
+      yield* moveFiles(damage, () => discardDamagedFiles(disk, directory))
+    }
+    yield* moveFiles(damage, () =>
+      setAside(disk, { directory, witnessPath: witnessPath(settings, "shards"), reason: damage.message })
+    )
     yield* Effect.logWarning(`this node copies all its replicas again; any damaged files are now in ${damagedFolder(directory)}`)
-  }).pipe(Effect.uninterruptible, Layer.effectDiscard, Layer.provide(Machine.disk))
+  }).pipe(Layer.effectDiscard, Layer.provide(Machine.disk))
 
 /** Damaged segments are repaired in place. After any other damage the node cannot know what it has acknowledged, so it starts empty. */
-const fileWithTier = (live: Live<Settings>, isReplicated: boolean): EngineLayer => {
+const fileWithTier = (live: Live<Settings>, options: DamageOptions): EngineLayer => {
+  const { isReplicated = false } = options
   const engine = () =>
     withTier(file(live, isReplicated), live.current, shardsDirectory(live.current), witnessPath(live.current, "tier"))
   return Layer.catchAll(engine(), (error) =>
-    isReplicated && error.reason === "corrupt" ? Layer.provide(engine(), setAsideFiles(live.current, error)) : Layer.fail(error)
+    isReplicated && error.reason === "corrupt"
+      ? Layer.provide(engine(), setAsideFiles(live.current, error, options))
+      : Layer.fail(error)
   )
 }
 
@@ -94,19 +139,18 @@ export class ExtraEngines extends Context.Reference<ExtraEngines>()("@effectmq/s
   defaultValue: (): ReadonlyArray<EngineLayer> => []
 }) {}
 
-/** `isReplicated`: other nodes have all that this node stores, so damage to the file engine does not stop the start. */
 export const layer = (
   live: Live<Settings>,
   shared: SharedStores,
-  { isReplicated = false } = {}
+  options: DamageOptions = {}
 ): Layer.Layer<ShardEngines.ShardEngines, StorageError> =>
   Layer.unwrapEffect(
     Effect.map(ExtraEngines, (extra) =>
       ShardEngines.layer({
         memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
         others: [
-          Encryption.engine(live.current, fileWithTier(live, isReplicated)),
-          ...others(live, shared),
+          Encryption.engine(live.current, fileWithTier(live, options)),
+          ...others(live, shared, options),
           ...extra.map((engine) => Encryption.engine(live.current, engine))
         ]
       })

@@ -1,32 +1,46 @@
 /**
  * The alarms about damaged files.
  */
+import { basename } from "node:path"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { type AlarmRule, Alarms } from "@effectmq/metrics/Alarms"
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { damagedFolder, hasDamagedFiles } from "@effectmq/storage/DamagedFiles"
+import { damagedRocksFolder } from "@effectmq/storage/DamagedRocks"
 import { Disk } from "@effectmq/storage/Disk"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
+import type { AfterScrub } from "./internal/healStores.js"
 import { scrubStores } from "./internal/scrubStores.js"
 import * as Machine from "./Machine.js"
-import { shardsDirectory } from "./Storage.js"
+import { damagedRaftFolder, rocksDirectory, shardsDirectory } from "./Storage.js"
 
-export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms | Meters | NodeState | ShardEngines> =>
+export const layer = (
+  live: Live<Settings>,
+  afterScrub: AfterScrub = () => Effect.void
+): Layer.Layer<never, never, Alarms | Meters | NodeState | ShardEngines> =>
   Layer.scopedDiscard(
     Effect.gen(function* () {
       const [alarms, disk, engines] = yield* Effect.all([Alarms, Disk, ShardEngines])
       const directory = shardsDirectory(live.current)
-      const passes = [(yield* NodeState).metadataScrub, ...engines.all.map(({ scrub }) => scrub)].filter(
-        (pass) => pass !== undefined
-      )
-      const damagedStores = yield* scrubStores(passes, live)
+      const stores = [{ name: "metadata", scrub: (yield* NodeState).metadataScrub }, ...engines.all]
+      const passesByStore = new Map(stores.flatMap(({ name, scrub }) => (scrub === undefined ? [] : [[name, scrub] as const])))
+      const damagedStores = yield* scrubStores(passesByStore, live, afterScrub)
+      const dataDir = live.current["data.dir"]
+      const isPresent = (folder: string) => disk.list(dataDir).includes(basename(folder))
+      const folders = [
+        { folder: damagedFolder(directory), isThere: () => hasDamagedFiles(disk, directory) },
+        ...[damagedRaftFolder(live.current), damagedRocksFolder(rocksDirectory(live.current))].map((folder) => ({
+          folder,
+          isThere: () => isPresent(folder)
+        }))
+      ]
       // Files are set aside only during a start.
-      let mayHaveDamagedFiles = true
+      let setAside = folders
       const rules: ReadonlyArray<AlarmRule> = [
         {
           name: "storage-damaged",
@@ -40,12 +54,10 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms | 
         {
           name: "storage-set-aside",
           check: () => {
-            mayHaveDamagedFiles &&= Either.getOrElse(
-              Either.try(() => hasDamagedFiles(disk, directory)),
-              () => false
-            )
-            if (!mayHaveDamagedFiles) return undefined
-            return `this node found damaged files and copies its replicas again; delete ${damagedFolder(directory)} once all groups are online`
+            setAside = setAside.filter(({ isThere }) => Either.getOrElse(Either.try(isThere), () => false))
+            if (setAside.length === 0) return undefined
+            const names = setAside.map(({ folder }) => folder).join(" and ")
+            return `this node found damaged files and copies its replicas again; delete ${names} once all groups are online`
           }
         }
       ]

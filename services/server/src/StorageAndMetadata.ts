@@ -8,30 +8,49 @@ import type { NodeState } from "@effectmq/admin/NodeState"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
-import { groupsOf } from "@effectmq/metadata/core/Groups"
+import { soleReplicasOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import type { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import * as Cluster from "./Cluster.js"
+import { announceDamage, groupsWithoutSoundCopy } from "./internal/soundCopies.js"
 import * as Storage from "./Storage.js"
+
+const refuseFor = (groupIds: ReadonlyArray<number>, problem: string): Effect.Effect<void, StorageError> =>
+  groupIds.length === 0
+    ? Effect.void
+    : Effect.fail(new StorageError({ reason: "corrupt", message: `${problem} of shard group ${groupIds.join(", ")}` }))
 
 const requireOtherReplicas = (nodeId: number, damage: StorageError) =>
   Effect.gen(function* () {
     yield* Effect.logError(`the storage of this node is damaged: ${damage.message}`)
     const image = yield* Effect.interruptible(Effect.retry((yield* Metadata).sync, Schedule.spaced(200)))
-    const unreplicated = groupsOf(image).filter(
-      ({ isNew, replicas }) => !isNew && replicas.length === 1 && replicas[0] === nodeId
-    )
-    if (unreplicated.length === 0) return
-    const message = `${damage.message}. No other node has a replica of shard group ${unreplicated.map(({ groupId }) => groupId).join(", ")}`
-    return yield* new StorageError({ reason: "corrupt", message })
+    yield* refuseFor(soleReplicasOf(image, nodeId), `${damage.message}. No other node has a replica`)
   })
+
+const requireSoundCopies = (nodeId: number, engine: "file" | "rocksdb", damage: StorageError) =>
+  Effect.gen(function* () {
+    const image = yield* announceDamage(nodeId, engine).pipe(
+      Effect.retry({ schedule: Schedule.spaced(200), while: ({ _tag }) => _tag === "MetadataUnavailable" }),
+      Effect.mapError(({ message }) => new StorageError({ reason: "corrupt", message: `${damage.message}. ${message}` })),
+      Effect.interruptible
+    )
+    yield* refuseFor(groupsWithoutSoundCopy(image, nodeId), `${damage.message}. No other node has a sound replica`)
+  })
+
+/** An engine that cannot say what it stores counts as empty, which is the careful answer. */
+const hasShards = (storage: Context.Context<ShardEngines>): Effect.Effect<boolean> =>
+  Effect.exists(
+    Context.get(storage, ShardEngines).all.filter(({ isShared }) => isShared !== true),
+    ({ list }) => Effect.match(list, { onSuccess: (ids) => ids.length > 0, onFailure: () => false })
+  )
 
 /** Why the metadata or the connections between nodes do not start. */
 export type ClusterStartError = Layer.Layer.Error<ReturnType<typeof Cluster.layer>>
@@ -41,14 +60,22 @@ export const layer = (
   shared: SharedStores
 ): Layer.Layer<ShardEngines | Metadata | Controller | ClusterControl, StorageError | ClusterStartError, Meters | NodeState> => {
   const settings = live.current
-  const metadata = Cluster.layer(settings)
+  const nodeId = settings["node.id"]
   const afterDamage = (damage: StorageError) =>
-    Storage.layer(live, shared, { isReplicated: true }).pipe(
-      Layer.provide(Layer.effectDiscard(requireOtherReplicas(settings["node.id"], damage))),
-      Layer.provideMerge(metadata)
-    )
+    Effect.gen(function* () {
+      yield* requireOtherReplicas(nodeId, damage)
+      const context = yield* Effect.context<Metadata | Controller>()
+      return Storage.layer(live, shared, {
+        isReplicated: true,
+        requireSoundCopies: (engine, found) => Effect.provide(requireSoundCopies(nodeId, engine, found), context)
+      })
+    }).pipe(Layer.unwrapEffect, Layer.provideMerge(Cluster.layer(settings)))
   return Layer.match(Storage.layer(live, shared), {
-    onSuccess: (storage) => Layer.provideMerge(metadata, Layer.succeedContext(storage)),
+    onSuccess: (storage) =>
+      Layer.provideMerge(
+        Layer.unwrapEffect(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
+        Layer.succeedContext(storage)
+      ),
     onFailure: (error): ReturnType<typeof afterDamage> =>
       error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Layer.fail(error)
   })

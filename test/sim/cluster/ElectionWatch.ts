@@ -10,6 +10,8 @@ export class ElectionWatch {
   private readonly leadersByTerm = new Map<number, number>()
   /** By member and term: whom it gave its vote. */
   private readonly votes = new Map<string, number>()
+  /** The keys of votes that a member forgot with its store. It may vote again, but the term must still have only one leader. */
+  private readonly forgotten = new Set<string>()
 
   constructor(
     private readonly violations: Violations,
@@ -25,10 +27,14 @@ export class ElectionWatch {
     return this.leadersByTerm.get(term)
   }
 
+  votesLost(nodeId: number): void {
+    for (const key of this.votes.keys()) if (key.startsWith(`${nodeId} `)) this.forgotten.add(key)
+  }
+
   voted(nodeId: number, term: number, candidate: number): void {
     const { durable } = this.viewOf(nodeId)
     const key = `${nodeId} ${term}`
-    const earlier = this.votes.get(key) ?? candidate
+    const earlier = this.forgotten.delete(key) ? candidate : (this.votes.get(key) ?? candidate)
     this.votes.set(key, candidate)
     const vote = `node ${nodeId} gives its vote of term ${term} to node ${candidate}`
     if (earlier !== candidate) this.violations.add(`${vote}, and gave it to node ${earlier} before`)

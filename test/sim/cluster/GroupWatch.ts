@@ -11,6 +11,7 @@
  * - reads lean on nothing older than what was committed when they were asked for (ReadWatch);
  * - nobody stops for what it found in its group;
  * - a store gives back what it said it had;
+ * - a member that has lost its store is silent until it has a snapshot again;
  * - snapshots carry the term and the membership of their index.
  */
 import type { RaftWrite, StoredRaft } from "@effectmq/raft/RaftStore"
@@ -45,6 +46,8 @@ export class GroupWatch {
   private readonly members = new Map<number, MemberView>()
   private readonly committed = new Map<number, Committed>()
   private committedIndex = 0
+  /** The stores that were lost. A leader may still count what they have acknowledged. */
+  private readonly lostStores: Array<readonly [nodeId: number, durable: LogView]> = []
   private readonly electionWatch: ElectionWatch
   readonly reads: ReadWatch
   /** Called in the middle of a leader's turn, when what it applies has been answered to nobody yet. */
@@ -76,6 +79,14 @@ export class GroupWatch {
     const before = this.members.get(nodeId)
     if (before !== undefined) checkReopened(this.violations, nodeId, before, view)
     this.members.set(nodeId, { told: view, durable: LogView.of(stored), appliedIndex: 0 })
+  }
+
+  /** Its next store is an empty one. */
+  storeLost(nodeId: number): void {
+    this.lostStores.push([nodeId, this.member(nodeId).durable])
+    this.electionWatch.votesLost(nodeId)
+    const empty = () => LogView.of({ hardState: { term: 0, votedFor: 0, commitIndex: 0 }, snapshot: undefined, entries: [] })
+    this.members.set(nodeId, { told: empty(), durable: empty(), appliedIndex: 0 })
   }
 
   /** Handed to the store; not durable yet. */
@@ -180,6 +191,8 @@ export class GroupWatch {
     const { violations } = this
     const { from, term } = message
     const { told, durable } = this.member(from)
+    if (durable.snapshotIndex === 0 && this.lostStores.some(([nodeId]) => nodeId === from))
+      violations.add(`node ${from} sends ${message._tag} before its lost store is rebuilt`)
     const isPreVote = (message._tag === "VoteRequest" || message._tag === "VoteReply") && message.preVote
     if (!isPreVote && durable.term < term)
       violations.add(`node ${from} speaks of term ${term}, and term ${durable.term} is durable there`)
@@ -281,7 +294,8 @@ export class GroupWatch {
   }
 
   private holders(index: number, term: number): ReadonlyArray<number> {
-    return [...this.members].filter(([, { durable }]) => durable.holds(index, term)).map(([holder]) => holder)
+    const stores = [...Array.from(this.members, ([nodeId, { durable }]) => [nodeId, durable] as const), ...this.lostStores]
+    return stores.filter(([, durable]) => durable.holds(index, term)).map(([holder]) => holder)
   }
 
   /**

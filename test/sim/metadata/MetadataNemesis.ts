@@ -97,6 +97,7 @@ export class MetadataNemesis extends Nemesis<SimulatedNode, Action, MetadataNeme
       case "losePowerInCall":
       case "flipInCall":
       case "flipAtRest":
+      case "loseStore":
         return node.isObserver ? undefined : this.harmDisk(action, node)
       default:
         return this.actOnLinksAndClocks(action, node, other)
@@ -130,6 +131,14 @@ export class MetadataNemesis extends Nemesis<SimulatedNode, Action, MetadataNeme
         if (machine.isDamaged) return
         machine.failSoon({ kind: random.pick(["crash", "torn"]) }, 40)
         return
+      case "loseStore": {
+        const isRegistered = operator.leader?.running?.metadata.image().nodesById.has(String(nodeId)) === true
+        if (!isRegistered || !node.process.alive || !this.mayDamage(node)) return
+        this.kill(node, "lost")
+        say(`node ${nodeId} loses its Raft store`)
+        node.loseStore()
+        return void operator.restartLater(node)
+      }
       case "flipInCall":
       case "flipAtRest": {
         if (!this.mayDamage(node)) return

@@ -7,7 +7,7 @@ import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { goodLink, type LinkQuality } from "@effectmq/testing/SimulatedNetwork"
 import type { CommonAction, FaultPlan } from "../cluster/Nemesis.js"
 
-export type DiskAction = "slowDisk" | "diskFull" | "diskError" | "losePowerInCall" | "flipInCall" | "flipAtRest"
+export type DiskAction = "slowDisk" | "diskFull" | "diskError" | "losePowerInCall" | "flipInCall" | "flipAtRest" | "loseStore"
 
 export type Action =
   | CommonAction
@@ -98,6 +98,7 @@ export const planOf = (seed: number): MetadataPlan => {
       [on(0.4, 1), "losePowerInCall"],
       [on(0.25, 0.5), "flipInCall"],
       [on(0.25, 0.5), "flipAtRest"],
+      [on(0.5, 1), "loseStore"],
       [on(0.5, 1), "addNode"],
       [on(0.4, 1), "removeNode"],
       [on(0.3, 0.5), "replaceNode"],

@@ -19,6 +19,7 @@ export class NodeMachine {
   latencyMsMax: number
   /** A bit was turned: the store may be refused from now on. */
   isDamaged = false
+  isRebuilding = false
   /** A call was made to fail since the process was started. */
   isFaulty = false
   private isFull = false
@@ -78,6 +79,15 @@ export class NodeMachine {
     this.disk.whenStopped = this.whenStopped
     this.full = this.isFull
     this.isFaulty = this.isFull
+  }
+
+  /** The process must be gone. The disk counts as damaged until the node has rebuilt its store. */
+  replaceDisk(): void {
+    this.disk = new SimulatedDisk(this.random.next)
+    this.disk.makeDirectory(directory)
+    this.disk.whenStopped = this.whenStopped
+    this.full = this.isFull
+    this.isDamaged = this.isRebuilding = true
   }
 
   /** Lets one of the next calls go wrong. */

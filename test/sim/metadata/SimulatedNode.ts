@@ -110,6 +110,12 @@ export class SimulatedNode {
     this.gone(unsynced, unsynced === "lost" ? "silence" : "reset")
   }
 
+  /** The process must be gone. */
+  loseStore(): void {
+    this.machine.replaceDisk()
+    this.parts.group.storeLost(this.nodeId)
+  }
+
   async stop(): Promise<void> {
     this.running = undefined
     await this.process.stop()
@@ -152,6 +158,7 @@ export class SimulatedNode {
       node: { ...this.described, roles: ["meta", "broker"] },
       initialMembers,
       contacts: contacts(),
+      keepsShards: true,
       raft: parts.plan.raft,
       ...this.times
     })
@@ -200,6 +207,7 @@ export class SimulatedNode {
     return Effect.map(LocalPeer.LocalPeer, ({ peer }) => {
       const metadata = Context.get(context, Metadata)
       const { views } = this.parts
+      if (this.machine.isRebuilding) this.machine.isDamaged = this.machine.isRebuilding = false
       let before: Image = metadata.image()
       views.shows(this.nodeId, undefined, before)
       metadata.onChange(() => {

@@ -74,6 +74,22 @@ export class ShardSet {
     for (const [key, { born, options }] of catalog) this.held.set(key, { born, options, shard: await this.open(key, options) })
   }
 
+  /**
+   * The shards that an engine other than the store's has lost, as when its damaged files were set aside. Only an engine with `sync` can tell,
+   * because it has made a shard durable before the catalog names it. Shards that were created after the entry `applied` come back from the log.
+   */
+  async missing(catalog: ReadonlyMap<string, Catalogued>, applied: number): Promise<ReadonlyArray<string>> {
+    const missing: Array<string> = []
+    for (const engine of this.engines) {
+      if (engine.name === this.storeEngine || engine.sync === undefined) continue
+      const named = [...catalog].filter(([key, { born }]) => born <= applied && placeOf(key).engine === engine.name)
+      if (named.length === 0) continue
+      const stored = new Set((await this.run(engine.list)).map((id) => keyOf(engine.name, id)))
+      for (const [key] of named) if (!stored.has(key)) missing.push(key)
+    }
+    return missing
+  }
+
   /** Takes in all that the engines have, as it is. */
   async adopt(): Promise<void> {
     this.held.clear()
@@ -208,7 +224,10 @@ export class ShardSet {
 
   /** The catalog names a shard before it has records. */
   private async put(writes: Writes, key: string, born: number, options: ShardOptions): Promise<void> {
-    const shard = await (this.held.has(key) ? this.open(key, options) : this.create(key, options))
+    const isNew = !this.held.has(key)
+    const shard = await (isNew ? this.create(key, options) : this.open(key, options))
+    const { name, sync } = this.engineOf(key)
+    if (isNew && this.store !== undefined && name !== this.storeEngine && sync !== undefined) await this.run(sync)
     this.held.set(key, { born, options, shard })
     if (this.store?.catalogue(writes, key, { born, options }) === false || placeOf(key).engine !== this.storeEngine)
       await writes.settled()

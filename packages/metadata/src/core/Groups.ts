@@ -56,6 +56,12 @@ export const groupOf = (image: GroupTables, groupId: number | undefined): ShardG
 /** Whether the group can fail over to another node. */
 export const isReplicated = (image: GroupTables, groupId: number): boolean => (groupOf(image, groupId)?.replicas.length ?? 0) > 1
 
+/** The groups whose data no other node stores. */
+export const soleReplicasOf = (image: GroupTables, nodeId: number): ReadonlyArray<number> =>
+  groupsOf(image).flatMap(({ groupId, isNew, replicas }) =>
+    !isNew && replicas.length === 1 && replicas[0] === nodeId ? [groupId] : []
+  )
+
 /** The node that owns the group, alive or not. */
 export const ownerNodeOf = (image: GroupTables, groupId: number | undefined): NodeState | undefined =>
   image.nodesById.get(String(groupOf(image, groupId)?.owner))

@@ -43,7 +43,8 @@ const checkNode = (command: CommandOf<"RegisterNode">) => {
 
 /**
  * Registering what is known already changes nothing, so that a restart leaves no event. A node that comes with another store than
- * it is known with has lost what it promised to the others, or is a second one with the same number.
+ * it is known with has lost what it promised to the others, or is a second one with the same number. Only the leader can tell which,
+ * and it then sets `replacesStoreId` (internal/RebuildSource).
  */
 export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   const wrong = checkNode(command)
@@ -53,7 +54,9 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   if (known === undefined && image.nodesById.size >= limits.nodesMax) {
     return refuse(new LimitReached({ what: "nodes", max: limits.nodesMax }))
   }
-  if (known?.storeId !== undefined && known.storeId !== command.storeId) {
+  const { replacesStoreId, ...fields } = fieldsOf(command)
+  if (replacesStoreId !== undefined && known === undefined) return refuse(new UnknownNode({ nodeId }))
+  if (known?.storeId !== undefined && known.storeId !== (replacesStoreId ?? command.storeId)) {
     return refuse(new NodeIdTaken({ nodeId, storeId: known.storeId }))
   }
   if (image.groupsById.size > 0 && !isAtLeast(command.version, shardGroupsSince)) {
@@ -68,7 +71,9 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
     const reason = "it was given up in the recovery of this cluster: start it with an empty data directory and a new node.id"
     return refuse(new InvalidMembership({ nodeId, reason }))
   }
-  const node: Node = { ...fieldsOf(command), registeredAtMs: command.atMs }
+  const node: Node = { ...fields, registeredAtMs: command.atMs }
+  if (replacesStoreId !== undefined)
+    return put(false, { _tag: "NodeRegistered", ...node }, { _tag: "NodeFenced", nodeId, fencedAtMs: command.atMs })
   if (known === undefined) return put(true, { _tag: "NodeRegistered", ...node }, ...(isLost ? forgetLoss(image, nodeId) : []))
   const { fencedAtMs, ...registered } = known
   const same = stableJson({ ...node, registeredAtMs: known.registeredAtMs }) === stableJson(registered)

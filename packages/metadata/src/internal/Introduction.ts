@@ -6,18 +6,18 @@
  *
  * Invariants
  * - It takes part in a cluster that is there only when the leader of that cluster, through whoever answered, does not know its number
- *   with another store.
+ *   with another store, or when that leader has rebuilt its store (internal/StoreRebuild).
  * - It begins a cluster only when a majority of the first members, itself not counted, answered that they hold nothing of one: had
  *   anything been acknowledged with the help of this node, one of them would hold it.
  */
-import { InvalidMembership, NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
+import { InvalidMembership, type MetadataUnavailable, NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
 import type { Identify } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
-import type { StoredRaft } from "@effectmq/raft/RaftStore"
+import type { RaftStoreError, StoredRaft } from "@effectmq/raft/RaftStore"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type * as Rpc from "@effect/rpc/Rpc"
 import * as Effect from "effect/Effect"
-import type { ClusterPeersService } from "../ClusterPeers.js"
+import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import { KeyCheck } from "../KeyCheck.js"
 import { namedAnew, namesOf } from "./MembershipWatch.js"
 import { uptimeMs } from "./uptime.js"
@@ -32,9 +32,12 @@ export interface IntroductionParts {
   readonly peers: ClusterPeersService
   /** Called with what has to happen first; undefined once it has. */
   readonly waitsFor: (what: string | undefined) => void
+  /** An earlier start has begun to rebuild the store, so the cluster may already know its id. */
+  readonly isBeingRebuilt?: boolean
+  readonly rebuildFrom: (leader: MetadataPeer) => Effect.Effect<void, MetadataUnavailable | NodeIdTaken | RaftStoreError>
 }
 
-export type IntroductionError = NodeIdTaken | InvalidMembership
+export type IntroductionError = NodeIdTaken | InvalidMembership | RaftStoreError
 
 /** `begins`: there is no cluster yet. `joins`: there is one, which is to send this node its log. */
 export type Introduced = "begins" | "joins"
@@ -45,21 +48,27 @@ const tellAfterMs = 5_000
 /** Until a node that joins is told of again: it may have been given the wrong contacts, or old ones. */
 const tellAgainMs = 30_000
 
+export const withoutMajority = "start the nodes that are down, or use effectmq cluster recover if they are lost too"
+
 export const isEmpty = ({ hardState, snapshot, entries }: StoredRaft): boolean =>
   snapshot === undefined && entries.length === 0 && hardState.term === 0
 
 /** What one of them said. `nothing`: it holds nothing of a cluster. `silent`: it cannot be reached, or does not know for sure yet.
- * `out`: it was taken out of the cluster, and does not know who leads. */
-type Answer = "nothing" | "cluster" | "silent" | "out"
+ * `out`: it was taken out of the cluster, and does not know who leads. `lost`: it knows this node with a store that is lost, and has no leader.
+ * A member: the same, but this leader can rebuild the store. */
+type Answer = "nothing" | "cluster" | "silent" | "out" | "lost" | Member
 
 const judged = (
-  { nodeId, storeId, initialMembers }: IntroductionParts,
+  { nodeId, storeId, initialMembers, isBeingRebuilt }: IntroductionParts,
   other: Member,
   found: Rpc.Success<typeof Identify>
 ): Effect.Effect<Answer, IntroductionError> => {
-  const { knownStoreId, nodeId: answering, clusterId, memberIds, holdsLog, isConfirmed, keyDemand } = found
-  if (knownStoreId !== undefined && knownStoreId !== storeId) {
-    return Effect.fail(new NodeIdTaken({ nodeId, storeId: knownStoreId }))
+  const { knownStoreId, nodeId: answering, clusterId, memberIds, holdsLog, isConfirmed, keyDemand, rebuildsFrom } = found
+  const admitted = keyDemand === undefined ? Effect.void : Effect.flatMap(KeyCheck, (check) => check(nodeId, keyDemand))
+  if (knownStoreId !== undefined && (knownStoreId !== storeId || isBeingRebuilt === true)) {
+    if (isConfirmed !== true) return Effect.succeed("lost")
+    if (rebuildsFrom === undefined) return Effect.fail(new NodeIdTaken({ nodeId, storeId: knownStoreId }))
+    return Effect.as(admitted, rebuildsFrom)
   }
   if (initialMembers.length > 0 && clusterId !== undefined && !memberIds.includes(nodeId)) {
     const reason = `node ${answering} belongs to a cluster that this node is not in: start this one with cluster.join, and add it there`
@@ -70,10 +79,7 @@ const judged = (
     return Effect.as(Effect.logError(`${message}: the lists of the cluster's nodes differ`), "silent")
   }
   if (holdsLog === false) return Effect.succeed("nothing")
-  if (clusterId !== undefined && isConfirmed === true) {
-    const admitted = keyDemand === undefined ? Effect.void : Effect.flatMap(KeyCheck, (check) => check(nodeId, keyDemand))
-    return Effect.as(admitted, "cluster")
-  }
+  if (clusterId !== undefined && isConfirmed === true) return Effect.as(admitted, "cluster")
   return Effect.succeed(memberIds.length > 0 && !memberIds.includes(answering) ? "out" : "silent")
 }
 
@@ -98,6 +104,8 @@ const nothingsMin = ({ initialMembers, others }: IntroductionParts): number => {
 const waitingFor = ({ initialMembers, others }: IntroductionParts, answers: ReadonlyArray<Answer>): string => {
   const named = (answer: Answer) => namesOf(others.filter((_, at) => answers[at] === answer))
   const silent = named("silent")
+  if (answers.includes("lost"))
+    return `a majority of the other voters, because this node has lost its Raft store: ${withoutMajority}`
   if (initialMembers.length > 0) {
     return `other nodes of the cluster (a new cluster begins when most of the others are there): ${silent === "" ? "none has a leader yet" : silent}`
   }
@@ -110,27 +118,44 @@ const waitingFor = ({ initialMembers, others }: IntroductionParts, answers: Read
   return `other nodes of the cluster (its nodes must say whether they know this one): ${found.join("; ")}; ${namedAnew}`
 }
 
+/** Returns what the node has to wait for, or undefined once its store is rebuilt. */
+const tryRebuild = (
+  { peers, rebuildFrom }: IntroductionParts,
+  leader: Member
+): Effect.Effect<string | undefined, IntroductionError> =>
+  rebuildFrom(peers.at(leader)).pipe(
+    Effect.as(undefined),
+    Effect.catchTag("MetadataUnavailable", ({ message }) =>
+      Effect.succeed(`the leader to rebuild its lost Raft store: ${message}`)
+    )
+  )
+
 export const introduce = (parts: IntroductionParts): Effect.Effect<Introduced, IntroductionError> =>
   Effect.gen(function* () {
     const { others, initialMembers } = parts
-    const isFirst = initialMembers.length > 0
+    let isBeingRebuilt = parts.isBeingRebuilt === true
     if (initialMembers.length > votersMax) {
       const reason = `a new cluster can have at most ${votersMax} voters: add the others as learners or observers`
       return yield* Effect.fail(new InvalidMembership({ nodeId: parts.nodeId, reason }))
     }
-    if (others.length === 0) return isFirst ? "begins" : "joins"
+    if (others.length === 0 && !isBeingRebuilt) return initialMembers.length > 0 ? "begins" : "joins"
     const beganAtMs = yield* uptimeMs
     let toldAtMs = beganAtMs
     for (;;) {
       // All of them anew each time: who held nothing a while ago may hold something now.
-      const answers = yield* Effect.forEach(others, (other) => ask(parts, other), { concurrency: "unbounded" })
+      const asking = { ...parts, isBeingRebuilt }
+      const answers = yield* Effect.forEach(others, (other) => ask(asking, other), { concurrency: "unbounded" })
+      const leader = answers.find((answer) => typeof answer === "object")
+      isBeingRebuilt ||= leader !== undefined
+      const obstacle = leader === undefined ? undefined : yield* tryRebuild(parts, leader)
+      const isFirst = initialMembers.length > 0 && !isBeingRebuilt && !answers.includes("lost")
       const nothings = answers.filter((answer) => answer === "nothing").length
-      const joins = answers.includes("cluster")
+      const joins = leader === undefined ? answers.includes("cluster") : obstacle === undefined
       if (joins || (isFirst && nothings >= nothingsMin(parts))) {
         parts.waitsFor(undefined)
         return joins ? "joins" : "begins"
       }
-      const what = waitingFor(parts, answers)
+      const what = obstacle ?? waitingFor(parts, answers)
       parts.waitsFor(what)
       const now = yield* uptimeMs
       if (now - toldAtMs >= (isFirst || toldAtMs === beganAtMs ? tellAfterMs : tellAgainMs)) {

@@ -10,7 +10,7 @@ import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { MetadataPeer } from "../ClusterPeers.js"
+import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import { keyDemandOf } from "../core/admission.js"
 import { hashToHex } from "../core/EntryChain.js"
 import type { Image } from "../core/Image.js"
@@ -22,12 +22,14 @@ import type { NodeLiveness } from "./NodeLiveness.js"
 import { settledMembership } from "./MembershipWatch.js"
 import { isOutside, type MembershipState } from "./MembershipState.js"
 import { membershipErrorOf, readUnavailableOf, unavailableOf } from "./raftErrors.js"
+import { rebuildSourceFor, rebuildStore } from "./RebuildSource.js"
 import { uptimeMs } from "./uptime.js"
 
 export interface MemberPeerParts {
   readonly raft: RaftNodeService
   readonly machine: MetadataMachine
   readonly nodeLiveness: NodeLiveness
+  readonly peers: ClusterPeersService
   readonly report: Effect.Effect<NodeReport>
   readonly status: Effect.Effect<ClusterStatus>
 }
@@ -150,7 +152,7 @@ export const report = (
   })
 }
 
-export const make = ({ raft, machine, nodeLiveness, report, status }: MemberPeerParts): MetadataPeer<never> => {
+export const make = ({ raft, machine, nodeLiveness, peers, report, status }: MemberPeerParts): MetadataPeer<never> => {
   const { replica, view } = machine
 
   /** All of a call are answered together: none costs a fiber of its own. */
@@ -256,19 +258,23 @@ export const make = ({ raft, machine, nodeLiveness, report, status }: MemberPeer
         const { cluster, nodesById } = view.image()
         const knownStoreId = nodesById.get(String(nodeId))?.storeId
         const keyDemand = keyDemandOf(view.image(), nodeId)
+        const rebuildsFrom = knownStoreId === undefined ? undefined : rebuildSourceFor(raft, view.image(), nodeId)
         return {
           nodeId: status.nodeId,
           storeId: raft.storeId,
           memberIds: status.membership.members.map((member) => member.nodeId),
           // A snapshot of no more than that entry is nothing of a cluster either.
           holdsLog: status.lastIndex > bootstrapIndex,
-          isConfirmed: confirmed._tag === "Some",
+          isConfirmed: confirmed._tag === "Some" && status.leaderId !== 0,
           ...settledMembership(status),
           ...(cluster === undefined ? {} : { clusterId: cluster.clusterId }),
           ...(knownStoreId === undefined ? {} : { knownStoreId }),
-          ...(keyDemand === undefined ? {} : { keyDemand })
+          ...(keyDemand === undefined ? {} : { keyDemand }),
+          ...(rebuildsFrom === undefined ? {} : { rebuildsFrom })
         }
       }),
+
+    rebuildStore: (request) => rebuildStore({ raft, machine, peers }, request),
 
     report,
     status,

@@ -17,9 +17,9 @@ const seedIndex = 1
 const seedTerm = 1
 const chunkBytesMax = 512 * 1024
 
-/** Nothing but, perhaps, a seed that was not completed. */
+/** Nothing but, perhaps, a seed that was not completed, or the mark of a rebuild that the leader has refused. */
 export const isSeedable = ({ hardState, snapshot, entries }: StoredRaft): boolean =>
-  snapshot === undefined && entries.length === 0 && hardState.term <= seedTerm && hardState.votedFor === 0
+  snapshot === undefined && entries.length === 0 && hardState.term <= seedTerm
 
 /** Replaces the store's log by a snapshot of the content, in one atomic step. The store's term must be at least `term`. */
 export const install = (

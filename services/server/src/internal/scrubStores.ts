@@ -1,12 +1,13 @@
 /**
  * Runs the scrub of the stores that have no background work of their own for it, namely the Raft store and RocksDB. They cannot repair
- * themselves, so damage is only reported.
+ * themselves while they are open, so `afterScrub` decides what follows from damage.
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import type { AfterScrub } from "./healStores.js"
 
 type Pass = Stream.Stream<number, { readonly reason: string; readonly message: string }>
 
@@ -14,7 +15,7 @@ type Pass = Stream.Stream<number, { readonly reason: string; readonly message: s
 const stepBytesMin = 16 * 1024
 
 /** Returns a function that lists the damage that the latest pass over each store has found. */
-export const scrubStores = (passes: ReadonlyArray<Pass>, live: Live<Settings>) =>
+export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live<Settings>, afterScrub: AfterScrub) =>
   Effect.gen(function* () {
     const damageByPass = new Map<Pass, string>()
     ;(yield* Meters).gauge(
@@ -23,18 +24,25 @@ export const scrubStores = (passes: ReadonlyArray<Pass>, live: Live<Settings>) =
       () => damageByPass.size
     )
     const rate = () => live.current["storage.scrub.bytesPerSecond"]
-    const run = (pass: Pass) =>
+    const run = (store: string, pass: Pass) =>
       pass.pipe(
         Stream.takeWhile(() => rate() > 0),
         Stream.runForEach((bytes) => Effect.sleep((1000 * Math.max(bytes, stepBytesMin)) / rate())),
         Effect.matchEffect({
-          onSuccess: () => Effect.sync(() => rate() > 0 && damageByPass.delete(pass)),
+          onSuccess: () => {
+            if (rate() === 0) return Effect.void
+            damageByPass.delete(pass)
+            return afterScrub(store, undefined)
+          },
           onFailure: ({ message, reason }) => {
             if (reason !== "corrupt" && reason !== "damaged")
               return Effect.logWarning(`a pass of the scrub ended early: ${message}`)
             const isKnown = damageByPass.get(pass) === message
             damageByPass.set(pass, message)
-            return isKnown ? Effect.void : Effect.logError(`stored data is damaged: ${message}`)
+            return Effect.zipRight(
+              isKnown ? Effect.void : Effect.logError(`stored data is damaged: ${message}`),
+              afterScrub(store, message)
+            )
           }
         })
       )
@@ -49,8 +57,8 @@ export const scrubStores = (passes: ReadonlyArray<Pass>, live: Live<Settings>) =
     const pause = Effect.suspend(() =>
       Effect.race(Effect.as(Effect.sleep(1000 * live.current["storage.scrub.intervalSeconds"]), true), settingsChange)
     )
-    for (const pass of passes) {
-      yield* run(pass).pipe(
+    for (const [store, pass] of passesByStore) {
+      yield* run(store, pass).pipe(
         Effect.when(() => rate() > 0),
         Effect.whenEffect(pause),
         Effect.forever,

@@ -19,12 +19,12 @@ import { readWitness, Witness } from "./Witness.js"
 import { encodeWrite, storeChecksum } from "./WriteRecord.js"
 
 /** Of files that SQLite may leave beside a database. */
-const sqliteSuffixes = ["-wal", "-journal", "-shm"]
+export const sqliteSuffixes = ["-wal", "-journal", "-shm"]
 
 export const witnessPath = (filename: string): string => `${filename}-witness`
 const newPath = (filename: string): string => `${filename}-new`
 
-const exists = (disk: DiskService, path: string): boolean => {
+export const exists = (disk: DiskService, path: string): boolean => {
   try {
     disk.close(disk.open(path, "read"))
     return true
@@ -110,6 +110,13 @@ export const refuseIfDeleted = (filename: string, outerPath: string) =>
     if (yield* onDisk(() => exists(disk, filename))) return
     if ((yield* onDisk(() => readWitness(disk, outerPath))).some(({ sequence }) => sequence > 1))
       return yield* refuse("damaged", `the file is gone, though ${outerPath} is there; delete that too to start without metadata`)
+  })
+
+/** SQLite goes on writing to files that were deleted while it had them open. */
+export const checkPresent = (disk: DiskService, filename: string) =>
+  Effect.gen(function* () {
+    for (const path of [filename, `${filename}-wal`, witnessPath(filename)])
+      if (!(yield* onDisk(() => exists(disk, path)))) return yield* refuse("damaged", `${path} was deleted`)
   })
 
 /** The outer witness shows that all files of the store were replaced together by older ones. What it says of another store does not count. */

@@ -148,6 +148,10 @@ const load = (): { readonly module: RocksModule; readonly path: string } => {
   }
 }
 
+/** RocksDB reports a missing table or manifest as an I/O error, and a missing file `CURRENT` as a log that is in the way of a new database. */
+export const isDamageText = (text: string): boolean =>
+  /corrupt|no such file.*(\.sst|\.blob|MANIFEST)|existing log file/i.test(text)
+
 /** Opens the database of a directory, making it where there is none. Rejects with `StorageError`. */
 export const openRocks = async (
   options: RocksDatabaseOptions
@@ -166,7 +170,7 @@ export const openRocks = async (
   } catch (error) {
     const cause = (error as { readonly cause?: unknown }).cause ?? error
     const text = String((cause as Error).message ?? cause)
-    const reason = /lock/i.test(text) ? "locked" : /corrupt/i.test(text) ? "corrupt" : "io"
+    const reason = /lock/i.test(text) ? "locked" : isDamageText(text) ? "corrupt" : "io"
     throw new StorageError({ reason, message: `opening the RocksDB database ${options.directory}: ${text}`, cause })
   }
   const worker = new Worker(`(${writerThread.toString()})(require)`, {

@@ -23,7 +23,7 @@ export const checkWitness = async (log: RocksLog, witness: EngineWitness, direct
   log.witness = witness
   if (log.syncCount >= witnessed) return
   await witness.preserve()
-  const advice = `Restore its files, or delete ${witness.path} to start without those writes. On a node with replicas, first delete the folders rocksdb and shards`
+  const advice = `Restore its files, or delete ${witness.path} to start without those writes`
   const message = `${directory} lacks ${witnessed - log.syncCount} acknowledged writes. ${advice}`
   throw new StorageError({ reason: "corrupt", message })
 }

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { StorageError } from "../../StorageError.js"
-import type { Rocks } from "./RocksDatabase.js"
+import { isDamageText, type Rocks } from "./RocksDatabase.js"
 
 const stepBytes = 512 * 1024
 const stepRows = 1000
@@ -26,7 +26,7 @@ export const scrubRocks = (database: Rocks, directory: string): Stream.Stream<nu
   const failure = (cause: unknown) => {
     const { message } = cause as Error
     return new StorageError({
-      reason: /corrupt/i.test(message) ? "corrupt" : "io",
+      reason: isDamageText(message) ? "corrupt" : "io",
       message: `reading the RocksDB database ${directory}: ${message}`,
       cause
     })

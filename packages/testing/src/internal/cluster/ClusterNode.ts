@@ -47,7 +47,7 @@ export class ClusterNode {
   isDamaged = false
   private failure = "it has not started"
   private networks: Array<MemoryNetwork.MemoryNetworkService> = []
-  private readonly raftContents = emptyContents()
+  private raftContents = emptyContents()
   private readonly raftFaults = SimulatedRaftStore.noStoreFaults()
   private readonly random: SeededRandom
 
@@ -124,6 +124,11 @@ export class ClusterNode {
     this.kill("lost")
     this.disk = new SimulatedDisk(this.random.next)
     this.isDamaged = false
+  }
+
+  /** Its process must be gone. */
+  loseRaftStore(): void {
+    this.raftContents = emptyContents()
   }
 
   listenerOf(port: number): MemoryNetwork.MemoryNetworkService | undefined {

@@ -1,8 +1,13 @@
 /**
  * Damages the files of the file engine while their node is down: a file is truncated, deleted, zeroed, changed in one bit, or replaced by an
- * older copy of itself.
+ * older copy of itself. Once in a run, a voter may also lose its Raft store.
  */
 import { dirname } from "node:path"
+import { soleReplicasOf } from "@effectmq/metadata/core/Groups"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as Context from "effect/Context"
+import { SeededRandom } from "../../SeededRandom.js"
 import type { ClusterNode } from "./ClusterNode.js"
 import type { Run } from "./Run.js"
 
@@ -18,16 +23,32 @@ const usedBytesOf = (bytes: Buffer): number => bytes.findLastIndex((byte) => byt
 export class DiskDamage {
   /** The files as they were when the faults began, by node and path. */
   private readonly older: ReadonlyMap<ClusterNode, ReadonlyMap<string, Buffer>>
+  private mayLoseRaftStore: boolean
 
   constructor(private readonly run: Run) {
+    this.mayLoseRaftStore = new SeededRandom(run.world.seed, 499).chance(0.5)
     const filesOf = (node: ClusterNode) => new Map(enginePaths(node).map((path) => [path, node.disk.content(path)]))
     this.older = new Map(run.nodes.map((node) => [node, filesOf(node)]))
+  }
+
+  private canRebuildRaftStore({ nodeId, roles, services }: ClusterNode): boolean {
+    const voters = this.run.nodes.filter((node) => node.roles.includes("meta"))
+    if (services === undefined || !roles.includes("meta") || voters.length < 3) return false
+    const image = Context.get(services, Metadata).image()
+    return isEveryNodeAtLeast(image, "0.7.1") && soleReplicasOf(image, nodeId).length === 0
   }
 
   /** Kills the node's process and damages a file. */
   strike(node: ClusterNode): void {
     const { random, world } = this.run
+    const losesRaftStore = this.mayLoseRaftStore && this.canRebuildRaftStore(node)
     node.kill("kept")
+    if (losesRaftStore) {
+      this.mayLoseRaftStore = false
+      world.note(`* node ${node.nodeId} loses its Raft store`)
+      this.run.count("Raft stores lost")
+      node.loseRaftStore()
+    }
     const { disk } = node
     const paths = enginePaths(node).filter((path) => usedBytesOf(disk.content(path)) > 64)
     if (paths.length === 0) return
