@@ -1,7 +1,7 @@
 /**
  * A node of a healthy cluster rebuilds a damaged Raft store or RocksDB database by itself, at its start and while it runs.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "vitest"
 import { type Run, Runbook } from "../support/Runbook.js"
@@ -47,8 +47,19 @@ it("rebuilds each store from the other nodes, and gives up none without a majori
   expect(readdirSync(at(3))).toEqual(expect.arrayContaining(["raft-damaged", "rocksdb-damaged"]))
 
   await book.kill(1)
-  rmSync(at(1), { recursive: true })
+  const swap = () => {
+    renameSync(at(1), `${at(1)}-next`)
+    if (existsSync(`${at(1)}-other`)) renameSync(`${at(1)}-other`, at(1))
+    renameSync(`${at(1)}-next`, `${at(1)}-other`)
+  }
+  swap()
   await logs(book.launch(1), "has rebuilt it")
+  await book.kill(1)
+  swap()
+  await logs(book.launch(1), "the cluster has rebuilt this node since")
+  await book.kill(1)
+  swap()
+  book.launch(1)
   await hasRecord(1)
   await book.serving(nodeIds, ["online"])
 

@@ -13,8 +13,10 @@
  *   a process that has since been lost without closing its links. So the accepting node needs no check of its own.
  * - A node that is rolled back has no links but those for generations, so it neither votes nor answers the recovery of a group.
  * - It rejoins once a majority without it has the metadata and each of its groups. It is then only a node that is behind.
+ * - A node whose Raft store was lost and replaced, and has turned up again, withdraws in the same way and never rejoins.
  */
 import { randomId } from "@effectmq/metadata/Controller"
+import { replacedStoresOf } from "@effectmq/metadata/core/admission"
 import { groupsOf, isAlive, quorumOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -42,6 +44,8 @@ import { ReportCodec } from "./internal/ReportCodec.js"
 export interface RollbackGuardOptions {
   /** A file in the data directory. undefined for a node that stores nothing: it only remembers the others, in memory. */
   readonly path: string | undefined
+  /** Of the node's Raft store, if it has one. */
+  readonly storeId?: string | undefined
   /** Is told what the node waits for while it is rolled back or its disk hangs, as in `Waits`. */
   readonly waitsFor: (what: string | undefined) => void
 }
@@ -74,7 +78,7 @@ const isDispensable = (image: Image, nodeId: number): boolean =>
 
 const make = (
   base: NodeTransportService,
-  { path, waitsFor }: RollbackGuardOptions,
+  { path, storeId, waitsFor }: RollbackGuardOptions,
   metadata: () => MetadataService | undefined
 ) =>
   Effect.gen(function* () {
@@ -83,6 +87,7 @@ const make = (
     const generations = new Generations(stored, randomId(), path !== undefined)
     let saving: Promise<void> | undefined
     let isSaveDue = false
+    let isStoreReplaced = false
     yield* Effect.addFinalizer(() => Effect.promise(async () => saving))
     const run = yield* FiberSet.makeRuntime<never>()
     const exchanges = new Set<Exchange>()
@@ -92,8 +97,16 @@ const make = (
     const provenOlderReleases = new Set<number>()
     const otherLinks = new Set<NodeLink>()
 
-    const send = ({ codec, link, ping, report }: Omit<Exchange, "waitersByPing">, more: GenerationReport = {}) =>
-      link.saturated || link.send(codec.encode({ ...generations.reportFor(link.peerNodeId), ping, pong: report?.ping, ...more }))
+    const hasReplacedStore = (nodeId: number, report: GenerationReport | undefined): boolean => {
+      const image = metadata()?.image()
+      return image !== undefined && report?.storeId !== undefined && replacedStoresOf(image, nodeId).includes(report.storeId)
+    }
+
+    const send = ({ codec, link, ping, report }: Omit<Exchange, "waitersByPing">, more: GenerationReport = {}) => {
+      const stores = { storeId, isStoreReplaced: hasReplacedStore(link.peerNodeId, report) || undefined }
+      const own = { ...generations.reportFor(link.peerNodeId), ...stores, ping, pong: report?.ping, ...more }
+      return link.saturated || link.send(codec.encode(own))
+    }
 
     /** A node that is starting or stopping also lacks the channel for generations, and a node that is down may come back upgraded. */
     const forgetRelease = (nodeId: number): void => {
@@ -112,7 +125,8 @@ const make = (
 
     /** Why this node has no links but those for generations, if that is so. */
     const reasonToWithdraw = (): string | undefined => {
-      if (generations.isRolledBack) return `the data directory of node ${base.nodeId} was replaced by an older copy`
+      if (generations.isRolledBack || isStoreReplaced)
+        return `the data directory of node ${base.nodeId} was replaced by an older copy`
       return watchdog.isHanging ? `the disk of node ${base.nodeId} hangs` : undefined
     }
 
@@ -164,6 +178,14 @@ const make = (
       forgetRelease(peerNodeId)
       const hasRestarted = generations.take(peerNodeId, report)
       if (generations.isRolledBack && !wasRolledBack) withdraw()
+      if (report.isStoreReplaced === true && !isStoreReplaced) {
+        isStoreReplaced = true
+        closeLinks()
+        const what =
+          "its current data directory, or an empty one: the cluster has rebuilt this node since it last used this directory"
+        waitsFor(what)
+        run(Effect.logError(`this node takes no part, and must be restarted with ${what}`))
+      }
       if (wasRolledBack && report.mayRejoin === true) {
         generations.rejoin(randomId())
         waitsFor(undefined)
@@ -259,7 +281,8 @@ const make = (
 
     const refuseWithdrawn = (target: NodeTarget): Effect.Effect<void, NodeUnreachable> =>
       Effect.suspend(() => {
-        const isRolledBack = latestByNode.get(target.nodeId)?.report?.isRolledBack === true
+        const report = latestByNode.get(target.nodeId)?.report
+        const isRolledBack = report?.isRolledBack === true || hasReplacedStore(target.nodeId, report)
         const message =
           reasonToWithdraw() ??
           (isRolledBack ? `the data directory of node ${target.nodeId} was replaced by an older copy` : undefined)
@@ -274,7 +297,8 @@ const make = (
         const reason = reasonToWithdraw()
         if (reason !== undefined) link.close(reason)
         return {
-          onFrame: (frame) => (generations.isRolledBack || watchdog.isHanging ? undefined : handler.onFrame(frame)),
+          onFrame: (frame) =>
+            generations.isRolledBack || isStoreReplaced || watchdog.isHanging ? undefined : handler.onFrame(frame),
           onDrain: () => handler.onDrain?.(),
           onClose: (reason) => {
             otherLinks.delete(link)

@@ -3,7 +3,7 @@
  */
 const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-takes-no-writes": "Free disk space or replace the disk. If the log is fenced, restart the node.",
-  "storage-damaged": "Check this node's disk. The node repairs the segment from another replica; without one, restore a backup.",
+  "storage-damaged": "Check this node's disk. The node repairs the damage from other nodes; without one, restore a backup.",
   "storage-set-aside": "Once all shard groups are online, delete the folder that the alarm names, and check this node's disk.",
   "storage-slow": "Look for other programs that use this disk. Topics with durability interval do not wait for syncs.",
   "object-store-away": "Check that S3 or HDFS is reachable and accepts the credentials. Topics of other engines keep working.",

@@ -10,6 +10,11 @@ export const encryptedNodes = definitionKind("encrypted-nodes", Schema.Struct({ 
 /** A node that `effectmq cluster recover` has given up. `disk` is its own id or, for a further process, that of the first one. */
 export const lostNodes = definitionKind("lost-nodes", Schema.Struct({ disk: Schema.Int }), { countMax: 100_000 })
 
+/** The latest Raft stores that a node has lost, and that the leader has replaced. One that turns up again must take no part. */
+export const replacedStores = definitionKind("replaced-stores", Schema.Struct({ storeIds: Schema.Array(Schema.String) }), {
+  countMax: 100_000
+})
+
 /** A node that has found damage in these stores. Other nodes do not count on its copy when they decide to give up their own. */
 export const damagedNodes = definitionKind("damaged-nodes", Schema.Struct({ stores: Schema.Array(Schema.String) }), {
   countMax: 100_000

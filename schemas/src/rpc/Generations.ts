@@ -34,6 +34,10 @@ export const GenerationReport = Schema.Struct({
   ping: Schema.optional(Schema.Int),
   /** The latest `ping` that the sender has received. */
   pong: Schema.optional(Schema.Int),
+  /** The id of the sender's Raft store. */
+  storeId: Schema.optional(Id),
+  /** The answer to that, if the receiver had lost that store and the cluster has replaced it. */
+  isStoreReplaced: Schema.optional(Schema.Boolean),
   /** The sender can read a `GenerationAdvance`. */
   readsAdvances: Schema.optional(Schema.Boolean)
 })

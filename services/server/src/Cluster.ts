@@ -127,8 +127,9 @@ const tlsOf = (settings: Settings): TlsOptions | undefined => {
     : { certificate: { file: certificate }, key: { file: key }, clientAuthorities: { file: authorities } }
 }
 
-const rollbackGuard = (settings: Settings, waits: Waits): RollbackGuard =>
+const rollbackGuard = (settings: Settings, waits: Waits, storeId?: string): RollbackGuard =>
   new RollbackGuard({
+    storeId,
     path: isObserver(settings) && !settings["node.roles"].includes("journal") ? undefined : witnessPath(settings, "generations"),
     waitsFor: (what) => waits.set("rollback", what)
   })
@@ -213,14 +214,22 @@ const member = (settings: Settings, options: ClusterOptions) => {
   })
 }
 
-const memberOn = (settings: Settings, initialMembers: ReadonlyArray<Member>, { keepsShards }: ClusterOptions) => {
+const memberOn = (settings: Settings, initialMembers: ReadonlyArray<Member>, options: ClusterOptions) =>
+  Layer.unwrapEffect(Effect.map(RaftStore, ({ stored }) => memberParts(settings, initialMembers, stored.storeId, options)))
+
+const memberParts = (
+  settings: Settings,
+  initialMembers: ReadonlyArray<Member>,
+  storeId: string,
+  { keepsShards }: ClusterOptions
+) => {
   const waits = new Waits()
   const address = addressOf(settings)
   const contacts = membersOf(settings["cluster.nodes"])
   const links = Layer.mergeAll(RpcClusterPeers.layer, RpcRaftTransport.layer({ address }), MetadataRpcServer.layer, told)
   const belonging = new Belonging()
   const known = new KnownNodes(contacts)
-  const guard = rollbackGuard(settings, waits)
+  const guard = rollbackGuard(settings, waits, storeId)
   return Layer.mergeAll(MetadataMember.ready, belonging.layerCluster, known.layer, guard.layerMetadata).pipe(
     Layer.provideMerge(
       MetadataMember.layer({

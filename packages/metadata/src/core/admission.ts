@@ -4,7 +4,7 @@
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { DefinitionKind } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { encryptedNodes, type KeyDemand, lostNodes } from "@effectmq/schemas/metadata/NodeAdmission"
+import { damagedNodes, encryptedNodes, type KeyDemand, lostNodes, replacedStores } from "@effectmq/schemas/metadata/NodeAdmission"
 import type { Image } from "./Image.js"
 
 /** Nodes may have different master keys: during a change of the key, or because an earlier release has allowed it. */
@@ -42,3 +42,23 @@ export const forgetEncryption = (image: Image, nodeId: number): ReadonlyArray<Me
 /** The events by which a new member takes over the id of a lost one, and those of its processes. */
 export const forgetLoss = (image: Image, nodeId: number): ReadonlyArray<MetadataEvent> =>
   [...recordsOf(image, lostNodes)].flatMap(([id, { disk }]) => (disk === nodeId ? [deleted(lostNodes.kind, id)] : []))
+
+const replacedStoresMax = 8
+
+export const replacedStoresOf = (image: Image, nodeId: number): ReadonlyArray<string> =>
+  recordsOf(image, replacedStores).get(nodeId)?.storeIds ?? []
+
+export const recordReplacedStore = (image: Image, nodeId: number, storeId: string): MetadataEvent => ({
+  _tag: "DefinitionPut",
+  tenant: defaultTenant,
+  kind: replacedStores.kind,
+  name: String(nodeId),
+  revision: image.version + 1,
+  value: JSON.stringify({ storeIds: [...replacedStoresOf(image, nodeId), storeId].slice(-replacedStoresMax) })
+})
+
+/** A node that was removed may be added again with any of its stores. */
+export const forgetDamage = (image: Image, nodeId: number): ReadonlyArray<MetadataEvent> =>
+  [replacedStores.kind, damagedNodes.kind].flatMap((kind) =>
+    image.definitions.setOf(kind, defaultTenant).byName.get(String(nodeId)) === undefined ? [] : [deleted(kind, nodeId)]
+  )

@@ -2,7 +2,7 @@
  * Commands on the nodes of the cluster.
  */
 import { lostNodes } from "@effectmq/schemas/metadata/NodeAdmission"
-import { forgetEncryption, forgetLoss, recordsOf } from "./admission.js"
+import { forgetDamage, forgetEncryption, forgetLoss, recordReplacedStore, recordsOf } from "./admission.js"
 import { groupsReducedWithout } from "./decideGroups.js"
 import { groupsOf } from "./Groups.js"
 import { InvalidMembership, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
@@ -72,8 +72,10 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
     return refuse(new InvalidMembership({ nodeId, reason }))
   }
   const node: Node = { ...fields, registeredAtMs: command.atMs }
-  if (replacesStoreId !== undefined)
-    return put(false, { _tag: "NodeRegistered", ...node }, { _tag: "NodeFenced", nodeId, fencedAtMs: command.atMs })
+  if (replacesStoreId !== undefined) {
+    const replaced = replacesStoreId === command.storeId ? [] : [recordReplacedStore(image, nodeId, replacesStoreId)]
+    return put(false, { _tag: "NodeRegistered", ...node }, { _tag: "NodeFenced", nodeId, fencedAtMs: command.atMs }, ...replaced)
+  }
   if (known === undefined) return put(true, { _tag: "NodeRegistered", ...node }, ...(isLost ? forgetLoss(image, nodeId) : []))
   const { fencedAtMs, ...registered } = known
   const same = stableJson({ ...node, registeredAtMs: known.registeredAtMs }) === stableJson(registered)
@@ -99,6 +101,7 @@ export const unregisterNode: DecideOne<"UnregisterNode"> = (image, { nodeId }) =
     ? done(
         { _tag: "NodeUnregistered", nodeId },
         ...forgetEncryption(image, nodeId),
+        ...forgetDamage(image, nodeId),
         ...groupsReducedWithout(image, nodeId).map((group) => ({ _tag: "GroupPut", ...group }) as const)
       )
     : refuse(new UnknownNode({ nodeId }))

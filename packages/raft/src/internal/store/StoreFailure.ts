@@ -25,7 +25,7 @@ const adviceOf = (filename: string): { readonly [R in Reason]: string } => ({
   full: "Free some space.",
   locked: "Another process has it open: stop that one, or use another data directory.",
   damaged:
-    "In a cluster: remove this node from it, move the files " +
+    "In a cluster, unless the node rebuilds the store by itself: remove this node from it, move the files " +
     `${filename}* away and add the node again; it gets everything from the others. For a single node: restore all files ` +
     `${filename}* together from one backup.`,
   newer: "Start the release that wrote it, or a later one."
