@@ -3,6 +3,7 @@
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as GroupControl from "@effectmq/cluster/GroupControl"
+import * as NodeRemoval from "@effectmq/cluster/NodeRemoval"
 import { BalanceBody, DrainBody, ReplicateBody } from "@effectmq/schemas/admin/ShardGroups"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { AddNodeBody, TransferBody } from "@effectmq/schemas/admin/Cluster"
@@ -16,7 +17,8 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { audited, badRequest, body, done, ofMetadata, ok, pathPart } from "./AdminRequest.js"
+import { audited, badRequest, body, done, ofMetadata, ok, pathPart, query } from "./AdminRequest.js"
+import { RemovalQuery } from "./Queries.js"
 
 /** Changes of the cluster belong to no tenant. */
 const auditedChange = (change: string, target: string | number) => audited("", change, String(target))
@@ -89,13 +91,15 @@ const replicate = Effect.gen(function* () {
 
 const loss = Effect.gen(function* () {
   const shared = (yield* ShardEngines).all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
-  return ok(GroupControl.lossOf(yield* Effect.mapError((yield* Metadata).sync, ofMetadata), yield* namedNode, shared))
+  const nodeId = yield* namedNode
+  const image = yield* Effect.mapError((yield* Metadata).sync, ofMetadata)
+  return ok({ ...GroupControl.lossOf(image, nodeId, shared), movesFirst: yield* NodeRemoval.isRunning(nodeId) })
 })
 
 const removeNode = Effect.gen(function* () {
   const nodeId = yield* namedNode
-  const cluster = yield* ClusterControl
-  yield* Effect.mapError(cluster.removeNode(nodeId), ofMetadata)
+  const { loss } = yield* query(RemovalQuery)
+  yield* Effect.mapError(NodeRemoval.removeNode(nodeId, loss), ofMetadata)
   yield* auditedChange("cluster-node-remove", nodeId)
   return done
 })

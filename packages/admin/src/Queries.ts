@@ -18,6 +18,13 @@ const tenant = Schema.optionalWith(Schema.String, { default: () => defaultTenant
 
 export const TenantQuery = Schema.Struct({ tenant })
 
+export const RemovalQuery = Schema.Struct({
+  /** Has no effect. Clients may add it to every request. */
+  tenant: Schema.optional(Schema.String),
+  /** `accept`: removes the node at once, whatever is lost. `refuse`: also protects the data of a node that is down. */
+  loss: Schema.optional(Schema.Literal("accept", "refuse"))
+})
+
 export const TraceQuery = Schema.Struct({ client: Schema.NonEmptyString, seconds: limit(60, traceSecondsMax) })
 
 const page = {

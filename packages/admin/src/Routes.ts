@@ -97,7 +97,9 @@ export const routes: Routes = {
   "GET /backlog": viewer("The largest backlogs", { query: Queries.BacklogQuery, answer: Backlog }),
   "GET /cluster": viewer("The nodes of the cluster", { answer: Cluster.ClusterStatus }),
   "POST /cluster/nodes": administrator("Adds a node", { body: Cluster.AddNodeBody }),
-  "DELETE /cluster/nodes/:nodeId": administrator("Removes a node"),
+  "DELETE /cluster/nodes/:nodeId": administrator("Removes a node, after moving the data of a running one", {
+    query: Queries.RemovalQuery
+  }),
   "GET /cluster/nodes/:nodeId/loss": viewer("What the removal of a node would lose", { answer: ShardGroups.RemovalLoss }),
   "GET /cluster/groups": viewer("The shard groups, with the lag of their replicas", {
     answer: Schema.Array(ShardGroups.GroupStatus)

@@ -3,7 +3,16 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupsReducedWithout } from "@effectmq/metadata/core/decideGroups"
-import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
+import {
+  changed,
+  groupOf,
+  groupsOf,
+  isAlive,
+  isImplicit,
+  isOffline,
+  preferredOwnerOf,
+  withProcesses
+} from "@effectmq/metadata/core/Groups"
 import { holdingsOfGroups } from "@effectmq/metadata/core/Holdings"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
@@ -66,9 +75,12 @@ export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = 
 export const withoutQuorum = (groups: ReadonlyArray<GroupStatus>, ageMs: number): ReadonlyArray<GroupStatus> =>
   groups.map((group) => ({ ...group, state: "offline", lastKnown: { state: group.state, ageMs } }))
 
-/** `sharedEngines`: their partitions outlive every node. */
+/** Includes the further processes of the node, which share its data directory. `sharedEngines`: their partitions outlive every node. */
 export const lossOf = (image: Image, nodeId: number, sharedEngines: ReadonlyArray<string>): RemovalLoss => {
-  const lostGroups = groupsOf(image).flatMap(({ groupId, replicas }) => (isSameSet(replicas, [nodeId]) ? [groupId] : []))
+  const nodeIds = withProcesses(image, nodeId)
+  const lostGroups = groupsOf(image).flatMap(({ groupId, replicas }) =>
+    replicas.every((id) => nodeIds.includes(id)) ? [groupId] : []
+  )
   // Of two replicas each has all that was acknowledged.
   const reduced = groupsReducedWithout(image, nodeId).filter(({ groupId }) => (groupOf(image, groupId)?.replicas.length ?? 0) > 2)
   const holdings = holdingsOfGroups(image, lostGroups, ({ engine }) => !sharedEngines.includes(engine))

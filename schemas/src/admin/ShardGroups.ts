@@ -87,6 +87,13 @@ export const RemovalLoss = Schema.Struct({
   partitions: Schema.Array(Schema.String),
   virtualHosts: Schema.Array(Schema.String),
   /** They would go on from one other replica, which may lack their newest writes. */
-  reducedGroups: nodeIds
+  reducedGroups: nodeIds,
+  /** The node is running, so its removal first moves this data to other nodes. Absent up to release 0.7.0. */
+  movesFirst: Schema.optional(Schema.Boolean)
 })
 export type RemovalLoss = typeof RemovalLoss.Type
+
+export const losesData = ({ lostGroups, reducedGroups }: RemovalLoss): boolean => lostGroups.length + reducedGroups.length > 0
+
+/** Ends the message of a removal that has run out of time while the node's data is still being moved. */
+export const repeatRemovalAdvice = "The moves continue: repeat the removal to wait for them"

@@ -56,6 +56,12 @@ export const groupOf = (image: GroupTables, groupId: number | undefined): ShardG
 /** Whether the group can fail over to another node. */
 export const isReplicated = (image: GroupTables, groupId: number): boolean => (groupOf(image, groupId)?.replicas.length ?? 0) > 1
 
+/** The node and its further processes, which share its data directory. */
+export const withProcesses = ({ locationsByNode }: Pick<Image, "locationsByNode">, nodeId: number): ReadonlyArray<number> => [
+  nodeId,
+  ...[...locationsByNode.values()].flatMap((one) => (one.processOf === nodeId ? [one.nodeId] : []))
+]
+
 /** The groups whose data no other node stores. */
 export const soleReplicasOf = (image: GroupTables, nodeId: number): ReadonlyArray<number> =>
   groupsOf(image).flatMap(({ groupId, isNew, replicas }) =>

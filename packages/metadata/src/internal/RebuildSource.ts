@@ -17,7 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterPeersService } from "../ClusterPeers.js"
 import { stamp } from "../Controller.js"
-import { soleReplicasOf } from "../core/Groups.js"
+import { soleReplicasOf, withProcesses } from "../core/Groups.js"
 import type { Image } from "../core/Image.js"
 import type { MetadataMachine } from "../MetadataMachine.js"
 import { leadershipOf } from "./leadershipOf.js"
@@ -59,8 +59,7 @@ const replaceStore = (
     const refused = (reason?: string) => new NodeIdTaken({ nodeId, storeId: replacesStoreId, ...(reason && { reason }) })
     const member = members.find((one) => one.nodeId === nodeId)
     if (member === undefined) return yield* refused()
-    const processIds = [...image.locationsByNode.values()].flatMap((one) => (one.processOf === nodeId ? [one.nodeId] : []))
-    const sole = keepsShards ? [] : [nodeId, ...processIds].flatMap((id) => soleReplicasOf(image, id))
+    const sole = keepsShards ? [] : withProcesses(image, nodeId).flatMap((id) => soleReplicasOf(image, id))
     if (sole.length > 0) {
       const advice = `start it with its own data directory, or give that data up with effectmq cluster remove ${nodeId} and add the node again`
       return yield* refused(`its data directory has the only replica of shard group ${sole.join(", ")}: ${advice}`)

@@ -21,6 +21,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
@@ -71,15 +72,17 @@ const declareQueue = Command.make(
     })
 ).pipe(Command.withDescription("declare a queue"))
 
-const purgeQueue = Command.make("purge", { name: name("queue"), ...adminOptions }, (options) =>
+const purgeQueue = Command.make("purge", { name: name("queue"), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
+    yield* confirmLoss(options, `This deletes all ready messages of the queue ${options.name}.`)
     const count = yield* call(options, { method: "POST", path: ["amqp", "queues", options.name, "purge"] }, AmqpCount)
     yield* done(options.json, `Purged ${count.messages} messages.`, count)
   })
 ).pipe(Command.withDescription("delete all ready messages"))
 
-const deleteQueue = Command.make("delete", { name: name("queue"), ...adminOptions }, (options) =>
+const deleteQueue = Command.make("delete", { name: name("queue"), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
+    yield* confirmLoss(options, `This deletes the queue ${options.name} with all its messages.`)
     const count = yield* call(options, { method: "DELETE", path: ["amqp", "queues", options.name] }, AmqpCount)
     yield* done(options.json, `Deleted queue ${options.name} with ${count.messages} messages.`, count)
   })

@@ -1,10 +1,11 @@
 /**
  * `effectmq cluster`: the nodes of a cluster, who takes part, who leads, and snapshots of its metadata.
  */
-import { RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
-import { balance, drain, dryRun, groupsOf, groupsText, lossText, replicate } from "./ShardGroups.js"
+import { balance, drain, groupsOf, groupsText, replicate } from "./ShardGroups.js"
+import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
 import { recover } from "./Recover.js"
 import process from "node:process"
 import { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
@@ -90,9 +91,6 @@ const addNode = (target: AdminTarget, node: { readonly nodeId: number; readonly 
     call(target, { method: "POST", path: ["cluster", "nodes"], body: node, answerMsMax: addMsMax }, Schema.Undefined)
   )
 
-const removeNode = (target: AdminTarget, id: number) =>
-  call(target, { method: "DELETE", path: ["cluster", "nodes", String(id)] }, Schema.Undefined)
-
 const add = Command.make(
   "add",
   {
@@ -125,25 +123,6 @@ const promote = Command.make("promote", { nodeId, ...nodeOptions }, (options) =>
   })
 ).pipe(Command.withDescription("make a learner a voter"))
 
-/** Says what the cluster loses without the node, before it is removed. A node of an earlier release cannot tell. */
-const sayLoss = (target: AdminTarget & { readonly json: boolean }, id: number) =>
-  Effect.tap(call(target, { path: ["cluster", "nodes", String(id), "loss"] }, RemovalLoss), (loss) =>
-    target.json ? Effect.void : line(`Node ${id}: ${lossText(loss)}`)
-  )
-
-const remove = Command.make("remove", { nodeId, dryRun, ...nodeOptions }, (options) =>
-  Effect.gen(function* () {
-    if (options.dryRun) return yield* done(options.json, "Nothing was removed.", yield* sayLoss(options, options.nodeId))
-    const loss = Option.getOrUndefined(yield* Effect.option(sayLoss(options, options.nodeId)))
-    yield* removeNode(options, options.nodeId)
-    const directory =
-      loss === undefined || loss.lostGroups.length === 0
-        ? "You can delete its data directory once it is stopped."
-        : "Its data directory has the only copy of that data."
-    yield* done(options.json, `Removed node ${options.nodeId}. ${directory}`, { done: true, ...loss })
-  })
-).pipe(Command.withDescription("remove a node, alive or dead, and report what data is lost with it"))
-
 const registerMsMax = 40_000
 
 /** The node may refuse itself, for instance if it lacks the master key of an encrypted cluster. It is taken out again then. */
@@ -153,7 +132,7 @@ const untilRegistered = (target: AdminTarget, id: number) =>
       const { nodes } = yield* call(target, { path: ["cluster"] }, ClusterStatus)
       if (nodes.some(({ nodeId, version }) => nodeId === id && version !== "")) return
     }
-    yield* Effect.ignore(removeNode(target, id))
+    yield* Effect.ignore(call(target, { method: "DELETE", path: ["cluster", "nodes", String(id)] }, Schema.Undefined))
     return yield* failed(`node ${id} has not joined within ${registerMsMax / 1000} s, so no node was replaced: see its log`)
   })
 
@@ -163,6 +142,7 @@ const replace = Command.make(
     dead: Args.integer({ name: "dead" }).pipe(Args.withDescription("id of the node to replace")),
     nodeId,
     address,
+    yes,
     ...nodeOptions
   },
   (options) =>
@@ -172,11 +152,11 @@ const replace = Command.make(
       if (!known.nodes.some((one) => one.nodeId === options.dead)) {
         return yield* Effect.fail(failed(notReplaced(options, known)))
       }
+      const removal = yield* confirmRemoval(options, options.dead)
       // Before anybody goes: the one that comes may be refused, for instance because its number is taken.
       yield* addNode(options, { nodeId: options.nodeId, address: options.address, voter: false })
       yield* untilRegistered(options, options.nodeId)
-      yield* Effect.ignore(sayLoss(options, options.dead))
-      yield* removeNode(options, options.dead)
+      yield* carryOutRemoval(options, removal)
       yield* addNode(options, { nodeId: options.nodeId, address: options.address, voter: true })
       yield* done(options.json, `Node ${options.nodeId} has caught up and replaces node ${options.dead} as a voter.`)
     })

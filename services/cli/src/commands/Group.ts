@@ -8,8 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { performConfirmed } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, json, line, list, record, table } from "../Output.js"
 import { time } from "../UnitOptions.js"
@@ -85,11 +86,16 @@ const reset = Command.make(
     name,
     to: toOption,
     topic: Flags.optionalText("topic", "only this topic, even if the group has not read it; default: all its topics"),
+    yes,
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const body = { topic: Option.getOrUndefined(options.topic), ...(yield* targetOf(options.to)) }
+      yield* confirmLoss(
+        options,
+        `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
+      )
       yield* show(
         options.json,
         yield* call(options, { method: "POST", path: ["groups", options.name, "reset"], body }, GroupView)
@@ -97,8 +103,15 @@ const reset = Command.make(
     })
 ).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
 
-const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["groups", options.name] }, `Deleted group ${options.name}.`)
+const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: ["groups", options.name] },
+    {
+      loss: `This deletes the group ${options.name} with its committed offsets.`,
+      sentence: `Deleted group ${options.name}.`
+    }
+  )
 ).pipe(Command.withDescription("delete a group and its offsets; its consumers must be stopped"))
 
 export const group = Command.make("group").pipe(

@@ -7,8 +7,9 @@ import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { performConfirmed } from "../internal/perform.js"
 import { date, line, list, payloadOf, record } from "../Output.js"
 
 const limit = Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100))
@@ -53,8 +54,15 @@ const showRetained = Command.make("show", { topic, ...adminOptions }, (options) 
   })
 ).pipe(Command.withDescription("show the retained message of a topic"))
 
-const deleteRetained = Command.make("delete", { topic, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["retained", options.topic] }, `Deleted the retained message of ${options.topic}.`)
+const deleteRetained = Command.make("delete", { topic, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: ["retained", options.topic] },
+    {
+      loss: `This deletes the retained message of ${options.topic}.`,
+      sentence: `Deleted the retained message of ${options.topic}.`
+    }
+  )
 ).pipe(Command.withDescription("delete the retained message of a topic"))
 
 export const retained = Command.make("retained").pipe(
@@ -79,8 +87,16 @@ const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =
 
 const cancelDelayed = Command.make(
   "cancel",
-  { id: Flags.argument("id", "id of the message, from effectmq delayed list"), ...adminOptions },
-  (options) => perform(options, { method: "DELETE", path: ["delayed", options.id] }, `Cancelled message ${options.id}.`)
+  { id: Flags.argument("id", "id of the message, from effectmq delayed list"), yes, ...adminOptions },
+  (options) =>
+    performConfirmed(
+      options,
+      { method: "DELETE", path: ["delayed", options.id] },
+      {
+        loss: `This deletes the delayed message ${options.id} before it is delivered.`,
+        sentence: `Cancelled message ${options.id}.`
+      }
+    )
 ).pipe(Command.withDescription("cancel a delayed message"))
 
 export const delayed = Command.make("delayed").pipe(

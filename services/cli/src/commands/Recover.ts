@@ -2,7 +2,6 @@
  * `effectmq cluster recover`: turns the survivors of a cluster that has lost its majority into a working cluster. It runs on stopped nodes.
  */
 import process from "node:process"
-import { createInterface } from "node:readline"
 import type { RecoveryReport } from "@effectmq/server/RecoverCluster"
 import * as Command from "@effect/cli/Command"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -10,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { json as jsonOption } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import { answerTo, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { done, line } from "../Output.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
@@ -25,7 +25,7 @@ const options = {
   ),
   from: Flags.repeatedText("from", "a file written by --save or by cluster export"),
   dryRun: Flags.flag("dry-run", "only report what may be lost"),
-  yes: Flags.flag("yes", "do not ask for confirmation"),
+  yes,
   json: jsonOption,
   ...settingsOptions
 }
@@ -52,18 +52,11 @@ const setAsideWarning = (folder: string): string =>
   `Warning: this node has moved damaged files to ${folder}. Unless it has copied its replicas again since then, they are empty or incomplete, ` +
   "whatever the report says. Keep that folder, and read the section on damaged survivors in the manual's page on disaster recovery.\n"
 
-/** The question goes to standard error, so that `--json` stays readable. The end of the input counts as no. */
-const isConfirmed = Effect.async<boolean>((resume) => {
-  process.stderr.write(`This cannot be undone. Make sure that the lost nodes stay off, and type "${confirmation}" to continue: `)
-  const input = createInterface({ input: process.stdin })
-  let answer = ""
-  input.once("line", (text) => {
-    answer = text.trim()
-    input.close()
-  })
-  input.once("close", () => resume(Effect.succeed(answer === confirmation)))
-  return Effect.sync(() => input.close())
-})
+/** Unlike other commands, a recovery asks without a terminal too, and needs more than one key. */
+const isConfirmed = Effect.map(
+  answerTo(`This cannot be undone. Make sure that the lost nodes stay off, and type "${confirmation}" to continue: `),
+  (answer) => answer === confirmation
+)
 
 const idsOf = (text: string) =>
   /^\s*[1-9]\d{0,9}(\s*,\s*[1-9]\d{0,9})*\s*$/.test(text)

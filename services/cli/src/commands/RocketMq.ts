@@ -6,8 +6,9 @@ import { AccessKeyList, CreatedAccessKey, RocketMqGroupList, RocketMqGroupView }
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { perform, performConfirmed } from "../internal/perform.js"
 import { date, json, line, list, record, table } from "../Output.js"
 import { targetOf, toOption } from "./Group.js"
 
@@ -71,18 +72,30 @@ const resetGroup = Command.make(
     name,
     to: toOption,
     topic: Flags.optionalText("topic", "only in this topic; default: all that it has read"),
+    yes,
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const body = { topic: Option.getOrUndefined(options.topic), ...(yield* targetOf(options.to)) }
+      yield* confirmLoss(
+        options,
+        `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
+      )
       const path = [groups, options.name, "reset"]
       yield* show(options.json)(yield* call(options, { method: "POST", path, body }, RocketMqGroupView))
     })
 ).pipe(Command.withDescription("reset the offsets of a group; its consumers must have stopped"))
 
-const deleteGroup = Command.make("delete", { name, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: [groups, options.name] }, `Deleted group ${options.name}.`)
+const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: [groups, options.name] },
+    {
+      loss: `This deletes the group ${options.name} with its offsets.`,
+      sentence: `Deleted group ${options.name}.`
+    }
+  )
 ).pipe(Command.withDescription("delete a group and its offsets; its consumers must have stopped"))
 
 const user = Flags.argument("user", "user whose rights the key has")

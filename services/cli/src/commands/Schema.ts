@@ -22,6 +22,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
@@ -123,14 +124,17 @@ const remove = Command.make(
     subject,
     version: version("only this version"),
     permanent: Flags.flag("permanent", "permanently delete what was soft-deleted"),
+    yes,
     ...adminOptions
   },
   (options) =>
     Effect.gen(function* () {
       const one = given(options.version)
       const path = ["schemas", options.subject, ...(one === undefined ? [] : ["versions", String(one)])]
-      yield* call(options, { method: "DELETE", path, query: { permanent: String(options.permanent) } }, Schema.Undefined)
       const what = one === undefined ? `Subject ${options.subject}` : `Version ${one} of ${options.subject}`
+      if (options.permanent)
+        yield* confirmLoss(options, `${what} will be deleted for good, so records that use it can no longer be decoded.`)
+      yield* call(options, { method: "DELETE", path, query: { permanent: String(options.permanent) } }, Schema.Undefined)
       yield* done(options.json, `${what} is deleted${options.permanent ? " for good" : "; its ids can still be read"}.`)
     })
 ).pipe(Command.withDescription("delete a subject or a version"))

@@ -15,8 +15,9 @@ import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { perform, performConfirmed } from "../internal/perform.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, record, table } from "../Output.js"
 
@@ -132,8 +133,15 @@ const kick = Command.make("kick", { clientId, ...adminOptions }, (options) =>
   perform(options, { method: "POST", path: ["sessions", options.clientId, "kick"] }, `Disconnected ${options.clientId}.`)
 ).pipe(Command.withDescription("disconnect a client; keeps its session"))
 
-const deleteSession = Command.make("delete", { clientId, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["sessions", options.clientId] }, `Deleted the session of ${options.clientId}.`)
+const deleteSession = Command.make("delete", { clientId, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: ["sessions", options.clientId] },
+    {
+      loss: `This deletes the session of ${options.clientId} with its subscriptions and its undelivered messages.`,
+      sentence: `Deleted the session of ${options.clientId}.`
+    }
+  )
 ).pipe(Command.withDescription("disconnect a client and delete its session"))
 
 const listSubscriptions = Command.make(

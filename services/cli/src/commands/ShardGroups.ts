@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { done, line, table } from "../Output.js"
 
@@ -65,7 +66,7 @@ const pollMs = 250
 const pollsPerLine = 4
 
 /** Until no group is pending. The moves go on if the command is interrupted. */
-const follow = (target: AdminTarget & { readonly json: boolean }, isPending: (group: GroupStatus) => boolean) =>
+export const follow = (target: AdminTarget & { readonly json: boolean }, isPending: (group: GroupStatus) => boolean) =>
   Effect.gen(function* () {
     for (let polls = 0, said = ""; ; polls++) {
       yield* Effect.sleep(pollMs)
@@ -148,10 +149,18 @@ export const replicate = Command.make(
   "replicate",
   {
     replicas: Flags.integer("replicas", "number of replicas").pipe(Options.withDefault(3)),
+    yes,
     ...nodeOptions
   },
   ({ replicas, ...target }) =>
     Effect.gen(function* () {
+      const loss = Effect.map(groupsOf(target), (groups) => {
+        const reduced = groups.filter(({ copies, isDedicated }) => !isDedicated && copies > replicas)
+        return reduced.length === 0
+          ? undefined
+          : `This deletes all but ${replicas} of the replicas of the shard groups ${idsOf(reduced)}.`
+      })
+      yield* confirmLoss(target, loss)
       const moves = yield* begin(target, "replicate", { replicas })
       yield* follow(target, (group) => group.replicas.length !== group.copies)
       yield* done(

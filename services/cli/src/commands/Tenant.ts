@@ -9,8 +9,9 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { performConfirmed } from "../internal/perform.js"
 import { date, done, list, record } from "../Output.js"
 import { bytes, count, limit, type Quantity, quantityOption } from "../UnitOptions.js"
 
@@ -102,8 +103,15 @@ const listTenants = Command.make("list", nodeOptions, (options) =>
   })
 ).pipe(Command.withDescription("list tenants and their limits"))
 
-const deleteTenant = Command.make("delete", { name, ...nodeOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["tenants", options.name] }, `Deleted tenant ${options.name}.`)
+const deleteTenant = Command.make("delete", { name, yes, ...nodeOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: ["tenants", options.name] },
+    {
+      loss: `This deletes the tenant ${options.name} with its sessions, retained messages and definitions.`,
+      sentence: `Deleted tenant ${options.name}.`
+    }
+  )
 ).pipe(Command.withDescription("delete a tenant that has no users and no topics"))
 
 export const tenant = Command.make("tenant").pipe(

@@ -11,8 +11,10 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { performConfirmed } from "../internal/perform.js"
+import { lossByChange, lossByDeletion } from "../internal/topicLoss.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, done, json, line, list, payloadOf, record, table } from "../Output.js"
 import { exportTopic } from "./TopicExport.js"
@@ -150,7 +152,7 @@ const create = Command.make("create", { name, ...topicOptions(true), ...adminOpt
   })
 ).pipe(Command.withDescription("create a topic"))
 
-const alter = Command.make("alter", { name, ...topicOptions(false), ...adminOptions }, (options) =>
+const alter = Command.make("alter", { name, ...topicOptions(false), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const path = ["topics", options.name]
     const { localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType } = options
@@ -160,6 +162,10 @@ const alter = Command.make("alter", { name, ...topicOptions(false), ...adminOpti
     const before = isAboutSettings ? (yield* call(options, { path }, Topic)).settings : undefined
     const engine = Option.getOrUndefined(options.engine)
     const body = { engine, settings: settingsOf(options, before), ...bodyOf(options) }
+    yield* confirmLoss(
+      options,
+      Effect.map(call(options, { path }, Topic), (topic) => lossByChange(topic, body))
+    )
     yield* show(options.json, yield* call(options, { method: "PATCH", path, body }, Topic))
   })
 ).pipe(Command.withDescription("change a topic"))
@@ -240,8 +246,15 @@ const readTopic = Command.make(
     })
 ).pipe(Command.withDescription("print a topic's messages"))
 
-const deleteTopic = Command.make("delete", { name, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["topics", options.name] }, `Deleted topic ${options.name}.`)
+const deleteTopic = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
+  performConfirmed(
+    options,
+    { method: "DELETE", path: ["topics", options.name] },
+    {
+      loss: lossByDeletion(options),
+      sentence: `Deleted topic ${options.name}.`
+    }
+  )
 ).pipe(Command.withDescription("delete a topic and its data"))
 
 export const topic = Command.make("topic").pipe(

@@ -23,6 +23,31 @@ const stateOf = ({ fenced, report }: ClusterNode): string => {
   return `${standings[report.standing ?? "alive"]}${report.fault === undefined ? "" : `: ${visible(report.fault)}`}`
 }
 
+interface RemoveNodeProps {
+  readonly node: ClusterNode
+  readonly groups: ReadonlyArray<GroupStatus>
+  readonly done: () => void
+}
+
+/** The broker gives data up only if the question has warned of that. */
+const RemoveNode = ({ node: { fenced, nodeId }, groups, done }: RemoveNodeProps) => {
+  const needing = groups.filter(({ replicas }) => replicas.includes(nodeId) && replicas.length === 1)
+  const losesData = fenced && needing.length > 0
+  const warning = losesData
+    ? ` It is down and has the only copy of the shard groups ${needing.map(({ groupId }) => groupId).join(", ")}, whose data would be lost.`
+    : fenced
+      ? ""
+      : " Its data is moved to other nodes first."
+  return (
+    <Act
+      label="Remove"
+      question={`Remove node ${nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${warning}`}
+      act={() => call(["cluster", "nodes", String(nodeId)], { method: "DELETE", query: losesData ? {} : { loss: "refuse" } })}
+      done={done}
+    />
+  )
+}
+
 export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined; readonly acts?: () => void }) => (
   <Table<ClusterNode>
     label="Nodes"
@@ -52,12 +77,7 @@ export const NodeTable = ({ of, acts }: { readonly of: ClusterStatus | undefined
                     done={acts}
                   />
                 )}
-                <Act
-                  label="Remove"
-                  question={`Remove node ${node.nodeId} from the cluster? It stops serving clients and will not rejoin by itself.${of.groups?.some(({ replicas }) => String(replicas) === String(node.nodeId)) === true ? " It has the only copy of some data, which would be lost: drain it first." : ""}`}
-                  act={() => call(["cluster", "nodes", String(node.nodeId)], { method: "DELETE" })}
-                  done={acts}
-                />
+                <RemoveNode node={node} groups={of.groups ?? []} done={acts} />
               </div>
             ))
           ])

@@ -1,0 +1,86 @@
+/**
+ * `effectmq cluster remove`, and the same steps within `replace`. The broker moves the data of a running node first.
+ */
+import { losesData, RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
+import * as Flags from "../internal/Flags.js"
+import { done, line } from "../Output.js"
+import { dryRun, follow, lossText } from "./ShardGroups.js"
+
+type Target = AdminTarget & { readonly json: boolean; readonly yes: boolean; readonly force?: boolean }
+
+interface Removal {
+  readonly nodeId: number
+  /** What the user was told. undefined if the broker could not say. */
+  readonly loss: RemovalLoss | undefined
+}
+
+/** The broker answers after four minutes at the latest, even if data is still moving. */
+const removalMsMax = 290_000
+const nothingLost = { lostGroups: [], partitions: [], virtualHosts: [], reducedGroups: [] }
+
+const sayLoss = (target: Target, nodeId: number) =>
+  Effect.gen(function* () {
+    const found = yield* call(target, { path: ["cluster", "nodes", String(nodeId), "loss"] }, RemovalLoss)
+    const loss = target.force === true && found.movesFirst === true ? { ...found, movesFirst: false } : found
+    const moved =
+      loss.movesFirst === true && losesData(loss) ? "\nThe node is running, so its removal moves this data first." : ""
+    if (!target.json) yield* line(`Node ${nodeId}: ${lossText(loss)}${moved}`)
+    return loss
+  })
+
+/** Says what the cluster would lose, and asks if it is anything. */
+export const confirmRemoval = (target: Target, nodeId: number) =>
+  Effect.gen(function* () {
+    const loss = Option.getOrUndefined(yield* Effect.option(sayLoss(target, nodeId)))
+    if (loss === undefined)
+      yield* confirmLoss(target, `The broker cannot say which data only node ${nodeId} has. That data may be lost.`)
+    else if (losesData(loss) && loss.movesFirst !== true)
+      yield* confirmLoss(
+        target,
+        target.json ? `Node ${nodeId}: ${lossText(loss)}` : `Removing node ${nodeId} gives this data up.`
+      )
+    const removal: Removal = { nodeId, loss }
+    return removal
+  })
+
+/** Loses no data unless the user was told, even if the node has failed since. */
+export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
+  const isLossExpected = loss === undefined || (losesData(loss) && loss.movesFirst !== true)
+  const query = { loss: target.force === true ? "accept" : isLossExpected ? undefined : "refuse" }
+  const request = { method: "DELETE", path: ["cluster", "nodes", String(nodeId)], query, answerMsMax: removalMsMax } as const
+  const removed = Effect.retry(call(target, request, Schema.Undefined), {
+    while: ({ message }) => message.includes(repeatRemovalAdvice)
+  })
+  if (isLossExpected || !losesData(loss)) return removed
+  const progress = follow(target, ({ replicas }) => replicas.includes(nodeId))
+  return Effect.raceFirst(removed, Effect.zipRight(Effect.ignore(progress), Effect.never))
+}
+
+const options = {
+  nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("node id")),
+  dryRun,
+  force: Flags.flag("force", "do not move the data of a running node first, and accept its loss"),
+  yes,
+  ...nodeOptions
+}
+
+export const remove = Command.make("remove", options, ({ dryRun, nodeId, ...target }) =>
+  Effect.gen(function* () {
+    if (dryRun) return yield* done(target.json, "Nothing was removed.", yield* sayLoss(target, nodeId))
+    const removal = yield* confirmRemoval(target, nodeId)
+    yield* carryOutRemoval(target, removal)
+    const lost = removal.loss?.movesFirst === true ? { ...removal.loss, ...nothingLost } : removal.loss
+    const directory =
+      lost === undefined || lost.lostGroups.length === 0
+        ? "You can delete its data directory once it is stopped."
+        : "Its data directory has the only copy of that data."
+    yield* done(target.json, `Removed node ${nodeId}. ${directory}`, { done: true, ...lost })
+  })
+).pipe(Command.withDescription("remove a node: move the data of a running one first, or report what is lost with a dead one"))

@@ -1,0 +1,41 @@
+/**
+ * The question before a command loses data.
+ */
+import process from "node:process"
+import { Readable } from "node:stream"
+import * as Effect from "effect/Effect"
+import { afterEach, expect, it, vi } from "vitest"
+import { confirmLoss } from "../src/internal/confirmation.js"
+import { lossByChange } from "../src/internal/topicLoss.js"
+
+afterEach(() => void vi.restoreAllMocks())
+
+const outcome = async (typed: string, { isTTY = true, yes = false } = {}) => {
+  let asked = ""
+  const stderr = { isTTY, write: (text: string) => void (asked += text) }
+  vi.spyOn(process, "stdin", "get").mockReturnValue(Object.assign(Readable.from([typed]), { isTTY }) as never)
+  vi.spyOn(process, "stderr", "get").mockReturnValue(stderr as never)
+  const confirmed = await Effect.runPromise(Effect.isSuccess(confirmLoss({ yes }, "This deletes t.")))
+  return { asked, confirmed }
+}
+
+it("says what is lost on a terminal, and continues only after a yes", async () => {
+  expect(await outcome("Y\n")).toEqual({ asked: expect.stringContaining("This deletes t."), confirmed: true })
+  for (const typed of ["\n", "n\n", "yesterday\n", ""]) expect(await outcome(typed)).toMatchObject({ confirmed: false })
+})
+
+it("asks nothing in a script, or with --yes", async () => {
+  expect(await outcome("", { isTTY: false })).toEqual({ asked: "", confirmed: true })
+  expect(await outcome("", { yes: true })).toEqual({ asked: "", confirmed: true })
+})
+
+it("asks for the changes of a topic that delete records or replicas, and for no others", () => {
+  const topic = { name: "t", engine: "file", cleanup: "delete", retentionMs: 60_000, replicas: 3 } as const
+  expect(lossByChange(topic, { retentionMs: 1000 })).toContain("older than")
+  expect(lossByChange(topic, { retentionBytes: 1024 })).toContain("per partition")
+  expect(lossByChange(topic, { cleanup: "compact" })).toContain("newest record of each key")
+  expect(lossByChange({ ...topic, cleanup: "compact" }, { cleanup: "delete" })).toContain("older than")
+  expect(lossByChange(topic, { replicas: 1 })).toContain("all but 1 of its replicas")
+  for (const change of [{}, { retentionMs: 120_000 }, { retentionMs: null }, { replicas: 5 }, { engine: "rocksdb" }])
+    expect(lossByChange(topic, change)).toBeUndefined()
+})
