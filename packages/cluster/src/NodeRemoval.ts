@@ -42,7 +42,7 @@ export const isRunning = (nodeId: number): Effect.Effect<boolean, never, Cluster
 
 const idsOf = (groups: ReadonlyArray<ShardGroup>): string => groups.map(({ groupId }) => groupId).join(", ")
 
-/** The groups whose other replicas are not enough to go on with all acknowledged writes. */
+/** The groups that have too few other replicas in sync to continue without the node. */
 const groupsThatNeed = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
   const leaving = withProcesses(image, nodeId)
   return groupsOf(image).filter(({ inSync, replicas }) => {

@@ -6,6 +6,7 @@ import * as ClusterRecovery from "@effectmq/metadata/ClusterRecovery"
 import { isObserver } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { damagedFolder } from "@effectmq/storage/DamagedFiles"
+import { damagedRocksFolder } from "@effectmq/storage/DamagedRocks"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
@@ -17,7 +18,7 @@ import { processesIn, processesMax, processFolder } from "./ProcessPart.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
 import { readMetadata } from "./RestoreMetadata.js"
 import { StartError } from "./StartError.js"
-import { checkEngines, shardsDirectory, witnessPath } from "./Storage.js"
+import { checkEngines, rocksDirectory, shardsDirectory, witnessPath } from "./Storage.js"
 
 export type { RecoveryReport } from "@effectmq/metadata/ClusterRecovery"
 
@@ -63,7 +64,10 @@ const forgetGenerations = (settings: Settings) =>
 export const setAsideFolders = ({ settings }: Resolved): Effect.Effect<ReadonlyArray<string>, never, FileSystem.FileSystem> =>
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
-    const folders = (yield* ofProcesses(settings)).map((one) => damagedFolder(shardsDirectory(one)))
+    const folders = (yield* ofProcesses(settings)).flatMap((one) => [
+      damagedFolder(shardsDirectory(one)),
+      damagedRocksFolder(rocksDirectory(one))
+    ])
     return yield* Effect.filter(folders, (folder) => Effect.orElseSucceed(files.exists(folder), () => false))
   })
 
