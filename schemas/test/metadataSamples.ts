@@ -288,6 +288,18 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
     step: "finish",
     sealedAt: 40,
     engine: "file"
+  },
+  { _tag: "PutAcl", ...stamp, ...kafkaRule, placement: "first" },
+  {
+    _tag: "ChangeAccounts",
+    ...stamp,
+    steps: [
+      { _tag: "PutAcl", ...keyRule },
+      { _tag: "PutUser", tenant, name: "ann", passwordHash, superuser: false },
+      { _tag: "DeleteUser", tenant, name: "bob" },
+      { _tag: "DeleteAcl", tenant, id: "old" }
+    ],
+    preconditions: [{ part: "user-rules", tenant, name: "ann", fingerprint: "AbC" }]
   }
 ]
 

@@ -6,8 +6,8 @@ import type { AclView } from "@effectmq/schemas/admin/Acl"
 import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { ruleError } from "@effectmq/metadata/core/decideAccess"
+import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
+import { positionFor, ruleError } from "@effectmq/metadata/core/decideAccess"
 import { aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { roles } from "@effectmq/schemas/metadata/Role"
@@ -24,9 +24,6 @@ import { connectedTo } from "./ConnectionsResource.js"
 import { judge, type RuleTrial, shutOutConnections, trialOf } from "./AclTrial.js"
 import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
 
-/** Room between positions, so that a rule can be put between two. */
-const positionStep = 10
-
 const show = (tenantId: string) =>
   Effect.gen(function* () {
     const image = (yield* Metadata).image()
@@ -39,10 +36,6 @@ const show = (tenantId: string) =>
     }
     return view
   })
-
-/** Where nobody says it: where the rule is, or behind all others. */
-const positionOf = (rules: ReadonlyArray<AclRule>, id: string | undefined, wished: number | undefined): number =>
-  wished ?? rules.find((rule) => rule.id === id)?.position ?? (rules.at(-1)?.position ?? 0) + positionStep
 
 const wordsOf = ({ action, effect, validity, who, ...target }: PutAclBody): string => {
   const whom = [who.user, who.clientId, who.address, who.role && `role ${who.role}`]
@@ -58,13 +51,15 @@ const putRule = (tenantId: string, id: string | undefined) =>
     if (role !== undefined && Definitions.get((yield* Metadata).image(), roles, tenantId, role) === undefined) {
       return yield* Effect.fail(noSuchRole(tenantId, role))
     }
-    const controller = yield* Controller
-    const stamped = yield* stamp
-    const position = positionOf(aclRulesOf((yield* Metadata).image(), tenantId), id, wished.position)
-    const rule = { tenant: tenantId, id: id ?? stamped.commandId.slice(0, 8), ...wished, position }
-    yield* Effect.mapError(controller.submit({ _tag: "PutAcl", ...stamped, ...rule }), ofMetadata)
+    const metadata = yield* Metadata
+    const rules = () => aclRulesOf(metadata.image(), tenantId)
+    const position = wished.position ?? positionFor(rules(), id, "last")
+    // With 64 random bits, two rules of a tenant practically never get the same id, whichever nodes add them.
+    const rule = { tenant: tenantId, id: id ?? randomId().slice(0, 16), ...wished, position }
+    const placement = wished.position === undefined ? "last" : undefined
+    yield* Effect.mapError((yield* Controller).submit({ _tag: "PutAcl", ...(yield* stamp), ...rule, placement }), ofMetadata)
     yield* audited(tenantId, "acl-put", rule.id, wordsOf(wished))
-    return rule
+    return { ...rule, position: rules().find((one) => one.id === rule.id)?.position ?? position }
   })
 
 const showAcl = Effect.gen(function* () {
@@ -117,7 +112,7 @@ const tryRule = Effect.gen(function* () {
   const { id, position, ...wished } = yield* body(TryRuleBody)
   const { default: defaultEffect, rules } = yield* show(tenantId)
   const image = (yield* Metadata).image()
-  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: positionOf(rules, id, position), ...wished }
+  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionFor(rules, id, "last"), ...wished }
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true

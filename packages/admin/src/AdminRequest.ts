@@ -1,6 +1,9 @@
 /**
  * What the resources of the admin API share: reading path, query and body, and answering JSON. Every refusal is an `AdminError`.
  */
+import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
+import { fingerprintOf } from "@effectmq/metadata/core/preconditions"
+import { isConflict } from "@effectmq/metadata/core/expectationOf"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -62,7 +65,31 @@ const statusByTag: Readonly<Record<MetadataError["_tag"], number>> = {
 
 /** A refusal of the metadata as one of the admin API. */
 export const ofMetadata = (error: MetadataError): AdminError =>
-  new AdminError({ status: statusByTag[error._tag], error: error._tag, message: error.message })
+  isConflict(error)
+    ? new AdminError({ status: 409, error: "Conflict", message: "too many simultaneous changes of the same object: try again" })
+    : new AdminError({ status: statusByTag[error._tag], error: error._tag, message: error.message })
+
+/** Runs a change that reads the image and submits commands with preconditions. It runs again if another change came first. */
+export const readThenWrite = <A, R>(
+  attempt: Effect.Effect<A, MetadataError | AdminError, R>
+): Effect.Effect<A, AdminError, R | Metadata> =>
+  Effect.mapError(retryOnConflict(attempt), (error) => (error instanceof AdminError ? error : ofMetadata(error)))
+
+const entityTagOf = (value: unknown): string => `"${fingerprintOf(value)}"`
+
+/** Answers with an `ETag`, which a client that computes a change from the value sends back as `If-Match`. The tag depends on `state` alone. */
+export const okWithTag = (value: unknown, state: unknown = value) =>
+  HttpServerResponse.setHeader(ok(value), "etag", entityTagOf(state))
+
+/** Checks the request's `If-Match` (RFC 9110, section 13.1.1). `current` is undefined if the object does not exist. */
+export const checkIfMatch = (what: string, current: unknown) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) => {
+    const tags = headers["if-match"]?.split(",").map((tag) => tag.trim())
+    if (tags === undefined || (current !== undefined && (tags.includes("*") || tags.includes(entityTagOf(current)))))
+      return Effect.void
+    const message = current === undefined ? `${what} does not exist` : `${what} has changed since it was read`
+    return Effect.fail(new AdminError({ status: 412, error: "PreconditionFailed", message }))
+  })
 
 /** A message repeats the value that it refuses. */
 const issueLengthMax = 1000

@@ -1,6 +1,7 @@
 /**
  * `/config`: what the node runs with; and what the cluster's metadata says over what its nodes were started with.
  */
+import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import { PutConfigBody } from "@effectmq/schemas/admin/Config"
 import { restartNote } from "@effectmq/schemas/config/AtStart"
 import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"
@@ -13,7 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { runningEntries } from "./ConfigEntries.js"
 import { clashes, configuredNow, ServerSettings } from "./ServerSettings.js"
-import { AdminError, audited, badRequest, body, notFound, ofMetadata, ok, pathPart } from "./AdminRequest.js"
+import { AdminError, audited, badRequest, body, notFound, ok, pathPart, readThenWrite } from "./AdminRequest.js"
 
 const entries = Effect.map(ServerSettings, (settings) => runningEntries(configuredNow(settings), settings.overlaid.current))
 
@@ -45,13 +46,20 @@ const judged = (name: string, value: unknown) =>
     )
   })
 
+/** Two settings can each be valid alone and conflict with each other, so a change applies only to the configuration that it was judged with. */
+const otherKeysUnchanged = Effect.map(Metadata, (metadata) => [sameConfig(metadata.image())])
+
 const setKey = Effect.gen(function* () {
   const name = yield* pathPart("key")
   const wished = yield* body(PutConfigBody)
-  const value = yield* judged(name, wished.value ?? null)
-  if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
-  const command = { _tag: "SetConfig", ...(yield* stamp), key: name, value } as const
-  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  const attempt = Effect.gen(function* () {
+    const preconditions = yield* otherKeysUnchanged
+    const value = yield* judged(name, wished.value ?? null)
+    if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
+    yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key: name, value, preconditions })
+    return value
+  })
+  const value = yield* readThenWrite(attempt)
   // Secrets cannot be set here, so the value may be told.
   yield* audited(defaultTenant, "config-set", name, JSON.stringify(value))
   return ok(yield* entryOf(name))
@@ -60,9 +68,12 @@ const setKey = Effect.gen(function* () {
 /** Answers with what holds instead; with nothing where the key is of another version. */
 const unsetKey = Effect.gen(function* () {
   const name = yield* pathPart("key")
-  yield* judged(name, undefined)
-  const command = { _tag: "UnsetConfig", ...(yield* stamp), key: name } as const
-  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  const attempt = Effect.gen(function* () {
+    const preconditions = yield* otherKeysUnchanged
+    yield* judged(name, undefined)
+    yield* (yield* Controller).submit({ _tag: "UnsetConfig", ...(yield* stamp), key: name, preconditions })
+  })
+  yield* readThenWrite(attempt)
   yield* audited(defaultTenant, "config-unset", name)
   return ok((yield* entryOf(name)) ?? null)
 })

@@ -1,6 +1,7 @@
 /**
  * `/encryption`: the progress of encryption at rest on each node, and the rotation of keys.
  */
+import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { EncryptionStatus, type NodeEncryption, RotationBegun } from "@effectmq/schemas/admin/Encryption"
@@ -8,7 +9,7 @@ import { KeyRotation } from "@effectmq/storage/KeyRotation"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { AdminError, audited, ofMetadata, ok } from "./AdminRequest.js"
+import { AdminError, audited, ok, readThenWrite } from "./AdminRequest.js"
 import { administrator, type Routes, viewer } from "./Routes.js"
 import { ServerSettings } from "./ServerSettings.js"
 
@@ -28,8 +29,13 @@ const rotate = Effect.gen(function* () {
     const message = "this node does not encrypt: start it with encryption.keyFile or encryption.vault.url"
     return yield* Effect.fail(new AdminError({ status: 409, error: "NotEncrypted", message }))
   }
-  const generation = Math.max(own.wantedGeneration, Number((yield* Metadata).image().configByKey.get(key)) || 0) + 1
-  yield* Effect.mapError((yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key, value: generation }), ofMetadata)
+  const attempt = Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const value = Math.max(own.wantedGeneration, Number(image.configByKey.get(key)) || 0) + 1
+    yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key, value, preconditions: [sameConfig(image)] })
+    return value
+  })
+  const generation = yield* readThenWrite(attempt)
   yield* audited("", "encryption-rotate", `generation ${generation}`)
   return ok({ generation })
 })

@@ -1,6 +1,8 @@
 /**
  * What lets a fleet log in fast. `/devices`: users with generated secrets, which are shown once. `/password-policy`: a tenant's hash cost.
  */
+import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
+import { sameUser } from "@effectmq/metadata/core/preconditions"
 import { randomBytes } from "node:crypto"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
@@ -13,7 +15,7 @@ import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, body, ofMetadata, ok, tenant } from "./AdminRequest.js"
+import { AdminError, audited, body, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "./AdminRequest.js"
 
 /** Each is a change of its own; those that wait together are written together. */
 const addedAtOnceMax = 64
@@ -42,14 +44,15 @@ const addDevices = Effect.gen(function* () {
       const { passwordHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
       const kept = { superuser: known?.superuser ?? false, ...(known?.role && { role: known.role }) }
       const user = { tenant: tenantId, name, passwordHash, ...kept, replacing: known?.passwordHash ?? null }
-      return yield* Effect.match(submit({ _tag: "PutUser", ...(yield* stamp), ...user }), {
-        onSuccess: () => ({ name, secret }),
-        onFailure: ({ _tag, message }) => {
-          if (_tag === "MetadataUnavailable") outage = message
-          return { name, reason: message }
-        }
+      yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, preconditions: [sameUser(tenantId, name, known)] })
+      return { name, secret }
+    }).pipe(
+      retryOnConflict,
+      Effect.catchAll(({ _tag, message }) => {
+        if (_tag === "MetadataUnavailable") outage = message
+        return Effect.succeed({ name, reason: message })
       })
-    })
+    )
   const outcomes = yield* Effect.forEach(new Set(names), add, { concurrency: addedAtOnceMax })
   const report: DeviceReport = {
     devices: outcomes.flatMap(({ name, ...one }) =>
@@ -67,16 +70,19 @@ const addDevices = Effect.gen(function* () {
 })
 
 const showPolicy = Effect.gen(function* () {
-  return ok(passwordPolicyOf((yield* Metadata).image(), yield* tenant) ?? {})
+  return okWithTag(passwordPolicyOf((yield* Metadata).image(), yield* tenant) ?? {})
 })
 
 const putPolicy = Effect.gen(function* () {
   const tenantId = yield* tenant
   const policy = yield* body(PasswordPolicy)
-  yield* Effect.mapError(
-    Definitions.change(tenantId, [Definitions.put(passwordPolicies, passwordPolicyName, policy)]),
-    ofMetadata
-  )
+  const attempt = Effect.gen(function* () {
+    const { revision = 0, value = {} } =
+      Definitions.get((yield* Metadata).image(), passwordPolicies, tenantId, passwordPolicyName) ?? {}
+    yield* checkIfMatch("the password policy", value)
+    yield* Definitions.change(tenantId, [Definitions.put(passwordPolicies, passwordPolicyName, policy, revision)])
+  })
+  yield* readThenWrite(attempt)
   const detail = `hash cost ${policy.hashCost ?? "standard"}, imported hashes ${policy.keepImportedHashes === true ? "kept" : "replaced"}`
   yield* audited(tenantId, "password-policy", tenantId, detail)
   return ok(policy)

@@ -1,6 +1,8 @@
 /**
  * `/tenants`: namespaces and what may be used within them. What the clients of a tenant left in the broker goes with it.
  */
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import { sameTenant } from "@effectmq/metadata/core/preconditions"
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
 import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
@@ -11,7 +13,19 @@ import * as Effect from "effect/Effect"
 import { AdminCaller } from "./AdminCaller.js"
 import { forbidden } from "./CallerRights.js"
 import { clear } from "./TenantRemoval.js"
-import { audited, body, created, done, notFound, ofMetadata, ok, pathPart } from "./AdminRequest.js"
+import {
+  AdminError,
+  audited,
+  body,
+  checkIfMatch,
+  created,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  pathPart,
+  readThenWrite
+} from "./AdminRequest.js"
 
 const summaryOf = ({ tenant, quota, defaultQueueType, createdAtMs }: Tenant): TenantSummary => ({
   name: tenant,
@@ -48,13 +62,25 @@ const showTenant = Effect.gen(function* () {
 const putTenant = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const { defaultQueueType, ...wished } = yield* body(PutTenantBody)
-  const known = yield* find(name)
-  const _tag = known === undefined ? ("CreateTenant" as const) : ("ConfigureTenant" as const)
-  const command = { _tag, ...(yield* stamp), tenant: name, quota: quotaOf(wished, known?.quota ?? {}), defaultQueueType }
-  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
-  yield* audited(name, known === undefined ? "tenant-create" : "tenant-configure", name)
-  const summary = yield* show(name)
-  return known === undefined ? created(summary) : ok(summary)
+  const mustBeNew = (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*"
+  const [metadata, controller] = [yield* Metadata, yield* Controller]
+  /** Answers whether the tenant is new. */
+  const attempt = Effect.gen(function* () {
+    const image = metadata.image()
+    const known = image.tenantsById.get(name)
+    yield* checkIfMatch(`tenant ${name}`, known && summaryOf(known))
+    if (known !== undefined && mustBeNew)
+      return yield* new AdminError({ status: 412, error: "TenantExists", message: `tenant ${name} already exists` })
+    const fields = { ...(yield* stamp), tenant: name, quota: quotaOf(wished, known?.quota ?? {}), defaultQueueType }
+    yield* known === undefined
+      ? controller.submit({ _tag: "CreateTenant", ...fields })
+      : controller.submit({ _tag: "ConfigureTenant", ...fields, preconditions: [sameTenant(image, name)] })
+    return known === undefined
+  })
+  // If another request has just created the tenant, this one changes it.
+  const isNew = yield* readThenWrite(Effect.catchTag(attempt, "TenantExists", () => Effect.zipRight(metadata.sync, attempt)))
+  yield* audited(name, isNew ? "tenant-create" : "tenant-configure", name)
+  return (isNew ? created : ok)(yield* show(name))
 })
 
 const deleteTenant = Effect.gen(function* () {

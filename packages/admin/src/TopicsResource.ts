@@ -1,6 +1,7 @@
 /**
  * `/topics`, their partitions and what is stored in them.
  */
+import { expectationOf } from "@effectmq/metadata/core/expectationOf"
 import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -18,14 +19,17 @@ import {
   audited,
   badRequest,
   body,
+  checkIfMatch,
   created,
   done,
   knownTenant,
   notFound,
   ofMetadata,
   ok,
+  okWithTag,
   pathPart,
   query,
+  readThenWrite,
   tenant
 } from "./AdminRequest.js"
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "./CallerRights.js"
@@ -53,7 +57,8 @@ const listTopics = Effect.gen(function* () {
 })
 
 const showTopic = Effect.gen(function* () {
-  return ok(yield* show(yield* tenant, yield* pathPart("name")))
+  const topic = yield* show(yield* tenant, yield* pathPart("name"))
+  return okWithTag(topic, expectationOf(topic))
 })
 
 interface Promises {
@@ -116,23 +121,28 @@ const configureTopic = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
   const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
-  const before = yield* show(tenantId, name)
-  yield* checkMayConfigure(before, wished)
-  if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) {
-    // The filter decides who may read the records that are already stored.
-    yield* checkMayReadTopic(before)
-    if (wished.mqttFilter !== null) yield* checkMayBind(tenantId, name, wished.mqttFilter, streamOfTopic(before))
-  }
-  const { engine, ...replicas } = yield* storageOf({ engine: wished.engine ?? before.engine, replicas: asked }, before)
-  const { cleanup = before.cleanup, durability = before.durability, settings = before.settings } = wished
-  const isSame = engine === before.engine && cleanup === before.cleanup && durability === before.durability
-  if (!isSame || wished.settings !== undefined) {
-    yield* checkEngine(engine, wished.engine !== undefined, { cleanup, durability, settings })
-  }
-  const controller = yield* Controller
-  const changed = { ...wished, ...replicas, ...(wished.engine === undefined ? {} : { engine }) }
-  const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant: tenantId, name, ...changed } as const
-  yield* Effect.mapError(controller.submit(command), ofMetadata)
+  // The rights and the engine are checked against the topic as it is, so the change applies only to that state.
+  const attempt = Effect.gen(function* () {
+    const before = yield* show(tenantId, name)
+    const expected = expectationOf(before)
+    yield* checkIfMatch(`the topic ${name}`, expected)
+    yield* checkMayConfigure(before, wished)
+    if (wished.mqttFilter !== undefined && (wished.mqttFilter ?? undefined) !== before.mqttFilter) {
+      // The filter decides who may read the records that are already stored.
+      yield* checkMayReadTopic(before)
+      if (wished.mqttFilter !== null) yield* checkMayBind(tenantId, name, wished.mqttFilter, streamOfTopic(before))
+    }
+    const { engine, ...replicas } = yield* storageOf({ engine: wished.engine ?? before.engine, replicas: asked }, before)
+    const { cleanup = before.cleanup, durability = before.durability, settings = before.settings } = wished
+    const isSame = engine === before.engine && cleanup === before.cleanup && durability === before.durability
+    if (!isSame || wished.settings !== undefined) {
+      yield* checkEngine(engine, wished.engine !== undefined, { cleanup, durability, settings })
+    }
+    const controller = yield* Controller
+    const changed = { ...wished, ...replicas, ...(wished.engine === undefined ? {} : { engine }) }
+    yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant: tenantId, name, ...changed, expected })
+  })
+  yield* readThenWrite(attempt)
   yield* audited(tenantId, "topic-configure", name)
   return ok(yield* show(tenantId, name))
 })

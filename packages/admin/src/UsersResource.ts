@@ -1,6 +1,7 @@
 /**
  * `/users`: who may connect. A password is hashed here and never stored, shown or logged.
  */
+import { sameUser } from "@effectmq/metadata/core/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -12,7 +13,6 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { configsKey, type Image, isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { parsePasswordFile } from "@effectmq/security/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
@@ -26,6 +26,7 @@ import {
   audited,
   badRequest,
   body,
+  checkIfMatch,
   created,
   done,
   knownTenant,
@@ -34,6 +35,7 @@ import {
   ok,
   pathPart,
   query,
+  readThenWrite,
   tenant
 } from "./AdminRequest.js"
 import { namesOf } from "./NamePages.js"
@@ -121,47 +123,42 @@ const putUser = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const { password, role, scram, superuser } = yield* body(PutUserBody)
   const metadata = yield* Metadata
-  const find = () => userOf(metadata.image(), tenantId, name)
   const { headers } = yield* HttpServerRequest.HttpServerRequest
   const mustBeNew = headers["if-none-match"] === "*"
-  const before = find()
-  if (mustBeNew && before !== undefined) return yield* Effect.fail(isKnown(name))
-  if (before === undefined && password === undefined) return yield* Effect.fail(badRequest(`a new user needs a password`))
-  if (password === undefined && scram === true && before?.scram === undefined) {
-    return yield* Effect.fail(badRequest("SCRAM keys are derived from the password: provide it too"))
-  }
-  // Who had no keys gets none with a new password either.
-  const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)
-  const lacksKeys = withScram && (before?.scram === undefined || before.scram512 === undefined)
-  const isNewPassword = password !== undefined && (lacksKeys || !(yield* hasPassword(before, password)))
-  const made = isNewPassword ? yield* secretsOf(password, withScram, tenantId) : undefined
-  const put = Effect.gen(function* () {
-    // Others may have changed it since.
-    const known = find()
-    const secrets = made ?? (known === undefined ? {} : keptSecrets(known, withScram))
-    const replacing = mustBeNew ? null : made === undefined ? known?.passwordHash : undefined
-    const hasRole = role === undefined ? known?.role : (role ?? undefined)
-    const wished = {
-      tenant: tenantId,
-      name,
-      superuser: superuser ?? known?.superuser ?? false,
-      ...(hasRole === undefined ? {} : { role: hasRole }),
-      ...secrets
+  const attempt = Effect.gen(function* () {
+    const image = metadata.image()
+    const before = userOf(image, tenantId, name)
+    yield* checkIfMatch(`user ${name}`, before && summaryOf(image, before))
+    if (mustBeNew && before !== undefined) return yield* Effect.fail(isKnown(name))
+    if (before === undefined && password === undefined) return yield* Effect.fail(badRequest(`a new user needs a password`))
+    if (password === undefined && scram === true && before?.scram === undefined) {
+      return yield* Effect.fail(badRequest("SCRAM keys are derived from the password: provide it too"))
     }
-    return yield* (yield* Controller).submit({
+    // A user without SCRAM keys does not get any with a new password either.
+    const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)
+    const lacksKeys = withScram && (before?.scram === undefined || before.scram512 === undefined)
+    const isNewPassword = password !== undefined && (lacksKeys || !(yield* hasPassword(before, password)))
+    const made = isNewPassword ? yield* secretsOf(password, withScram, tenantId) : undefined
+    const secrets = made ?? (before === undefined ? {} : keptSecrets(before, withScram))
+    const hasRole = role === undefined ? before?.role : (role ?? undefined)
+    // A leader that ignores preconditions still checks the hash.
+    const replacing = before === undefined ? null : before.passwordHash
+    const reply = yield* (yield* Controller).submit({
       _tag: "PutUser",
       ...(yield* stamp),
-      ...wished,
-      ...(replacing === undefined ? {} : { replacing })
+      tenant: tenantId,
+      name,
+      superuser: superuser ?? before?.superuser ?? false,
+      ...(hasRole === undefined ? {} : { role: hasRole }),
+      ...secrets,
+      ...(replacing === undefined ? {} : { replacing }),
+      preconditions: [sameUser(tenantId, name, before)]
     })
+    return { isNew: reply.created, isNewPassword }
   })
-  const isRace = (error: MetadataError) => error._tag === "UserChanged" && !mustBeNew
-  const reply = yield* Effect.mapError(Effect.retry(put, { times: 3, while: isRace }), (error) =>
-    mustBeNew && error._tag === "UserChanged" ? isKnown(name) : ofMetadata(error)
-  )
+  const { isNew, isNewPassword } = yield* readThenWrite(attempt)
   yield* audited(tenantId, isNewPassword ? "user-put-password" : "user-put", name)
-  const summary = yield* show(tenantId, name)
-  return reply.created ? created(summary) : ok(summary)
+  return (isNew ? created : ok)(yield* show(tenantId, name))
 })
 
 /** A later user of the name must not inherit RabbitMQ's tags, which give rights, or its limits. */

@@ -7,13 +7,13 @@ import type { Definition, DefinitionKind, DefinitionQuota, DefinitionWrite } fro
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
-import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { Controller, stamp } from "./Controller.js"
 import type { Delta } from "./core/Delta.js"
 import type { Image } from "./core/Image.js"
 import { invalid, invalidBecause } from "./core/validate.js"
 import { Metadata, type MetadataService } from "./Metadata.js"
+import { retryOnConflict } from "./retryOnConflict.js"
 
 /** Decoded once: the object can key a `WeakMap` of what is derived from it. */
 export interface Defined<A> {
@@ -117,8 +117,6 @@ export const change = (tenant: string, steps: ReadonlyArray<Step>): Effect.Effec
     return (yield* controller.submit({ _tag: "ChangeDefinitions", ...(yield* stamp), ...fields })).version
   })
 
-const retries = Schedule.intersect(Schedule.jittered(Schedule.linear("2 millis")), Schedule.recurs(50))
-
 /**
  * Read, decide, write. `decide` gets a linearizable image and runs again whenever a condition of its steps loses a race.
  * Without steps nothing is submitted.
@@ -127,13 +125,14 @@ export const update = <A, E, R>(
   tenant: string,
   decide: (image: Image) => Effect.Effect<{ readonly steps: ReadonlyArray<Step>; readonly result: A }, E, R>
 ): Effect.Effect<A, E | MetadataError, R | Controller | Metadata> =>
-  Effect.gen(function* () {
-    const { result, steps } = yield* decide(yield* (yield* Metadata).sync)
-    if (steps.length > 0) yield* change(tenant, steps)
-    return result
-  }).pipe(Effect.retry({ schedule: retries, while: isLostRace }))
-
-const isLostRace = (error: unknown): boolean => (error as { readonly _tag?: unknown } | undefined)?._tag === "DefinitionChanged"
+  Effect.flatMap(Metadata, (metadata) => {
+    const attempt = Effect.gen(function* () {
+      const { result, steps } = yield* decide(metadata.image())
+      if (steps.length > 0) yield* change(tenant, steps)
+      return result
+    })
+    return Effect.zipRight(metadata.sync, retryOnConflict(attempt))
+  })
 
 /** `before` is undefined for a new definition, `after` for a deleted one. */
 export interface Changed<A> {

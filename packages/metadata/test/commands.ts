@@ -56,6 +56,17 @@ const fieldsByTag: { readonly [Tag in MetadataCommandTag]: fc.Arbitrary<object> 
       { maxLength: 1 }
     )
   }),
+  ChangeAccounts: fc.record({
+    steps: fc.array(
+      fc.oneof(
+        fc
+          .record({ _tag: fc.constantFrom("PutUser", "DeleteUser"), tenant: anyTenant, name: anyName })
+          .map((step) => (step._tag === "PutUser" ? { ...step, superuser: false } : step)),
+        fc.record({ _tag: fc.constant("DeleteAcl"), tenant: anyTenant, id: anyId })
+      ),
+      { maxLength: 3 }
+    )
+  }),
   ChangeConfigs: fc.record({
     tenant: anyTenant,
     kind: fc.constantFrom("group", "quota"),

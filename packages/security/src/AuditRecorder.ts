@@ -104,9 +104,13 @@ const recording = (controller: ControllerService, trail: AuditTrailService): Con
       Effect.map(FiberRef.get(currentActor), (actor) => {
         if (Exit.isFailure(exit) && !mayBeApplied(exit.cause)) return
         const kind = Exit.isSuccess(exit) ? "metadata-change" : "metadata-change-unconfirmed"
-        const tenant = "tenant" in command ? command.tenant : ""
         const who = { by: actor?.by, address: actor?.address, clientId: actor?.clientId }
-        for (const change of changesOf(command)) trail.record("changes", { kind, tenant, ...who, ...change })
+        const { atMs, commandId } = command
+        const parts = command._tag === "ChangeAccounts" ? command.steps.map((step) => ({ ...step, atMs, commandId })) : [command]
+        for (const part of parts) {
+          const tenant = "tenant" in part ? part.tenant : ""
+          for (const change of changesOf(part)) trail.record("changes", { kind, tenant, ...who, ...change })
+        }
       })
     )
 })

@@ -112,6 +112,7 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   PutUser: user,
   AclPut: acl,
   PutAcl: acl,
+  ChangeAccounts: kind(["0.7.1"], () => 1),
   ConfigsPut: kind(["0.6.0"], () => 1),
   ChangeConfigs: kind(["0.6.0"], () => 1),
   DefinitionPut: definitions,

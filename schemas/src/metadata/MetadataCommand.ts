@@ -30,6 +30,21 @@ const command = <Tag extends string, Fields extends Schema.Struct.Fields>(tag: T
 const tenant = Schema.String
 const name = Schema.String
 
+/**
+ * A part of the metadata that a command was computed from, with its fingerprint at that time. The parts are one user, the accounts of one
+ * name in all tenants, the ACL rules of one user, one tenant, and the whole dynamic configuration. Names that a part does not need are empty.
+ */
+export const Precondition = Schema.Struct({
+  part: Schema.Literal("user", "accounts", "user-rules", "tenant", "config"),
+  tenant,
+  name,
+  fingerprint: Schema.String
+})
+export type Precondition = typeof Precondition.Type
+
+/** If one of these parts has changed, the refusal is an `InvalidField` for the field `expected`. Leaders before 0.7.1 ignore them. */
+const preconditions = Schema.optional(Schema.Array(Precondition))
+
 export const CreateCluster = command("CreateCluster", { clusterId: Schema.String })
 /** Registering a node again replaces what is known of it and ends its fencing; refused where it comes with another store. */
 export const RegisterNode = command("RegisterNode", {
@@ -48,7 +63,7 @@ export const UnregisterNode = command("UnregisterNode", { nodeId: Schema.Int })
 export const ChangeGroups = command("ChangeGroups", { groups: Schema.Array(ShardGroup), locations: Schema.Array(NodeLocation) })
 
 export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota, defaultQueueType })
-export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType })
+export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType, preconditions })
 /** Refused while the tenant has topics or users; its rules, bans and definitions go with it. */
 export const DeleteTenant = command("DeleteTenant", { tenant })
 
@@ -142,15 +157,34 @@ export const PutUser = command("PutUser", {
    */
   replacing: Schema.optional(Schema.NullOr(Schema.String)),
   /** Users of this name in other tenants who have the hash `replacing` get the new hash in the same step. Leaders before 0.7.0 ignore it. */
-  withCopies: Schema.optional(Schema.Boolean)
+  withCopies: Schema.optional(Schema.Boolean),
+  preconditions
 })
-export const DeleteUser = command("DeleteUser", { tenant, name })
+export const DeleteUser = command("DeleteUser", { tenant, name, preconditions })
 
 /** Makes the rule or replaces it whole. */
-export const PutAcl = command("PutAcl", AclRule.fields)
+export const PutAcl = command("PutAcl", {
+  ...AclRule.fields,
+  /**
+   * The leader chooses the position: a new rule goes before or behind all others, and an existing rule stays where it is. Leaders before
+   * 0.7.1 use `position`.
+   */
+  placement: Schema.optional(Schema.Literal("first", "last"))
+})
 export const DeleteAcl = command("DeleteAcl", { tenant, id: Schema.String })
 /** Without `effect` the broker's configuration decides again. */
 export const SetAclDefault = command("SetAclDefault", { tenant, effect: Schema.optional(AclEffect) })
+
+export const AccountStep = Schema.Union(
+  Schema.TaggedStruct("PutUser", userFields),
+  Schema.TaggedStruct("DeleteUser", { tenant, name }),
+  Schema.TaggedStruct("PutAcl", AclRule.fields),
+  Schema.TaggedStruct("DeleteAcl", { tenant, id: Schema.String })
+)
+export type AccountStep = typeof AccountStep.Type
+
+/** Changes users and ACL rules in the given order, all or none. Leaders before 0.7.1 do not know this command. */
+export const ChangeAccounts = command("ChangeAccounts", { steps: Schema.Array(AccountStep), preconditions })
 
 /** Makes the ban or replaces it whole; bans whose time has passed at `atMs` are cleared away. */
 export const PutBan = command("PutBan", banFields)
@@ -178,8 +212,8 @@ export const ChangeDefinitions = command("ChangeDefinitions", {
 export const ConfigValue = Schema.Union(Schema.String, Schema.Finite, Schema.Boolean)
 export type ConfigValue = typeof ConfigValue.Type
 
-export const SetConfig = command("SetConfig", { key: Schema.String, value: ConfigValue })
-export const UnsetConfig = command("UnsetConfig", { key: Schema.String })
+export const SetConfig = command("SetConfig", { key: Schema.String, value: ConfigValue, preconditions })
+export const UnsetConfig = command("UnsetConfig", { key: Schema.String, preconditions })
 
 export const MetadataCommand = Schema.Union(
   CreateCluster,
@@ -202,6 +236,7 @@ export const MetadataCommand = Schema.Union(
   PutAcl,
   DeleteAcl,
   SetAclDefault,
+  ChangeAccounts,
   PutBan,
   DeleteBan,
   ChangeAmqp,

@@ -8,6 +8,7 @@ import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { CliFailure, failed, unreachable, usage } from "./CliFailure.js"
 import * as Flags from "./internal/Flags.js"
@@ -51,6 +52,8 @@ export interface AdminCall {
   readonly body?: unknown
   /** Refused where what is put is there already. */
   readonly mustBeNew?: boolean
+  /** Refused unless the object has this `ETag`. With `*`, refused unless it exists. */
+  readonly ifMatch?: string | undefined
   /** How long the answer may take; default 30 s. */
   readonly answerMsMax?: number
 }
@@ -61,9 +64,13 @@ const causeToString = (error: unknown): string => {
   return cause instanceof Error ? cause.message : String(cause)
 }
 
+/** The refusal of a call with `ifMatch`. */
+class Outdated extends CliFailure {}
+
 const refusal = (status: number, text: string): CliFailure => {
   try {
     const body = Schema.decodeUnknownSync(AdminErrorBody)(parseWithBigInts(text))
+    if (body.error === "PreconditionFailed") return new Outdated({ kind: "failed", message: body.message })
     return status === 400 ? usage(body.message) : failed(body.message)
   } catch {
     return failed(`the admin API responded with HTTP status ${status}`)
@@ -73,7 +80,7 @@ const refusal = (status: number, text: string): CliFailure => {
 /** Calls; what `read` makes of the answer, or why it was refused. Where `answerMsMax` is 0 the answer may take as long as it comes. */
 const request = <A>(
   target: AdminTarget,
-  { method, path, query, body, mustBeNew, answerMsMax }: AdminCall,
+  { method, path, query, body, mustBeNew, ifMatch, answerMsMax }: AdminCall,
   read: (response: Response) => Promise<A>
 ): Effect.Effect<A, CliFailure> =>
   Effect.gen(function* () {
@@ -97,6 +104,7 @@ const request = <A>(
           headers: {
             ...(body === undefined ? {} : { "content-type": "application/json" }),
             ...(mustBeNew === true ? { "if-none-match": "*" } : {}),
+            ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
             ...(token === undefined ? {} : { authorization: `Bearer ${token}` })
           },
           ...(body === undefined ? {} : { body: stringifyWithBigInts(body) }),
@@ -121,14 +129,30 @@ const request = <A>(
 
 const bytesOf = async (response: Response): Promise<Buffer> => Buffer.from(await response.arrayBuffer())
 
+const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effect<A, CliFailure> =>
+  Effect.try({
+    try: () => Schema.decodeUnknownSync(answer)(bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())),
+    catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
+  })
+
 /** Calls and decodes the answer; an answer without a body is undefined. */
 export const call = <A, I>(target: AdminTarget, wish: AdminCall, answer: Schema.Schema<A, I>): Effect.Effect<A, CliFailure> =>
-  Effect.flatMap(request(target, wish, bytesOf), (bytes) =>
-    Effect.try({
-      try: () => Schema.decodeUnknownSync(answer)(bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())),
-      catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
-    })
-  )
+  Effect.flatMap(request(target, wish, bytesOf), (bytes) => decoded(bytes, answer))
+
+const updateRetries = Schedule.intersect(Schedule.jittered(Schedule.linear("10 millis")), Schedule.recurs(20))
+
+/** Reads an object and sends the change that `bodyOf` computes from it. Begins again if somebody else has changed the object in between. */
+export const update = <A, I>(
+  target: AdminTarget,
+  { method, path }: Required<Pick<AdminCall, "method" | "path">>,
+  schema: Schema.Schema<A, I>,
+  bodyOf: (before: A) => unknown
+): Effect.Effect<A, CliFailure> =>
+  Effect.gen(function* () {
+    const read = async (response: Response) => [await bytesOf(response), response.headers.get("etag") ?? undefined] as const
+    const [bytes, ifMatch] = yield* request(target, { path }, read)
+    return yield* call(target, { method, path, body: bodyOf(yield* decoded(bytes, schema)), ifMatch }, schema)
+  }).pipe(Effect.retry({ schedule: updateRetries, while: (failure) => failure instanceof Outdated }))
 
 /** What lies below a path, as it is. */
 export const download = (target: AdminTarget, path: ReadonlyArray<string>): Effect.Effect<Buffer, CliFailure> =>

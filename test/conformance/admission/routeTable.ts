@@ -52,7 +52,7 @@ export const tenantRoutes = expand(`
   GET /amqp/queues /amqp/queues/:name /amqp/exchanges /amqp/bindings /amqp/policies /amqp/operator-policies /amqp/routing
   GET /amqp/details/queues /amqp/details/queues/:name /amqp/details/exchanges /amqp/details/exchanges/:name /amqp-connections
   GET /amqp/details/queues/:name/history
-  GET|PUT /amqp-labels
+  GET|PUT|PATCH /amqp-labels
   PUT|DELETE /amqp/policies/:name /rules/:name
   GET /connectors /connectors/:name
   DELETE /connectors/:name

@@ -247,6 +247,20 @@ describe.runIf(isFull)("the management API of several processes", { timeout: 200
       await obeyAll(clients)
       await clients[0]?.("PUT", "users/c", { password: "secret" })
       for (const client of clients) expect((await client("GET", "users/c")).status).toBe(200)
+      // All nodes change the permissions of one user, and the labels of one virtual host, at the same time.
+      const exchanges = ["a", "b", "c", "d", "e", "f"]
+      await Promise.all([
+        ...exchanges.map((exchange, at) =>
+          clients[at % clients.length]?.("PUT", "topic-permissions/%2F/c", { exchange, write: exchange, read: "" })
+        ),
+        clients[0]?.("PUT", "permissions/%2F/c", all),
+        clients[1]?.("PUT", "vhosts/%2F", { description: "described" }),
+        clients[2]?.("PUT", "vhosts/%2F", { tags: "tagged" })
+      ])
+      const topics: Array<{ exchange: string; write: string }> = (await clients[0]?.("GET", "topic-permissions/%2F/c"))?.body
+      expect(topics.map(({ exchange, write }) => exchange + write).sort()).toEqual(exchanges.map((name) => name + name))
+      expect((await clients[0]?.("GET", "permissions/%2F/c"))?.body).toMatchObject(all)
+      expect((await clients[0]?.("GET", "vhosts/%2F"))?.body).toMatchObject({ description: "described", tags: ["tagged"] })
       const connections = await Promise.all(
         cluster.nodeIds.map((id) => connect(`amqp://c:secret@127.0.0.1:${cluster.node(id).amqpPort}`))
       )

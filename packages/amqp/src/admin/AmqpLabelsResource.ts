@@ -2,31 +2,42 @@
  * `/amqp-labels`: description and tags of a virtual host.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/AdminRequest"
+import { audited, body, done, ok, readThenWrite, tenant } from "@effectmq/admin/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { AmqpLabels, amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 
-/** Writes nothing if nothing changes. */
-export const putLabels = (tenantId: string, name: string, labels: AmqpLabels) =>
+export const PatchAmqpLabelsBody = Schema.partial(AmqpLabels)
+
+/** Changes the given fields and keeps the others. Writes nothing if nothing changes. */
+export const putLabels = (tenantId: string, name: string, given: typeof PatchAmqpLabelsBody.Type) =>
   Effect.gen(function* () {
-    const known = Definitions.get((yield* Metadata).image(), amqpLabels, tenantId, name)?.value ?? noLabels
+    const { revision = 0, value: known = noLabels } = Definitions.get((yield* Metadata).image(), amqpLabels, tenantId, name) ?? {}
+    const labels = { description: given.description ?? known.description, tags: given.tags ?? known.tags }
     const text = ({ description, tags }: AmqpLabels) => JSON.stringify([description, tags])
     if (text(known) === text(labels)) return
     const step =
-      text(labels) === text(noLabels) ? Definitions.remove(amqpLabels, name) : Definitions.put(amqpLabels, name, labels)
-    yield* Effect.mapError(Definitions.change(tenantId, [step]), ofMetadata)
-  })
+      text(labels) === text(noLabels)
+        ? Definitions.remove(amqpLabels, name, revision)
+        : Definitions.put(amqpLabels, name, labels, revision)
+    yield* Definitions.change(tenantId, [step])
+  }).pipe(readThenWrite)
 
 const show = Effect.gen(function* () {
   return ok(Definitions.get((yield* Metadata).image(), amqpLabels, yield* tenant, "host")?.value ?? noLabels)
 })
 
-const put = Effect.gen(function* () {
-  yield* putLabels(yield* tenant, "host", yield* body(AmqpLabels))
-  yield* audited(yield* tenant, "amqp-labels-put", yield* tenant)
-  return done
-})
+const put = (labels: typeof PatchAmqpLabelsBody.Type) =>
+  Effect.gen(function* () {
+    yield* putLabels(yield* tenant, "host", labels)
+    yield* audited(yield* tenant, "amqp-labels-put", yield* tenant)
+    return done
+  })
 
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/amqp-labels", show), HttpRouter.put("/amqp-labels", put))
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/amqp-labels", show),
+  HttpRouter.put("/amqp-labels", Effect.flatMap(body(AmqpLabels), put)),
+  HttpRouter.patch("/amqp-labels", Effect.flatMap(body(PatchAmqpLabelsBody), put))
+)

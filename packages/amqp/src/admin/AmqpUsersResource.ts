@@ -4,12 +4,26 @@
  * permissions are the ACL rules that an import would make.
  *
  * Invariants
- * - A user is created after the rules that limit it, and deleted before them.
+ * - A user is created together with the rules that limit it or after them, and is deleted together with them or before them.
  * - Only the password of the account in `default` is copied to other tenants. A tenant's administrator may have chosen any other.
  */
+import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
+import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
-import { AdminError, audited, badRequest, body, done, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  done,
+  notFound,
+  ok,
+  pathPart,
+  query,
+  readThenWrite,
+  tenant
+} from "@effectmq/admin/AdminRequest"
 import { lookThrough } from "@effectmq/admin/NamePages"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { type Image, userOf } from "@effectmq/metadata/core/Image"
@@ -25,14 +39,14 @@ import type { User } from "@effectmq/schemas/metadata/User"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { changeAccounts, ruleSteps } from "../internal/admin/changeAccounts.js"
 import { changeLimits } from "../internal/admin/HostsResource.js"
 import { noRights, type Rights, rightsReader } from "../internal/admin/userRights.js"
 import { userLimitsOf } from "../internal/storedLimits.js"
 import { AmqpServer } from "../AmqpServer.js"
 import { putLabels } from "./AmqpLabelsResource.js"
-import { passwordHashOf, putRules } from "./import/importUsers.js"
+import { passwordHashOf } from "./import/importUsers.js"
 import { expressionOf, permissionRules } from "./import/permissionRules.js"
-import { Report, submit } from "./import/Report.js"
 
 export const UsersQuery = Schema.Struct({ secrets: Schema.optional(Schema.Literal("true")) })
 
@@ -107,22 +121,22 @@ const showUser = Effect.gen(function* () {
   return ok(summaryOf(yield* image, (yield* named).users, yield* rightsReader))
 })
 
-const storeRights = (tenantId: string, user: string, { permission, topics }: Rights) =>
+const rightsSteps = (now: Image, tenantId: string, user: string, { permission, topics }: Rights) =>
   Effect.gen(function* () {
     const vhost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
     const patterns = { user, vhost, configure: "", write: "", read: "", ...permission }
     const ofUser = topics.map((topic) => ({ user, vhost, ...topic }))
     const { rules } = permissionRules(patterns, ofUser, [], permission === null ? "topics" : "all")
-    const report = new Report()
-    yield* putRules(tenantId, user, rules, report)
-    if (report.skipped.size > 0) return yield* badRequest([...report.skipped].join("; "))
+    return ruleSteps(now, tenantId, user, rules)
   })
 
-const store = ({ updatedAtMs: _, ...user }: Omit<User, "updatedAtMs"> & { readonly updatedAtMs?: number }) =>
-  submit({
-    _tag: "PutUser",
-    ...(Object.fromEntries(Object.entries(user).filter(([, value]) => value !== undefined)) as typeof user)
-  })
+const accountStep = ({
+  updatedAtMs: _,
+  ...user
+}: Omit<User, "updatedAtMs"> & { readonly updatedAtMs?: number }): AccountStep => ({
+  _tag: "PutUser",
+  ...(Object.fromEntries(Object.entries(user).filter(([, value]) => value !== undefined)) as typeof user)
+})
 
 /** undefined where the account in `default` has that password already. */
 const newSecretsOf = (users: ReadonlyArray<User>, given: typeof Details.PutAmqpUserBody.Type) =>
@@ -142,42 +156,63 @@ const newSecretsOf = (users: ReadonlyArray<User>, given: typeof Details.PutAmqpU
     return passwordHash !== undefined && passwordHash === home?.passwordHash ? undefined : { passwordHash }
   })
 
+/** The account in `default` is changed first, because an account that is added meanwhile copies its password. */
+const storeAccounts = (name: string, given: typeof Details.PutAmqpUserBody.Type, keepsPasswords: boolean) =>
+  Effect.gen(function* () {
+    const { password, passwordHash: hash, role } = given
+    const now = yield* image
+    const users = namesakes(now, name)
+    const home = users.find((user) => user.tenant === defaultTenant)
+    const isGiven = password !== undefined || hash !== undefined
+    if (!isGiven && home === undefined && users.length > 0) return yield* needsPassword(name)
+    const made = yield* newSecretsOf(users, given)
+    const kept = { passwordHash: home?.passwordHash, scram: home?.scram, scram512: home?.scram512 }
+    const store = (tenantId: string, known: User | undefined) =>
+      Effect.gen(function* () {
+        const isHome = tenantId === defaultTenant
+        const hasIt = made === undefined && known?.passwordHash !== undefined && known.passwordHash === kept.passwordHash
+        const getsPassword = isGiven && !hasIt && (known === undefined || !keepsPasswords)
+        const secrets = getsPassword ? { scram: undefined, scram512: undefined, ...(made ?? kept) } : {}
+        const rights = {
+          superuser: known?.superuser === true && role === "administrator",
+          role: isHome ? (role ?? undefined) : known?.role
+        }
+        const rules = known === undefined ? yield* rightsSteps(now, tenantId, name, noRights) : []
+        const preconditions = isHome
+          ? [sameAccounts(now, name), sameUserRules(now, tenantId, name)]
+          : [sameUser(tenantId, name, known)]
+        yield* changeAccounts(
+          now,
+          [...rules, accountStep({ ...known, tenant: tenantId, name, ...secrets, ...rights })],
+          preconditions
+        )
+        yield* audited(tenantId, getsPassword ? "user-put-password" : "user-put", name)
+      })
+    yield* store(defaultTenant, home)
+    for (const user of users) if (user !== home) yield* store(user.tenant, user)
+  })
+
 const putUser = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const given = yield* body(Details.PutAmqpUserBody)
-  const { password, passwordHash: hash, role, tags } = given
-  const users = namesakes(yield* image, name)
-  const home = users.find((user) => user.tenant === defaultTenant)
-  const isAtHome = home !== undefined
-  const keepsPasswords = (yield* query(PutUserQuery)).keepPasswords !== undefined
-  const isGiven = password !== undefined || hash !== undefined
-  if (!isGiven && !isAtHome && users.length > 0) return yield* needsPassword(name)
-  const made = yield* newSecretsOf(users, given)
-  const kept = { passwordHash: home?.passwordHash, scram: home?.scram, scram512: home?.scram512 }
-  const created = { tenant: defaultTenant, name, superuser: false, role: undefined }
-  if (!isAtHome) yield* storeRights(defaultTenant, name, noRights)
-  for (const user of isAtHome ? users : [...users, created]) {
-    const hasIt = made === undefined && "passwordHash" in user && user.passwordHash === kept.passwordHash
-    const getsPassword = isGiven && !hasIt && (user === created || !keepsPasswords)
-    const secrets = getsPassword ? { scram: undefined, scram512: undefined, ...(made ?? kept) } : {}
-    const superuser = user.superuser && role === "administrator"
-    yield* store({ ...user, ...secrets, superuser, role: user.tenant === defaultTenant ? (role ?? undefined) : user.role })
-    yield* audited(user.tenant, getsPassword ? "user-put-password" : "user-put", name)
-  }
-  if (tags !== undefined) yield* putLabels(defaultTenant, `user/${name}`, { ...noLabels, tags })
+  yield* readThenWrite(storeAccounts(name, given, (yield* query(PutUserQuery)).keepPasswords !== undefined))
+  if (given.tags !== undefined) yield* putLabels(defaultTenant, `user/${name}`, { ...noLabels, tags: given.tags })
   return done
 })
 
-const remove = (tenantId: string, name: string) =>
+const remove = (now: Image, user: User) =>
   Effect.gen(function* () {
-    yield* submit({ _tag: "DeleteUser", tenant: tenantId, name })
-    yield* putRules(tenantId, name, [], new Report())
+    const { name, tenant: tenantId } = user
+    const steps = [{ _tag: "DeleteUser", tenant: tenantId, name } as const, ...ruleSteps(now, tenantId, name, [])]
+    yield* changeAccounts(now, steps, [sameUser(tenantId, name, user), sameUserRules(now, tenantId, name)])
     yield* audited(tenantId, "user-delete", name)
   })
 
 const deleteUser = Effect.gen(function* () {
-  const { name, users } = yield* named
-  for (const user of users) yield* remove(user.tenant, name)
+  const { name } = yield* named
+  // Another node may give the user permissions in a further tenant meanwhile, so the accounts are listed again until none is left.
+  const removeAll = Effect.flatMap(image, (now) => Effect.forEach(namesakes(now, name), (user) => remove(now, user)))
+  yield* Effect.repeat(readThenWrite(removeAll), { until: (removed) => removed.length === 0 })
   yield* forgetAmqpUser(name)
   return done
 })
@@ -203,32 +238,40 @@ const publishEvents = (tenantId: string, user: string, given: typeof Details.Put
       events?.publish("topic.permission.deleted", { ...common, exchange: withoutTopic })
   })
 
+const storePermission = (tenantId: string, given: typeof Details.PutAmqpPermissionBody.Type) =>
+  Effect.gen(function* () {
+    // The image is taken before anything else is read, so that the preconditions cannot describe a newer state than the steps do.
+    const now = yield* image
+    const { name, users } = yield* named
+    const [there, home] = [tenantId, defaultTenant].map((one) => users.find((user) => user.tenant === one))
+    const known = there === undefined ? noRights : (yield* rightsReader)(there)
+    const kept = known.topics.filter(({ exchange }) => exchange !== given.withoutTopic && exchange !== given.topic?.exchange)
+    const topics = [...(given.withoutTopics ? [] : kept), ...(given.topic === undefined ? [] : [given.topic])]
+    const permission = given.permission === undefined ? known.permission : given.permission
+    if (permission === null && topics.length === 0 && home !== undefined && there !== home) {
+      return there === undefined ? undefined : yield* remove(now, there)
+    }
+    const account = there ?? (home && { ...home, role: undefined })
+    if (account === undefined) return yield* needsPassword(name)
+    const steps = [...(yield* rightsSteps(now, tenantId, name, { permission, topics }))]
+    // No rule would limit a superuser.
+    if (there?.superuser !== false) steps.push(accountStep({ ...account, tenant: tenantId, superuser: false }))
+    yield* changeAccounts(now, steps, [sameAccounts(now, name), sameUserRules(now, tenantId, name)])
+    yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }))
+  })
+
 const putPermission = Effect.gen(function* () {
   const tenantId = yield* tenant
   const given = yield* body(Details.PutAmqpPermissionBody)
-  const { name, users } = yield* named
+  const { name } = yield* named
   for (const pattern of [...Object.values(given.permission ?? {}), given.topic?.write ?? "", given.topic?.read ?? ""]) {
     if (expressionOf(pattern) === undefined) return yield* badRequest(`the pattern '${pattern}' cannot be read`)
   }
-  const [there, home] = [tenantId, defaultTenant].map((one) => users.find((user) => user.tenant === one))
-  const known = there === undefined ? noRights : (yield* rightsReader)(there)
-  const kept = known.topics.filter(({ exchange }) => exchange !== given.withoutTopic && exchange !== given.topic?.exchange)
-  const topics = [...(given.withoutTopics ? [] : kept), ...(given.topic === undefined ? [] : [given.topic])]
-  const permission = given.permission === undefined ? known.permission : given.permission
-  if (permission === null && topics.length === 0 && home !== undefined && there !== home) {
-    if (there !== undefined) yield* remove(tenantId, name)
-    return yield* Effect.as(publishEvents(tenantId, name, given), done)
-  }
-  const account = there ?? (home && { ...home, role: undefined })
-  if (account === undefined) return yield* needsPassword(name)
-  yield* storeRights(tenantId, name, { permission, topics })
-  // No rule would limit a superuser.
-  if (there?.superuser !== false) yield* store({ ...account, tenant: tenantId, superuser: false })
-  yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }))
+  yield* readThenWrite(storePermission(tenantId, given))
   return yield* Effect.as(publishEvents(tenantId, name, given), done)
 })
 
-/** Changes read rules and write them anew, so those of this process take turns. */
+/** The changes of one process take turns, so that only nodes compete with each other. */
 const inTurn = inTurns(1)
 
 export const router = HttpRouter.empty.pipe(

@@ -149,6 +149,7 @@ const routes: Routes = {
   "POST /amqp-shovels/:name/restart": administrator("Restarts or resumes one", { scope: "cluster", query }),
   "GET /amqp-labels": viewer("Description and tags of a virtual host", { tag, query, answer: AmqpLabels }),
   "PUT /amqp-labels": administrator("Sets them", { query, body: AmqpLabels }),
+  "PATCH /amqp-labels": administrator("Changes one of them", { query, body: AmqpLabelsResource.PatchAmqpLabelsBody }),
   "GET /amqp-users": viewer("Users across tenants, with RabbitMQ's permissions", {
     query: AmqpUsersResource.UsersQuery,
     answer: Schema.Array(Details.AmqpUser)

@@ -4,7 +4,8 @@
  * A password that is replaced must stop working everywhere. So each change drops the password hash that `effectmq user` stored, and new keys
  * also drop the other keys that were made from that password.
  */
-import { userOf } from "@effectmq/metadata/core/Image"
+import { sameUser } from "@effectmq/metadata/core/preconditions"
+import { type Image, userOf } from "@effectmq/metadata/core/Image"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { iterationsMin, keysOf } from "@effectmq/security/core/Scram"
@@ -14,7 +15,7 @@ import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, type Outcome } from "../internal/admin/Administration.js"
+import { Administration, type Change, failed, notAdministrator, type Outcome } from "../internal/admin/Administration.js"
 import { scramMechanisms } from "../internal/admin/scramMechanisms.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
@@ -68,10 +69,9 @@ export const alterUserScramCredentials = api(
     const admin = yield* Administration
     const oneAtATime = inTurns(1)
 
-    const alter = Effect.fnUntraced(function* (wish: Wish, call: Call) {
+    const changeOf = (image: Image, wish: Wish, call: Call): Change | Outcome => {
       const { name } = wish
       const { tenant } = call.client.principal
-      const image = yield* admin.freshImage
       const before = userOf(image, tenant, name)
       // An ACL must not be a way to become a superuser.
       if (before?.superuser === true && !admin.mayAdministerTenant(call.client)) {
@@ -86,14 +86,21 @@ export const alterUserScramCredentials = api(
       const keys = keysAfter(before, wish)
       if ("errorCode" in keys) return keys
       const { role, superuser = false } = before ?? {}
+      const preconditions = [sameUser(tenant, name, before)]
       if (Object.keys(keys).length === 0 && !superuser && role === undefined) {
-        return yield* admin.submit(call, { _tag: "DeleteUser", tenant, name }, { change: "user-delete", target: name })
+        return { command: { _tag: "DeleteUser", tenant, name, preconditions }, audited: { change: "user-delete", target: name } }
       }
       const replacing = before === undefined ? null : before.passwordHash
       const given = { ...(role === undefined ? {} : { role }), ...(replacing === undefined ? {} : { replacing }) }
-      const command = { _tag: "PutUser", tenant, name, superuser, ...keys, ...given } as const
-      return yield* admin.submit(call, command, { change: "user-put-password", target: name })
-    })
+      const command = { _tag: "PutUser", tenant, name, superuser, ...keys, ...given, preconditions } as const
+      return { command, audited: { change: "user-put-password", target: name } }
+    }
+
+    const alter = (wish: Wish, call: Call) =>
+      Effect.zipRight(
+        admin.freshImage,
+        admin.update(call, (image) => changeOf(image, wish, call))
+      )
 
     const handler: Handler<typeof table> = ({ deletions, upsertions }, call) => {
       // Asked once: the first user of an open broker ends that right.

@@ -1,6 +1,7 @@
 /**
  * CreateAcls: adds rules to the client's tenant. A denial goes before all rules and a grant behind them, so that, as in Kafka, a denial wins.
  */
+import { positionFor } from "@effectmq/metadata/core/decideAccess"
 import { aclRulesOf } from "@effectmq/metadata/core/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import * as Effect from "effect/Effect"
@@ -31,8 +32,6 @@ const table = new ApiTable({
   response: { throttleTimeMs: optional(int32), results: array({ errorCode: int16, errorMessage: nullable(string) }) }
 })
 
-const positionStep = 10
-
 export const createAcls = apiWith(table, Administration, ({ creations }, call, admin) => {
   const { tenant } = call.client.principal
   const each = (creation: (typeof creations)[number]) => {
@@ -41,10 +40,14 @@ export const createAcls = apiWith(table, Administration, ({ creations }, call, a
     if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
     const rules = aclRulesOf(admin.image(), tenant)
     if (rules.some(({ id }) => id === rule.id)) return succeeded
-    const position =
-      rule.effect === "deny" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep
+    const placement = rule.effect === "deny" ? "first" : "last"
+    const position = positionFor(rules, rule.id, placement)
     const detail = `${rule.effect} ${aclTarget(rule)} for ${creation.principal} at ${creation.host}`
-    return admin.submit(call, { _tag: "PutAcl", tenant, position, ...rule }, { change: "acl-put", target: rule.id, detail })
+    return admin.submit(
+      call,
+      { _tag: "PutAcl", tenant, position, placement, ...rule },
+      { change: "acl-put", target: rule.id, detail }
+    )
   }
   return Effect.zipRight(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
 })

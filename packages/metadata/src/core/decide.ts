@@ -13,6 +13,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import * as Either from "effect/Either"
 import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefault } from "./decideAccess.js"
+import { changeAccounts } from "./decideAccounts.js"
 import { changeAmqp } from "./decideAmqp.js"
 import { createCluster, setConfig, unsetConfig } from "./decideCluster.js"
 import { changeConfigs } from "./decideConfigs.js"
@@ -23,6 +24,7 @@ import { configureTopic, createTopic, deleteTopic, placeTopic } from "./decideTo
 import type { Image } from "./Image.js"
 import { advanceMove, movePartition } from "./PartitionMoves.js"
 import type { DecideOne } from "./Outcome.js"
+import { checkPreconditions } from "./preconditions.js"
 import { recentCommandOf } from "./RecentCommands.js"
 import { checkCommand } from "./validate.js"
 
@@ -47,6 +49,7 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   PutAcl: putAcl,
   DeleteAcl: deleteAcl,
   SetAclDefault: setAclDefault,
+  ChangeAccounts: changeAccounts,
   PutBan: putBan,
   DeleteBan: deleteBan,
   ChangeAmqp: changeAmqp,
@@ -84,6 +87,8 @@ export const decide = (
       ? Either.right({ events: [], reply: earlier.reply })
       : Either.left(new CommandIdReused({ commandId, command: earlier.command }))
   }
+  const conflict = checkPreconditions(image, command)
+  if (conflict !== undefined) return Either.left(conflict)
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
   return Either.flatMap(decideOne(image, command, passedMs), (outcome) => {

@@ -59,7 +59,7 @@ const otherAccounts = (image: Image, tenant: string, name: string, passwordHash:
   })
 
 export const putUser: DecideOne<"PutUser"> = (image, command) => {
-  const { replacing, withCopies, ...user } = command
+  const { replacing, withCopies, preconditions: _, ...user } = command
   const { tenant, name } = user
   const known = userOf(image, tenant, name)
   const created = known === undefined
@@ -146,11 +146,20 @@ export const ruleError = (image: Image, rule: AclRule) => {
   return image.tenantsById.has(rule.tenant) ? undefined : new UnknownTenant({ tenant: rule.tenant })
 }
 
-export const putAcl: DecideOne<"PutAcl"> = (image, command) => {
-  const { tenant, id } = command
+/** Room between positions, so that a rule can be put between two others. */
+const positionStep = 10
+
+/** The position of the rule with this id or, for a new rule, one before or behind all rules. */
+export const positionFor = (rules: ReadonlyArray<AclRule>, id: string | undefined, placement: "first" | "last"): number =>
+  rules.find((rule) => rule.id === id)?.position ??
+  (placement === "first" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep)
+
+export const putAcl: DecideOne<"PutAcl"> = (image, { placement, ...given }) => {
+  const { tenant, id } = given
+  const rules = aclRulesOf(image, tenant)
+  const command = placement === undefined ? given : { ...given, position: positionFor(rules, id, placement) }
   const wrong = ruleError(image, command)
   if (wrong !== undefined) return refuse(wrong)
-  const rules = aclRulesOf(image, tenant)
   const created = !rules.some((rule) => rule.id === id)
   if (created && rules.length >= limits.aclRulesPerTenantMax) {
     return refuse(new LimitReached({ what: "rules in a tenant", max: limits.aclRulesPerTenantMax }))

@@ -63,7 +63,8 @@ export const changesOf = (command: MetadataCommand): ReadonlyArray<Change> => {
       target: `${kind}/${name}`
     }))
   }
-  const { _tag, atMs, commandId, expected, id, key, name, tenant, ...rest } = command as Readonly<Record<string, unknown>>
+  const fields = command as Readonly<Record<string, unknown>>
+  const { _tag, atMs, commandId, expected, preconditions, placement, id, key, name, tenant, ...rest } = fields
   if (command._tag.endsWith("Topic") && isReservedTopic(String(name))) return []
   const values =
     command._tag === "PutUser" ? { superuser: command.superuser, role: command.role } : withPlainValues.has(command._tag) && rest

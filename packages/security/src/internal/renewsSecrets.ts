@@ -1,6 +1,7 @@
 /**
  * Makes the secrets of users anew that have become cheap to guess, behind a login that knew the password.
  */
+import { sameUser } from "@effectmq/metadata/core/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
@@ -24,8 +25,9 @@ export const renewsSecrets = (
     const nothing: RenewSecrets = () => Effect.void
     if (controller._tag === "None" || passwords.renew === undefined) return nothing
     const { submit } = controller.value
-    const renewed: RenewSecrets = ({ passwordHash, scram, scram512, updatedAtMs: _, ...user }, password) =>
+    const renewed: RenewSecrets = (known, password) =>
       Effect.gen(function* () {
+        const { passwordHash, scram, scram512, updatedAtMs: _, ...user } = known
         // Without a hash there is nothing by which to see that somebody has changed the user meanwhile.
         if (passwordHash === undefined) return
         const image = metadata.image()
@@ -43,7 +45,9 @@ export const renewsSecrets = (
         }
         const secrets = yield* renew(password, before, isEveryNodeAtLeast(metadata.image(), "0.4.0"))
         if (secrets === undefined) return
-        yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, replacing: passwordHash, withCopies })
+        // The command replaces the whole user, so it must not bring back a role that was revoked during the hashing.
+        const guards = { replacing: passwordHash, preconditions: [sameUser(user.tenant, user.name, known)] }
+        yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, ...guards, withCopies })
       }).pipe(
         Effect.catchAll((error) => Effect.logDebug("a password was not rehashed", error)),
         Effect.forkIn(scope),

@@ -9,7 +9,7 @@ import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call, update } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { line, record } from "../Output.js"
@@ -76,13 +76,14 @@ export const hashing = Command.make(
       if (cost !== undefined && !/^(\d+|standard)$/.test(cost))
         return yield* Effect.fail(usage(`--cost ${cost}: expected 4 to 16, or standard`))
       const path = ["password-policy"]
-      const before = yield* call(options, { path }, PasswordPolicy)
-      const body = {
+      const bodyOf = (before: PasswordPolicy) => ({
         hashCost: cost === undefined ? before.hashCost : cost === "standard" ? undefined : Number(cost),
         keepImportedHashes: imported === undefined ? before.keepImportedHashes : imported === "keep"
-      }
+      })
       const policy =
-        (cost ?? imported) === undefined ? before : yield* call(options, { method: "PUT", path, body }, PasswordPolicy)
+        (cost ?? imported) === undefined
+          ? yield* call(options, { path }, PasswordPolicy)
+          : yield* update(options, { method: "PUT", path }, PasswordPolicy, bodyOf)
       yield* record(options.json, policy, [
         ["cost", policy.hashCost ?? "standard"],
         ["imported hashes", policy.keepImportedHashes === true ? "kept" : "replaced at login"]

@@ -72,7 +72,7 @@ const create = Command.make("create", { name, ...tenantOptions(true), ...nodeOpt
     if (known.some((tenant) => tenant.name === options.name)) {
       return yield* Effect.fail(failed(`tenant ${options.name} already exists. To change it, use effectmq tenant alter`))
     }
-    const tenant = yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary)
+    const tenant = yield* call(options, { method: "PUT", path: ["tenants", options.name], body, mustBeNew: true }, TenantSummary)
     yield* done(
       options.json,
       `Created tenant ${tenant.name}. Add a user with effectmq user add NAME --tenant ${tenant.name}; its clients connect as ${tenant.name}:NAME.`,
@@ -85,7 +85,10 @@ const alter = Command.make("alter", { name, ...tenantOptions(false), ...nodeOpti
   Effect.gen(function* () {
     const body = bodyOf(options)
     yield* call(options, { path: ["tenants", options.name] }, TenantSummary)
-    yield* show(options.json, yield* call(options, { method: "PUT", path: ["tenants", options.name], body }, TenantSummary))
+    yield* show(
+      options.json,
+      yield* call(options, { method: "PUT", path: ["tenants", options.name], body, ifMatch: "*" }, TenantSummary)
+    )
   })
 ).pipe(Command.withDescription("change a tenant's limits"))
 

@@ -9,7 +9,7 @@ import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call, update } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -159,14 +159,17 @@ const alter = Command.make("alter", { name, ...topicOptions(false), yes, ...admi
     const isAboutSettings = [localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType].some(
       Option.isSome<unknown>
     )
-    const before = isAboutSettings ? (yield* call(options, { path }, Topic)).settings : undefined
     const engine = Option.getOrUndefined(options.engine)
-    const body = { engine, settings: settingsOf(options, before), ...bodyOf(options) }
+    const changeOf = (before?: Topic) => ({ engine, settings: settingsOf(options, before?.settings), ...bodyOf(options) })
     yield* confirmLoss(
       options,
-      Effect.map(call(options, { path }, Topic), (topic) => lossByChange(topic, body))
+      Effect.map(call(options, { path }, Topic), (topic) => lossByChange(topic, changeOf(isAboutSettings ? topic : undefined)))
     )
-    yield* show(options.json, yield* call(options, { method: "PATCH", path, body }, Topic))
+    // The request replaces all settings, so it includes those that stay.
+    const change = isAboutSettings
+      ? update(options, { method: "PATCH", path }, Topic, changeOf)
+      : call(options, { method: "PATCH", path, body: changeOf() }, Topic)
+    yield* show(options.json, yield* change)
   })
 ).pipe(Command.withDescription("change a topic"))
 

@@ -112,7 +112,7 @@ const passwd = Command.make("passwd", { name, ...passwordOptions, ...adminOption
     yield* oneAtMost(options)
     yield* call(options, { path: ["users", options.name] }, UserSummary)
     const body = { password: yield* passwordOf(options) }
-    const user = yield* call(options, { method: "PUT", path: ["users", options.name], body }, UserSummary)
+    const user = yield* call(options, { method: "PUT", path: ["users", options.name], body, ifMatch: "*" }, UserSummary)
     yield* done(options.json, `Password changed for ${user.name}.`, user)
   })
 ).pipe(Command.withDescription("change a user's password"))

@@ -2,7 +2,7 @@
  * RabbitMQ's dynamic shovels as connectors. One that touches another broker is imported paused: the old broker's may still be running.
  */
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import { badRequest, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { badRequest, readThenWrite } from "@effectmq/admin/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
@@ -58,7 +58,7 @@ export const putShovel = (
 ) =>
   Effect.gen(function* () {
     const name = given.name.replace(/[^\w-]/g, "-").slice(0, 100)
-    const before = Definitions.get((yield* Metadata).image(), anyConnectors, tenant, name)?.value
+    const { revision = 0, value: before } = Definitions.get((yield* Metadata).image(), anyConnectors, tenant, name) ?? {}
     const owner = before?.parameter ?? given
     const isShovel = before === undefined || (before.options.type === "shovel" && before.options.from !== undefined)
     if (!isShovel || owner.name !== given.name || owner.tenant !== given.tenant)
@@ -71,15 +71,13 @@ export const putShovel = (
     }
     const isSame = before?.parameter?.value === stored.parameter.value && before.options.isPaused === stored.options.isPaused
     if (!isSame) {
-      yield* Definitions.change(tenant, [Definitions.put(anyConnectors, name, stored)]).pipe(
+      yield* Definitions.change(tenant, [Definitions.put(anyConnectors, name, stored, revision)]).pipe(
         // That message would repeat the URIs.
-        Effect.mapError((error) =>
-          error._tag === "InvalidField" ? badRequest("a name in it is empty or too long") : ofMetadata(error)
-        )
+        Effect.mapError((error) => (error._tag === "InvalidField" ? badRequest("a name in it is empty or too long") : error))
       )
     }
     return { name, isPaused: stored.options.isPaused }
-  })
+  }).pipe(readThenWrite)
 
 export const importShovels = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {

@@ -1,9 +1,12 @@
 /**
  * Virtual hosts as tenants, with their limits and their default queue type.
  */
+import { readThenWrite } from "@effectmq/admin/AdminRequest"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { sameTenant } from "@effectmq/metadata/core/preconditions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
-import { QueueType } from "@effectmq/schemas/metadata/Tenant"
+import { QueueType, type TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { changeLimits } from "../../internal/admin/HostsResource.js"
@@ -36,6 +39,15 @@ export const withQueueTypes = (given: RabbitDefinitions, tenantOf: TenantOf): Ra
   return { ...given, queues }
 }
 
+/** Changes the given limits or the queue type, and keeps the tenant's other limits. */
+const configure = (tenant: string, limits: TenantQuota, defaultQueueType?: QueueType) =>
+  Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const fields = { tenant, quota: { ...image.tenantsById.get(tenant)?.quota, ...limits }, defaultQueueType }
+    const preconditions = [sameTenant(image, tenant)]
+    yield* (yield* Controller).submit({ _tag: "ConfigureTenant", ...(yield* stamp), ...fields, preconditions })
+  }).pipe(readThenWrite)
+
 const importLimits = (tenant: string, limits: object, report: Report) =>
   Effect.gen(function* () {
     for (const [limit, value] of Object.entries(limits)) {
@@ -43,10 +55,7 @@ const importLimits = (tenant: string, limits: object, report: Report) =>
       if (limit !== "max-connections" && limit !== "max-queues") report.list("limits", tenant, `${limit} is not supported`)
       else if (!Number.isSafeInteger(value)) report.list("limits", tenant, `${limit} must be a whole number`)
       else if (limit === "max-queues") continue
-      else {
-        const quota = { ...(yield* Metadata).image().tenantsById.get(tenant)?.quota, connectionsMax: value }
-        yield* report.try("limits", tenant, submit({ _tag: "ConfigureTenant", tenant, quota }))
-      }
+      else yield* report.try("limits", tenant, configure(tenant, { connectionsMax: value }))
     }
   })
 
@@ -64,12 +73,7 @@ const importDefaultType = (tenant: string, type: string, report: Report) =>
     if (known === undefined || type === (known.defaultQueueType ?? "classic")) return
     const defaultQueueType = QueueType.literals.find((one) => one === type)
     if (defaultQueueType === undefined) report.list("default_queue_type", tenant, `unsupported queue type ${type}`)
-    else
-      yield* report.try(
-        "default_queue_type",
-        tenant,
-        submit({ _tag: "ConfigureTenant", tenant, quota: known.quota, defaultQueueType })
-      )
+    else yield* report.try("default_queue_type", tenant, configure(tenant, {}, defaultQueueType))
   })
 
 /** Answers the limits of the file, by tenant. */

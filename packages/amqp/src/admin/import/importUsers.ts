@@ -4,7 +4,10 @@
  *
  * Invariant: a user is made after the rules that limit it, and not at all where they cannot be stored.
  */
-import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/Image"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { ruleError } from "@effectmq/metadata/core/decideAccess"
+import { sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
+import { nameKey, userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions, RabbitUser } from "@effectmq/schemas/admin/RabbitDefinitions"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
@@ -13,11 +16,12 @@ import { PasswordHash } from "@effectmq/security/PasswordHash"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { hasPassword } from "@effectmq/admin/UsersResource"
-import { badRequest } from "@effectmq/admin/AdminRequest"
+import { badRequest, readThenWrite } from "@effectmq/admin/AdminRequest"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { changeAccounts, ruleSteps } from "../../internal/admin/changeAccounts.js"
 import { changeLimits } from "../../internal/admin/HostsResource.js"
-import { isImportedRule, permissionRules } from "./permissionRules.js"
-import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
+import { permissionRules } from "./permissionRules.js"
+import { nameIn, type Report, type TenantOf } from "./Report.js"
 
 type User = typeof RabbitUser.Type
 
@@ -41,16 +45,20 @@ const withoutGuest = (given: RabbitDefinitions, report: Report): RabbitDefinitio
 /** Replaces those of an earlier import. Answers whether all that deny are stored. */
 export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit<AclRule, "tenant">>, report: Report) =>
   Effect.gen(function* () {
-    const earlier = aclRulesOf((yield* Metadata).image(), tenant).filter((rule) => isImportedRule(rule, user))
-    const stale = new Set(earlier.map(({ id }) => id))
-    let isLimited = true
-    for (const rule of rules) {
-      const isStored = yield* report.tryPart("permissions", nameIn(rule.id, tenant), submit({ _tag: "PutAcl", tenant, ...rule }))
-      if (isStored || rule.effect === "deny") stale.delete(rule.id)
-      if (!isStored && rule.effect === "deny") isLimited = false
-    }
-    for (const id of stale) yield* report.tryPart("permissions", nameIn(id, tenant), submit({ _tag: "DeleteAcl", tenant, id }))
-    return isLimited
+    const metadata = yield* Metadata
+    const refused = rules.filter((rule) => {
+      const error = ruleError(metadata.image(), { tenant, ...rule })
+      if (error !== undefined) report.list("permissions", nameIn(rule.id, tenant), error.message)
+      return error !== undefined
+    })
+    const valid = rules.filter((rule) => !refused.includes(rule))
+    // An earlier denial stays if its replacement cannot be stored.
+    const keptIds = refused.flatMap(({ effect, id }) => (effect === "deny" ? [id] : []))
+    const store = Effect.suspend(() => {
+      const image = metadata.image()
+      return changeAccounts(image, ruleSteps(image, tenant, user, valid, keptIds), [sameUserRules(image, tenant, user)])
+    })
+    return (yield* report.tryPart("permissions", nameIn(user, tenant), readThenWrite(store))) && keptIds.length === 0
   })
 
 /** Answers the users whose rules could not be stored, by `nameKey`. */
@@ -104,8 +112,10 @@ const putUser = (tenant: string, user: User, shared: string | undefined) =>
     const passwordHash = isUnchanged ? known?.passwordHash : (shared ?? (yield* passwordHashOf(user)))
     const { role, scram, scram512 } = known ?? {}
     const isSame = passwordHash !== undefined && passwordHash === known?.passwordHash
-    yield* submit({
+    yield* (yield* Controller).submit({
       _tag: "PutUser",
+      ...(yield* stamp),
+      preconditions: [sameUser(tenant, user.name, known)],
       tenant,
       name: user.name,
       superuser: isAdministrator(user),
@@ -115,7 +125,7 @@ const putUser = (tenant: string, user: User, shared: string | undefined) =>
       ...(role === undefined ? {} : { role })
     })
     return passwordHash
-  })
+  }).pipe(readThenWrite)
 
 const importLimits = ({ limits, name }: User, report: Report) =>
   Effect.gen(function* () {

@@ -68,7 +68,7 @@ const putHost = (request: ViewRequest) =>
     const answer = yield* put(request.tenants, request.call("PUT", pathOf(host), { defaultQueueType }))
     const known = yield* host.get<AmqpLabels>("/amqp-labels")
     const wished = { ...known, ...labels }
-    if (JSON.stringify(wished) !== JSON.stringify(known)) yield* host.call("PUT", "/amqp-labels", wished)
+    if (JSON.stringify(wished) !== JSON.stringify(known)) yield* host.call("PATCH", "/amqp-labels", labels)
     return answer
   })
 

@@ -3,6 +3,7 @@
  *
  * A client only ever changes its own tenant. Settings of the broker hold for all tenants, so they need what the admin API needs.
  */
+import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -43,6 +44,11 @@ export interface AuditedChange {
   readonly detail?: string
 }
 
+export interface Change {
+  readonly command: Unstamped<MetadataCommand>
+  readonly audited: AuditedChange
+}
+
 export interface AdministrationService {
   image(): Image
   /** With all that was answered anywhere before; this node's image where the cluster cannot be asked. */
@@ -53,6 +59,8 @@ export interface AdministrationService {
   mayAdministerTenant(client: Client, operation?: ClusterOperation): boolean
   mayAdministerCluster(client: Client): boolean
   submit(call: Call, command: Unstamped<MetadataCommand>, audited: AuditedChange): Effect.Effect<Outcome>
+  /** For commands that depend on the image. `decide` runs again if a precondition of its command no longer holds. */
+  update(call: Call, decide: (image: Image) => Change | Outcome): Effect.Effect<Outcome>
 }
 
 export class Administration extends Context.Tag("@effectmq/kafka/Administration")<Administration, AdministrationService>() {}
@@ -72,6 +80,17 @@ export const layer = (
       const controller = yield* Controller
       const audit = yield* Audit
       const hasRole = ({ principal }: Client) => adminRoleOf(metadata.image(), principal, Date.now()) === "administrator"
+      const carryOut = ({ client, session }: Call, { audited, command }: Change) =>
+        Effect.flatMap(stamp, (stamped) => controller.submit({ ...command, ...stamped } as MetadataCommand)).pipe(
+          Effect.map(() => {
+            const { tenant, user = "anonymous" } = client.principal
+            audit.record({ kind: "admin-change", tenant, by: `${user} (Kafka, ${session.connection.remoteAddress})`, ...audited })
+            return succeeded
+          }),
+          // A change that is made is audited, also if its client leaves.
+          Effect.uninterruptible
+        )
+      const refusalAsOutcome = Effect.catchAll((error: MetadataError) => Effect.succeed(failed(codeOf(error), error.message)))
       return {
         image: () => metadata.image(),
         freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),
@@ -83,24 +102,12 @@ export const layer = (
         // A manager that is no superuser: the broker has no users yet.
         mayAdministerCluster: (client) =>
           hasRole(client) || (client.principal.user === undefined && !client.principal.superuser && client.isManager()),
-        submit: ({ client, session }, command, audited) =>
-          Effect.flatMap(stamp, (stamped) => controller.submit({ ...command, ...stamped } as MetadataCommand)).pipe(
-            Effect.match({
-              onFailure: (error) => failed(codeOf(error), error.message),
-              onSuccess: () => {
-                const { tenant, user = "anonymous" } = client.principal
-                audit.record({
-                  kind: "admin-change",
-                  tenant,
-                  by: `${user} (Kafka, ${session.connection.remoteAddress})`,
-                  ...audited
-                })
-                return succeeded
-              }
-            }),
-            // A change that is made is audited, also if its client leaves.
-            Effect.uninterruptible
-          )
+        submit: (call, command, audited) => refusalAsOutcome(carryOut(call, { command, audited })),
+        update: (call, decide) =>
+          Effect.suspend(() => {
+            const decided = decide(metadata.image())
+            return "errorCode" in decided ? Effect.succeed(decided) : carryOut(call, decided)
+          }).pipe(retryOnConflict, refusalAsOutcome, Effect.provideService(Metadata, metadata))
       }
     })
   )

@@ -1,6 +1,7 @@
 /**
  * Shows and changes the configs of groups and brokers, for the APIs that also do so for topics.
  */
+import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Call } from "../../Api.js"
@@ -132,15 +133,21 @@ export const resourceConfigs = Effect.gen(function* () {
       if (text !== null && value === undefined) return invalid(`${configName} cannot be ${text}`)
       const verdict = judgeSetting(stored, key, value)
       if (Either.isLeft(verdict)) return invalid(`${configName}: ${verdict.left}`)
-      if (value === undefined) {
-        stored.delete(key)
-        steps.push(admin.submit(call, { _tag: "UnsetConfig", key }, { change: "config-unset", target: key }))
-      } else {
-        stored.set(key, value)
-        steps.push(
-          admin.submit(call, { _tag: "SetConfig", key, value }, { change: "config-set", target: key, detail: String(value) })
-        )
-      }
+      if (value === undefined) stored.delete(key)
+      else stored.set(key, value)
+      // The value is judged again when its turn comes, because another request may have changed a setting that conflicts with it.
+      const step = admin.update(call, (image) => {
+        const now = judgeSetting(new Map(image.configByKey), key, value)
+        if (Either.isLeft(now)) return invalid(`${configName}: ${now.left}`)
+        const preconditions = [sameConfig(image)]
+        return value === undefined
+          ? { command: { _tag: "UnsetConfig", key, preconditions }, audited: { change: "config-unset", target: key } }
+          : {
+              command: { _tag: "SetConfig", key, value, preconditions },
+              audited: { change: "config-set", target: key, detail: String(value) }
+            }
+      })
+      steps.push(step)
     }
     if (validateOnly) return succeeded
     return Effect.reduceWhile(steps, succeeded, { while: (outcome) => outcome === succeeded, body: (_, step) => step })
