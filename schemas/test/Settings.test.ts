@@ -54,6 +54,32 @@ describe("precedence", () => {
     expect(settings["node.name"]).toBe("effectmq")
   })
 
+  it.each([
+    "auth.defaultAcl",
+    "auth.required",
+    "auth.ldap.userFilter",
+    "auth.token.audience",
+    "admin.token",
+    "audit.enabled",
+    "cluster.secret",
+    "cluster.tls.certFile",
+    "encryption.keyFile",
+    "kafka.tls.clientCertificate",
+    "mqtt.tls.crlFile",
+    "mqtt.tcp.enabled",
+    "amqp.tcp.host",
+    "rocketmq.tenant",
+    "storage.s3.secretAccessKey"
+  ])("refuses an empty %s in every source", (key) => {
+    const inputs: ReadonlyArray<SettingsInput> = [
+      ...[null, "", " "].map((value) => ({ file: { path: "c", content: { [key]: value } } })),
+      { environment: { [environmentNameOf(key)]: "" } },
+      { flags: [`${key}=`] },
+      { flags: [`${key}= `] }
+    ]
+    for (const input of inputs) expect(problemsOf(input), JSON.stringify(input)).toMatchObject([{ key }])
+  })
+
   it("takes lists and objects as JSON, lists of texts also with commas", () => {
     const rule = { action: "publish", source: "x/#", regex: "^x/(.+)$", dest: "y/$1" }
     const { settings } = settingsOf({

@@ -2,12 +2,17 @@
  * `/connections`: the clients that are connected now, of the protocols that list theirs.
  */
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
-import type { ConnectionProtocol, ConnectionSummary } from "@effectmq/schemas/admin/Connections"
+import {
+  CloseConnectionBody,
+  closeReasonBytesMax,
+  type ConnectionProtocol,
+  type ConnectionSummary
+} from "@effectmq/schemas/admin/Connections"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "./ServerSettings.js"
-import { audited, badRequest, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
+import { audited, badRequest, body, done, knownTenant, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
 import { ServedProtocols } from "./Protocol.js"
 import { firstOf } from "./NamePages.js"
 import { ConnectionsQuery } from "./Queries.js"
@@ -43,9 +48,12 @@ const listConnections = Effect.gen(function* () {
   const { contains = "", limit, protocol, tenant: tenantId } = yield* query(ConnectionsQuery)
   yield* knownTenant(tenantId)
   // Another node may serve what this one does not.
-  const known = new Set<string>([...listenerProtocols, ...(yield* ServedProtocols).keys()])
-  if (protocol !== undefined && !known.has(protocol))
-    return yield* badRequest(`protocol: expected one of ${[...known].join(", ")}`)
+  const served = [...(yield* ServedProtocols)].flatMap(([name, { clients }]) => (clients === undefined ? [] : [name]))
+  const known = new Set<string>([...listenerProtocols, ...served])
+  if (protocol !== undefined && !known.has(protocol) && !(yield* ServedProtocols).has(protocol)) {
+    const names = [...known].filter((name) => name !== "mqtt").join(", ")
+    return yield* badRequest(`protocol: expected one of ${names}; MQTT clients are listed under /sessions`)
+  }
   const connected = yield* connectedTo(tenantId)
   const sought = contains.toLowerCase()
   const isWanted = (one: Connected) =>
@@ -54,15 +62,22 @@ const listConnections = Effect.gen(function* () {
   return ok({ connections: items.map(summaryOf), more })
 })
 
+/** Closes the connection, with the reason in the request's body. */
+export const closeConnection = (tenantId: string, client: ConnectedClient) =>
+  Effect.gen(function* () {
+    const { reason: given = "" } = yield* body(CloseConnectionBody)
+    const reason = given.slice(0, new TextEncoder().encodeInto(given, new Uint8Array(closeReasonBytesMax)).read) || undefined
+    client.end(reason)
+    yield* audited(tenantId, "connection-end", client.clientId, reason)
+    return done
+  })
+
 const endConnection = Effect.gen(function* () {
   const tenantId = yield* tenant
   const id = yield* pathPart("id")
   const connected = yield* connectedTo(tenantId)
   for (const one of connected()) {
-    if (one.id !== id) continue
-    one.client.end()
-    yield* audited(tenantId, "connection-end", one.client.clientId)
-    return done
+    if (one.id === id) return yield* closeConnection(tenantId, one.client)
   }
   return yield* Effect.fail(notFound(`there is no connection ${id}`))
 })

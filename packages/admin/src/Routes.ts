@@ -11,7 +11,7 @@ import * as Bans from "@effectmq/schemas/admin/Bans"
 import { ChangeList } from "@effectmq/schemas/admin/Changes"
 import * as Cluster from "@effectmq/schemas/admin/Cluster"
 import * as Config from "@effectmq/schemas/admin/Config"
-import { ConnectionList } from "@effectmq/schemas/admin/Connections"
+import { CloseConnectionBody, ConnectionList } from "@effectmq/schemas/admin/Connections"
 import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import * as History from "@effectmq/schemas/admin/History"
 import * as Logins from "@effectmq/schemas/admin/Logins"
@@ -196,7 +196,7 @@ export const routes: Routes = {
     query: Queries.ConnectionsQuery,
     answer: ConnectionList
   }),
-  "DELETE /connections/:id": operator("Closes a connection", { query }),
+  "DELETE /connections/:id": operator("Closes a connection", { query, body: CloseConnectionBody }),
   "GET /client-errors": viewer("Recent client errors", {
     query: Queries.ClientErrorsQuery,
     answer: Sessions.ClientErrorList

@@ -282,7 +282,7 @@ const make = (given: AmqpServerOptions) =>
       for (const connection of connections) {
         const { clientId, opened, output, sinceMs, username } = connection
         if (opened === undefined || tenantOfHost(opened.host.name, defaultTenant) !== tenant) continue
-        const end = () => connection.endByOperator()
+        const end = (reason?: string) => connection.endByOperator(reason)
         yield {
           id: output.id,
           identity: connection,

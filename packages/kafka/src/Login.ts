@@ -159,6 +159,7 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
           groups: tenantGroups,
           coordinates: (groupId) => tenantGroups.has(groupId),
           isManager: () => isSuperuser(principal) || authenticator.open(),
+          isAnonymousOnly: () => authenticator.isAnonymousOnly?.() === true,
           auditDenial: denialsOf(session, principal)
         }
         budgetOf(session.connection).tenant = principal.tenant

@@ -37,6 +37,8 @@ export interface Client {
   coordinates(groupId: string): boolean
   /** Whether it may change and delete topics and groups. */
   isManager(): boolean
+  /** Whether the broker has only anonymous clients. See `AuthenticatorService.isAnonymousOnly`. */
+  isAnonymousOnly?(): boolean
   /** Audits a request that is refused because it is for superusers and administrators. What rules refuse, `permissions` audit. */
   readonly auditDenial?: ((api: string, target?: string) => void) | undefined
 }

@@ -16,6 +16,6 @@ export interface ConnectedClient {
   readonly sinceMs: number
   /** What it has recently read and written. */
   readonly usedRights?: (() => Iterable<UsedRight>) | undefined
-  /** Ends the connection in the protocol's way. The client may come back. */
-  end(): void
+  /** Ends the connection in the protocol's way. The client may come back. It is told `reason` if its protocol can carry one. */
+  end(reason?: string): void
 }

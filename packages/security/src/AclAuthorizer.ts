@@ -177,6 +177,11 @@ class AclPermissions implements Permissions {
     return this.grantsByAction("publish") || aclGrantsSomeWrite(this.rules)
   }
 
+  allowsByDefault(): boolean {
+    this.follow()
+    return this.allowedByDefault
+  }
+
   limitsKeys(): boolean {
     this.follow()
     return this.keyRules !== undefined
@@ -190,6 +195,7 @@ class AclPermissions implements Permissions {
       operation: (operation, name) => superuser || judgeOperation(rules, operation, name),
       grantsByAction: (action, topic) => this.grantsByAction(action, topic),
       writesSomeTopic: () => this.writesSomeTopic(),
+      allowsByDefault: () => this.allowsByDefault(),
       name: (action, name) => superuser || judgeName(rules, action, name, this.allowedByDefault).allowed,
       deniesTopic: (action, topic) => !superuser && !judgeOtherSide(rules, "topic", action, topic).allowed,
       deniesName: (action, name) => !superuser && !judgeOtherSide(rules, "name", action, name).allowed,

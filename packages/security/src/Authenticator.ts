@@ -93,6 +93,11 @@ export interface AuthenticatorService {
   /** True if no authentication is configured. The broker then listens only on the loopback interface. */
   readonly open: () => boolean
   /**
+   * True if anonymous clients are accepted and no client can log in, because there are no users and no other logins. Unlike an open broker,
+   * such a broker can be reached from other machines. Absent: false.
+   */
+  readonly isAnonymousOnly?: () => boolean
+  /**
    * Whether the login of this principal is still valid. For a principal from another authenticator, it checks only that the user exists.
    * Without this member, a login lasts as long as its connection.
    */

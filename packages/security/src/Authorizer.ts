@@ -30,7 +30,15 @@ export interface Permissions {
    */
   readonly quietly?: Pick<
     Permissions,
-    "publish" | "subscribe" | "name" | "deniesName" | "deniesTopic" | "operation" | "grantsByAction" | "writesSomeTopic"
+    | "publish"
+    | "subscribe"
+    | "name"
+    | "deniesName"
+    | "deniesTopic"
+    | "operation"
+    | "grantsByAction"
+    | "writesSomeTopic"
+    | "allowsByDefault"
   >
   /**
    * Checks an exchange or a queue by its name. `publish` means writing to it, and `subscribe` means reading from it. Without this
@@ -64,6 +72,8 @@ export interface Permissions {
   grantsByAction?(action: "publish" | "subscribe", topic?: string): boolean
   /** Whether there is a topic that the client may write. Absent: true. */
   writesSomeTopic?(): boolean
+  /** Whether the client may do what no rule decides. Absent: true. */
+  allowsByDefault?(): boolean
 }
 
 export const deniesTopic = (permissions: Permissions, action: "publish" | "subscribe", topic: string): boolean =>

@@ -54,6 +54,10 @@ export class RecordingPermissions implements Permissions {
     return this.inner.writesSomeTopic?.() ?? true
   }
 
+  allowsByDefault(): boolean {
+    return this.inner.allowsByDefault?.() ?? true
+  }
+
   limitsKeys(): boolean {
     return this.inner.limitsKeys?.() ?? this.inner.key !== undefined
   }

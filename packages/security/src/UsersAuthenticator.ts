@@ -117,7 +117,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       )
 
     const nobodyExists = () => metadata.image().usersByName.size === 0
-    let everConfigured = allowAnonymous || options.current.isRequired === true || useCertificates() || !nobodyExists()
+    let everConfigured = options.current.isRequired === true || useCertificates() || !nobodyExists()
     const stopListening = metadata.onChange((delta) => {
       if (delta.after.usersByName.size > 0) everConfigured = true
       for (const { passwordHash } of delta.users.removed.values())
@@ -136,7 +136,8 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
         stopFollowing()
       })
     )
-    const isOpen = () => !everConfigured && nobodyExists()
+    const hasNoLogins = () => !everConfigured && nobodyExists()
+    const isOpen = () => !allowAnonymous && hasNoLogins()
 
     const proofs = new WeakMap<Principal, LoginProof>()
     /** These hold only while their name is a user. */
@@ -323,6 +324,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
           })
         ),
       open: isOpen,
+      isAnonymousOnly: () => allowAnonymous && hasNoLogins(),
       recognizes: ({ certificateCommonName = "", tenant, username }) =>
         username === undefined ||
         (useCertificates() && certificateCommonName !== "") ||

@@ -21,3 +21,9 @@ export type ConnectionSummary = typeof ConnectionSummary.Type
 
 export const ConnectionList = Schema.Struct({ connections: Schema.Array(ConnectionSummary), more: Schema.Boolean })
 export type ConnectionList = typeof ConnectionList.Type
+
+/** In AMQP 1.0, the reason must fit into a frame of 512 bytes. */
+export const closeReasonBytesMax = 255
+
+/** The reason is sent to an AMQP client and recorded in the audit log. A longer one is cut to `closeReasonBytesMax` bytes. */
+export const CloseConnectionBody = Schema.Struct({ reason: Schema.optional(Schema.String) })

@@ -12,6 +12,7 @@ import { judge, valueOfText } from "./Key.js"
 import type { Key, KeyType } from "./Key.js"
 import { keys } from "./Keys.js"
 import { nearest } from "./Nearest.js"
+import { isSecurityKey } from "./SecurityKeys.js"
 import { contradictions } from "./Contradictions.js"
 import { otelSettings } from "./TracingKeys.js"
 
@@ -81,7 +82,7 @@ const fromFile = (path: string, content: unknown, problems: Array<ConfigProblem>
       const name = prefix === "" ? part : `${prefix}.${part}`
       if (keyNamed(name) !== undefined) {
         if (given.has(name)) problems.push({ key: name, source, value, expected: "the key only once", suggestion: undefined })
-        if (value !== null) given.set(name, { value, source })
+        if (value !== null || isSecurityKey(name)) given.set(name, { value, source })
       } else if (isRecord(value)) {
         walk(value, name)
       } else if (value !== null || !keyNames.some((known) => known.startsWith(`${name}.`))) {
@@ -141,6 +142,10 @@ const fromFlags = (flags: ReadonlyArray<string>, problems: Array<ConfigProblem>)
 /** Judges one value of one key, from wherever. */
 export const resolveOne = (name: KeyName, value: unknown, source: Source): Either.Either<unknown, ConfigProblem> => {
   const definition = keys[name] as Key<unknown>
+  if (isSecurityKey(name) && (value === null || (typeof value === "string" && value.trim() === ""))) {
+    const expected = `${definition.expected}; a security setting cannot be empty, so remove the key if you want its default`
+    return Either.left({ key: name, source, value, expected, suggestion: undefined })
+  }
   return Either.mapLeft(judge(definition, value), (where) => ({
     key: name,
     source,

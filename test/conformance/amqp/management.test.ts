@@ -264,13 +264,19 @@ describe.runIf(isFull)("the management API of several processes", { timeout: 200
       const connections = await Promise.all(
         cluster.nodeIds.map((id) => connect(`amqp://c:secret@127.0.0.1:${cluster.node(id).amqpPort}`))
       )
-      for (const connection of connections) connection.on("error", () => {})
+      const reasons: Array<string> = []
+      for (const connection of connections) connection.on("error", () => {}).on("close", (error) => reasons.push(String(error)))
       for (const [at, client] of clients.entries()) {
         expect((await client("GET", "nodes")).body).toMatchObject(clients.map(() => ({ running: true, mem_alarm: false })))
         await until(async () => (await client("GET", "connections")).body.length === 3 - at, "the connections that are left")
         const [{ name }] = (await client("GET", "connections")).body
-        expect((await client("DELETE", `connections/${encodeURIComponent(name)}`)).status).toBe(204)
+        // One node closes the connections of all nodes. The reason is UTF-8, and longer than a reply text can be.
+        const reason = Buffer.from(`Wartung für ${"ü".repeat(200)}`).toString("latin1")
+        const closer = managementClient(await managementPort(cluster.node(1)), undefined, { "x-reason": reason })
+        expect((await closer("DELETE", `connections/${encodeURIComponent(name)}`)).status).toBe(204)
       }
+      await until(() => reasons.length === 3, "all connections are closed")
+      for (const reason of reasons) expect(reason).toContain("CONNECTION_FORCED - Wartung für üü")
     } finally {
       await cluster.remove()
     }

@@ -1,9 +1,10 @@
 /**
  * `/amqp/details`: queues and exchanges with the policies that apply, and rates. `/amqp-connections`: connections, channels and consumers.
  */
+import { closeConnection } from "@effectmq/admin/ConnectionsResource"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { lookThrough, pageOf } from "@effectmq/admin/NamePages"
 import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import { changesOf, ratesOf } from "@effectmq/admin/Rates"
@@ -151,10 +152,7 @@ const endConnection = Effect.gen(function* () {
   const [tenantId, id] = [yield* tenant, yield* pathPart("id")]
   const { "node.id": nodeId } = yield* settings
   for (const client of yield* visibleClients(tenantId)) {
-    if (`amqp-${nodeId}-${client.id}` !== id) continue
-    client.end()
-    yield* audited(tenantId, "connection-end", client.clientId)
-    return done
+    if (`amqp-${nodeId}-${client.id}` === id) return yield* closeConnection(tenantId, client)
   }
   return yield* notFound(`there is no connection ${id}`)
 })

@@ -1,6 +1,7 @@
 /**
  * AMQP's part in the admin API.
  */
+import { CloseConnectionBody } from "@effectmq/schemas/admin/Connections"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { lookThrough } from "@effectmq/admin/NamePages"
 import type { Homes, ProtocolAdmin } from "@effectmq/admin/Protocol"
@@ -113,7 +114,7 @@ const routes: Routes = {
     query: AmqpDetailsResource.ConnectionDetailsQuery,
     answer: Schema.Array(Details.AmqpConnectionSummary)
   }),
-  "DELETE /amqp-connections/:id": operator("Closes one of them", { tag, query }),
+  "DELETE /amqp-connections/:id": operator("Closes one of them", { tag, query, body: CloseConnectionBody }),
   "GET /amqp-hosts": viewer("The caller's virtual hosts, with their limits", {
     tag,
     scope: "caller",

@@ -322,8 +322,8 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   /** Somebody who looks after the broker wants it; the client may come back. */
-  endByOperator(): void {
-    this.failConnection(new AmqpError("connectionForced", "closed by an operator"), undefined)
+  endByOperator(reason = "closed by an operator"): void {
+    this.failConnection(new AmqpError("connectionForced", reason), undefined)
   }
 
   refused(action: "configure" | "write" | "read", what: string): AmqpError {

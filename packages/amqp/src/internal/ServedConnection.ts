@@ -14,6 +14,6 @@ export interface ServedConnection extends HostConnection {
   followAlarm(): void
   followPacketTrace(): void
   reviewRights(): void
-  endByOperator(): void
+  endByOperator(reason?: string): void
   onShutdown(): void
 }

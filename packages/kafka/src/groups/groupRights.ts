@@ -4,7 +4,7 @@
  */
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { Client } from "../Session.js"
-import { describeRuling, quietly } from "../topics/rights.js"
+import { describeRuling, quietly, mayManage } from "../topics/rights.js"
 
 export const mayUseGroup = ({ permissions }: Client, groupId: string): boolean => permissions.subscribe(`$groups/${groupId}`)
 
@@ -34,7 +34,7 @@ export const groupOperations = (1 << 3) | (1 << 6) | (1 << 8)
 export const groupOperationsOf = (client: Client, groupId: string): number => {
   const looking = quietly(client)
   const may = (operation: GroupOperation, bit: number) => (mayDoWithGroup(looking, operation, groupId) ? 1 << bit : 0)
-  const mayAlter = client.isManager() || client.permissions.operation?.("alter-configs", `$groups/${groupId}`) === true
+  const mayAlter = mayManage(client, "alter-configs", `$groups/${groupId}`)
   return (
     (mayUseGroup(looking, groupId) ? 1 << 3 : 0) |
     may("delete", 6) |

@@ -5,12 +5,13 @@
  * - What is written to a bound topic reaches MQTT subscribers: each record needs the right to publish to its MQTT topic. Any other topic
  *   is written by who may publish to its name.
  * - The topic of an AMQP stream is closed to a client that a rule denies that queue.
- * - Topics are changed and deleted by superusers, and by everybody while nobody has configured any authentication.
+ * - Topics are changed and deleted by superusers, and by everybody while nobody has configured any authentication. If anonymous
+ *   clients are allowed explicitly and there are no logins, the ACL limits this.
  * - One of Kafka's ACLs grants its own operation and those that Kafka derives from it. Other rules and the default grant more: see `grantsByAction`.
  * - A rule for one of Kafka's operations goes before these. It can close a bound topic by its name, but not open it.
  */
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
-import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
+import { mayManageWithoutLogins, mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
@@ -68,8 +69,11 @@ export const mayAskCluster = (client: Client, operation: ClusterOperation): bool
 export const mayProduceIdempotently = (client: Client): boolean =>
   mayOnCluster(client, "idempotent-write") || !hasOnlyAcls(client) || client.permissions.writesSomeTopic?.() !== false
 
+/** `name` is that of a topic, or `$groups/<id>`. */
 export const mayManage = (client: Client, operation: "delete" | "alter" | "alter-configs", name: string): boolean =>
-  client.isManager() || client.permissions.operation?.(operation, name) === true
+  client.isManager() ||
+  (client.permissions.operation?.(operation, name) ??
+    (client.isAnonymousOnly?.() === true && mayManageWithoutLogins(client.permissions, name, client.topics.get(name))))
 
 export const mayRead = (client: Client, topic: Topic): boolean => mayReadTopic(client.permissions, topic)
 

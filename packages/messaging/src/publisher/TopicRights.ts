@@ -1,6 +1,7 @@
 /**
  * Who may read and write a stored topic: the same for Kafka clients, rules and connectors.
  */
+import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { deniesName, type Permissions } from "@effectmq/security/Authorizer"
 
@@ -24,3 +25,14 @@ export const mayWriteTopic = (permissions: Permissions, topic: Topic): boolean =
   (topic.mqttFilter !== undefined || permissions.publish(topic.name, false)) &&
   !isStreamDenied(permissions, "publish", topic) &&
   !isClosedByName(permissions, "write", topic)
+
+/**
+ * On a broker without logins there is no superuser, so an anonymous client may change and delete a topic or a group, unless the ACL keeps it
+ * from reading or writing there. `topic` is the topic of that name, if there is one.
+ */
+export const mayManageWithoutLogins = (given: Permissions, name: string, topic: Topic | undefined): boolean => {
+  if (isReservedTopic(name)) return false
+  const permissions = given.quietly ?? given
+  if (permissions.allowsByDefault?.() === false || !permissions.publish(name, false) || !permissions.subscribe(name)) return false
+  return topic === undefined || (mayReadTopic(permissions, topic) && mayWriteTopic(permissions, topic))
+}

@@ -1,10 +1,12 @@
 /**
  * The shared login as RocketMQ needs it. There is no handshake: every request is signed, and one connection may carry several clients.
  */
+import type { AuthenticatorService } from "@effectmq/security/Authenticator"
+import { mayManageWithoutLogins } from "@effectmq/messaging/publisher/TopicRights"
 import { createHmac, timingSafeEqual } from "node:crypto"
 import type { LocalMember, Members } from "../consumers/Members.js"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { userOf } from "@effectmq/metadata/core/Image"
+import { topicOf, userOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import type { Connection } from "@effectmq/network/Connection"
@@ -133,19 +135,24 @@ export class Clients {
     readonly members: Members,
     readonly metadata: MetadataService,
     readonly listenerTenant: string,
-    /** True while no authentication is configured. */
-    private readonly isOpen: () => boolean
+    private readonly authenticator: Pick<AuthenticatorService, "open" | "isAnonymousOnly">
   ) {}
 
   /** A superuser loses that right at once, and not only with its next login. */
   isManager({ login, tenant, user }: Client): boolean {
     const isStillSuperuser = user === undefined || userOf(this.metadata.image(), tenant, user)?.superuser !== false
-    return (login.subject.principal.superuser && isStillSuperuser) || this.isOpen()
+    return (login.subject.principal.superuser && isStillSuperuser) || this.authenticator.open()
   }
 
   /** As for Kafka's admin requests: a superuser may, and a user that a rule allows this operation. */
   checkManages(client: Client, operation: AclOperation, target: string): void {
-    if (this.isManager(client) || client.permissions.operation?.(operation, target) === true) return
+    const { permissions, tenant } = client
+    const isAllowed =
+      permissions.operation?.(operation, target) ??
+      (target !== "$cluster" &&
+        this.authenticator.isAnonymousOnly?.() === true &&
+        mayManageWithoutLogins(permissions, target, topicOf(this.metadata.image(), tenant, target)))
+    if (isAllowed || this.isManager(client)) return
     refuse("denied", `only superusers may do this, and users that a rule allows to ${operation} ${target}`)
   }
 

@@ -100,9 +100,7 @@ const makeBroker = (settings: Live<Settings>) =>
     const rules = groupRules({ metadata, rights: ports, recordRules, settings, topics, writers, deadLetters })
     const consumers = yield* makeConsumers(rules, writers)
     const members = yield* makeMembers(settings.current["node.id"], consumers)
-    const clients = new Clients(new Login(ports), members, metadata, settings.current["rocketmq.tenant"], () =>
-      ports.authenticator.open()
-    )
+    const clients = new Clients(new Login(ports), members, metadata, settings.current["rocketmq.tenant"], ports.authenticator)
     const stop = clients.login.onChange(({ tenant, user }) => clients.review(tenant, user))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const sender = new Sender({ writers, consumers, pipeline: yield* makePipeline, received, recordRules, run: runFork })

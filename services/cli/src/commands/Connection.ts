@@ -1,5 +1,5 @@
 /**
- * `effectmq connection`: the clients of Kafka and AMQP that are connected.
+ * `effectmq connection`: the connected clients of Kafka, AMQP and RocketMQ.
  */
 import process from "node:process"
 import * as Command from "@effect/cli/Command"
@@ -36,6 +36,6 @@ const closeConnection = Command.make("close", { id, ...adminOptions }, (options)
 ).pipe(Command.withDescription("close a connection; the client may reconnect"))
 
 export const connection = Command.make("connection").pipe(
-  Command.withDescription("manage Kafka and AMQP connections"),
+  Command.withDescription("manage Kafka, AMQP and RocketMQ connections"),
   Command.withSubcommands([listConnections, closeConnection])
 )

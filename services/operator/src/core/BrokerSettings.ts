@@ -1,6 +1,7 @@
 /**
  * The broker's settings as a cluster's spec gives them, and the listeners that follow from them. Pods and Services take their ports from here.
  */
+import { isSecurityKey } from "@effectmq/schemas/config/SecurityKeys"
 import { judge, valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, type KeyName, keyNamed } from "@effectmq/schemas/config/Settings"
 import * as Either from "effect/Either"
@@ -18,7 +19,8 @@ export const configEntries = (config: ClusterSpec["config"] = {}, prefix = ""): 
     .toSorted()
     .flatMap((part) => {
       const [key, value] = [prefix + part, config[part]]
-      if (value === null) return []
+      // An empty security setting is passed on, so that the check of the settings refuses it.
+      if (value === null) return keyNamed(key) !== undefined && isSecurityKey(key) ? [[key, ""] as const] : []
       if (isRecord(value) && keyNamed(key) === undefined) return configEntries(value, `${key}.`)
       return [[key, typeof value === "string" ? value : JSON.stringify(value)] as const]
     })

@@ -250,8 +250,8 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     this.failConnection(connectionError("amqp:connection:forced", "the broker is shutting down"))
   }
 
-  endByOperator(): void {
-    this.failConnection(connectionError("amqp:connection:forced", "closed by an operator"))
+  endByOperator(reason = "closed by an operator"): void {
+    this.failConnection(connectionError("amqp:connection:forced", reason))
   }
 
   onClose(): void {

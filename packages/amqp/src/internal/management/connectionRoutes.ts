@@ -1,4 +1,6 @@
 /** `/api/connections`, `/api/channels` and `/api/consumers`, of all nodes. */
+import { isUtf8 } from "node:buffer"
+import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { notFound } from "@effectmq/admin/AdminRequest"
 import type { AmqpChannelSummary, AmqpConnectionSummary } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
@@ -113,9 +115,17 @@ const named = (request: ViewRequest) => Effect.flatMap(request.ofHosts(connected
 const ofUser = (request: ViewRequest) =>
   Effect.map(request.ofHosts(connectedTo), (all) => all.filter(({ user }) => user === request.part("user")))
 
-/** Nodes of release 0.6.0 have only the first path, and it needs a role. */
+/** Node reads the bytes of a header as Latin-1, and most clients send UTF-8. */
+const reasonOfRequest = Effect.map(HttpServerRequest, ({ headers: { "x-reason": reason = "" } }) => {
+  const bytes = Buffer.from(reason, "latin1")
+  return isUtf8(bytes) ? bytes.toString() : reason
+})
+
+/** Nodes of release 0.6.0 have only the first path, and it needs a role. Nodes before 0.7.1 ignore the body. */
 const close = ({ caller }: ViewRequest, { host, id }: Connected) =>
-  host.call("DELETE", `/${caller.tag === undefined ? "connections" : "amqp-connections"}/${escaped(id)}`)
+  Effect.flatMap(reasonOfRequest, (reason) =>
+    host.call("DELETE", `/${caller.tag === undefined ? "connections" : "amqp-connections"}/${escaped(id)}`, { reason })
+  )
 
 export const connectionRoutes: ViewRoutes = {
   "GET /connections": each(connectionOf),

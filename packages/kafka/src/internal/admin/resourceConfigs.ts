@@ -1,6 +1,7 @@
 /**
  * Shows and changes the configs of groups and brokers, for the APIs that also do so for topics.
  */
+import { mayManage } from "../../topics/rights.js"
 import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -82,7 +83,7 @@ export const resourceConfigs = Effect.gen(function* () {
 
   const alterGroup = (name: string, changes: Changes, validateOnly: boolean, call: Call): Effect.Effect<Outcome> | Outcome => {
     const { client } = call
-    if (!admin.mayAdministerTenant(client) && client.permissions.operation?.("alter-configs", `$groups/${name}`) !== true) {
+    if (!admin.mayAdministerTenant(client) && !mayManage(client, "alter-configs", `$groups/${name}`)) {
       return groupDenied
     }
     if (name === "") return failed(ErrorCode.invalidRequest, "the group has no name")
