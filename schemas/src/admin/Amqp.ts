@@ -68,6 +68,10 @@ export const AmqpPolicyList = Schema.Array(AmqpPolicySummary)
 /** What an import did: how many of each kind, and what cannot act here, each with its reason. */
 export const AmqpImportReport = Schema.Struct({
   imported: Schema.Record({ key: Schema.String, value: Schema.Number }),
-  skipped: Schema.Array(Schema.String)
+  skipped: Schema.Array(Schema.String),
+  /** The lines of `skipped` about entries that were imported, but do not act as they did in RabbitMQ. Absent if there are none. */
+  warnings: Schema.optional(Schema.Array(Schema.String)),
+  /** The lines of `skipped` about entries that the broker tried to import, and could not. Absent if there are none. */
+  failed: Schema.optional(Schema.Array(Schema.String))
 })
 export type AmqpImportReport = typeof AmqpImportReport.Type

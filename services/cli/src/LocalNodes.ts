@@ -13,6 +13,8 @@ import { createInterface } from "node:readline"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import type { CliFailure } from "./CliFailure.js"
+import { endings, setEnding } from "./internal/runProcess.js"
+import { stopChildren } from "./internal/stopChildren.js"
 import { failed } from "./CliFailure.js"
 
 export interface LocalNode {
@@ -118,17 +120,6 @@ const printed = (node: LocalNode, child: ChildProcess) => {
 /** How long the nodes may take to stop. */
 const stopTimeoutMs = 15_000
 
-const stopped = (child: ChildProcess): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
-    if (child.exitCode !== null || child.signalCode !== null) return resume(Effect.void)
-    const timer = setTimeout(() => child.kill("SIGKILL"), stopTimeoutMs)
-    child.once("exit", () => {
-      clearTimeout(timer)
-      resume(Effect.void)
-    })
-    child.kill("SIGTERM")
-  })
-
 const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: LocalNodes) =>
   Effect.acquireRelease(
     Effect.sync(() => {
@@ -141,7 +132,7 @@ const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: Loca
       printed(node, child)
       return child
     }),
-    stopped
+    (child) => stopChildren([[`node ${node.nodeId}`, child]], stopTimeoutMs)
   )
 
 /** Fails when it ends by itself; succeeds, and says so, when it was killed. */
@@ -163,6 +154,7 @@ const ended = (node: LocalNode, child: ChildProcess): Effect.Effect<void, CliFai
 export const runLocalNodes = (entry: string, local: LocalNodes): Effect.Effect<never, CliFailure> =>
   Effect.scoped(
     Effect.gen(function* () {
+      yield* setEnding(endings.serving)
       const children = yield* Effect.forEach(
         local.nodes,
         (node) => Effect.map(started(entry, node, local), (child) => [node, child] as const),

@@ -12,6 +12,7 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { incompleteBackup, printWarnings } from "./backupProblems.js"
 import { type CliFailure, failed, usage } from "./CliFailure.js"
+import { endings, setEnding } from "./internal/runProcess.js"
 import type { NodeArchive } from "./internal/backupArchives.js"
 import { replaceMetadata } from "./internal/directoryBackup.js"
 import { done, list } from "./Output.js"
@@ -89,7 +90,10 @@ export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs,
     // The first backup shows whether the command is right. A later failure does not end the schedule.
     yield* once
     const later = Effect.catchAll(once, ({ message }) => Effect.sync(() => process.stderr.write(`effectmq: ${message}\n`)))
-    yield* Effect.schedule(later, Schedule.fixed(everyMs))
+    // A stop is a success only between two backups.
+    const wait = setEnding(endings.scheduled)
+    yield* wait
+    yield* Effect.schedule(Effect.all([setEnding(endings.finite), later, wait]), Schedule.fixed(everyMs))
   }).pipe(Effect.scoped)
 
 /** All nodes of a cluster must restore the same backup, so only that of a single node is chosen without its name. */

@@ -14,6 +14,7 @@ import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
+import { stopChildren } from "./internal/stopChildren.js"
 import { portClaims } from "./PortClaims.js"
 import { restoredMessage } from "./ProcessMessages.js"
 import { closeStrandedSockets } from "./StrandedSockets.js"
@@ -41,19 +42,6 @@ const againMs = 1_000
 const startMsMax = 20_000
 /** How long they may take to stop. */
 const stopMsMax = 30_000
-
-const hasEnded = ({ process: child }: Worker): boolean => child.exitCode !== null || child.signalCode !== null
-
-const stopped = (worker: Worker): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
-    if (hasEnded(worker)) return resume(Effect.void)
-    const timer = setTimeout(() => worker.process.kill("SIGKILL"), stopMsMax)
-    worker.once("exit", () => {
-      clearTimeout(timer)
-      resume(Effect.void)
-    })
-    worker.process.kill("SIGTERM")
-  })
 
 /** Runs them until it is interrupted, or one of them cannot start. */
 export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
@@ -87,7 +75,12 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
           process.off("SIGHUP", passOn)
         }).pipe(
           Effect.zipRight(
-            Effect.suspend(() => Effect.forEach([...workers.values()], stopped, { concurrency: "unbounded", discard: true }))
+            Effect.suspend(() =>
+              stopChildren(
+                Array.from(workers, ([index, worker]) => [`process ${index}`, worker.process]),
+                stopMsMax
+              )
+            )
           )
         )
     )

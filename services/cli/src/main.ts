@@ -4,37 +4,18 @@
 import process from "node:process"
 import { version } from "@effectmq/server/Version"
 import * as Command from "@effect/cli/Command"
-import * as ValidationError from "@effect/cli/ValidationError"
 import * as NodeContext from "@effect/platform-node/NodeContext"
-import * as Cause from "effect/Cause"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
-import * as Option from "effect/Option"
 import * as Completion from "./Completion.js"
-import { CliFailure, exitCodes, usage } from "./CliFailure.js"
+import { usage } from "./CliFailure.js"
 import { commandTree, findCommand } from "./CommandTree.js"
 import { effectmq } from "./Effectmq.js"
 import * as Help from "./Help.js"
+import { runProcess } from "./internal/runProcess.js"
 import { fromMosquittoOptions, takesText } from "./MosquittoOptions.js"
-import { line, printable } from "./Output.js"
+import { line } from "./Output.js"
 import { unknownCommand, usageError } from "./UsageErrors.js"
-
-const exitCodeOf = (exit: Exit.Exit<unknown, unknown>): number => {
-  if (Exit.isSuccess(exit) || Cause.isInterruptedOnly(exit.cause)) return 0
-  const failure = Cause.failureOption(exit.cause)
-  if (Option.isSome(failure)) {
-    // The command's own parser has said already what is wrong.
-    if (ValidationError.isValidationError(failure.value)) return exitCodes.usage
-    if (failure.value instanceof CliFailure) {
-      process.stderr.write(`effectmq: ${printable(failure.value.message)}\n`)
-      return exitCodes[failure.value.kind]
-    }
-  }
-  process.stderr.write(`effectmq: ${Cause.pretty(exit.cause, { renderErrorCause: true })}\n`)
-  return exitCodes.failed
-}
 
 const given = process.argv.slice(2)
 const tree = commandTree(effectmq)
@@ -70,37 +51,4 @@ const command = Effect.gen(function* () {
   )
 })
 
-const fiber = Effect.runFork(Effect.provide(command, NodeContext.layer))
-
-// Whoever reads our output may have had enough, as `head` does.
-process.stdout.on("error", (error: Error & { readonly code?: string }) => {
-  if (error.code === "EPIPE") process.exit(0)
-  throw error
-})
-
-// One Ctrl-C can arrive twice: from the terminal, and from npm, which passes it on.
-const sameSignalMs = 500
-
-let stoppingSinceMs: number | undefined
-const stop = () => {
-  const nowMs = performance.now()
-  if (stoppingSinceMs === undefined) {
-    stoppingSinceMs = nowMs
-    Effect.runFork(Fiber.interruptAsFork(fiber, fiber.id()))
-  } else if (nowMs - stoppingSinceMs > sameSignalMs) {
-    // The first signal asked, the second one does not wait.
-    process.exit(exitCodes.failed)
-  }
-}
-process.on("SIGINT", stop)
-process.on("SIGTERM", stop)
-// A broker reads its configuration again.
-if (commandName !== "start") process.on("SIGHUP", stop)
-
-fiber.addObserver((exit) => {
-  const code = exitCodeOf(exit)
-  if (stoppingSinceMs !== undefined || commandName === "start" || process.stdout.writableLength === 0) process.exit(code)
-  // A pipe takes 64 KiB at once, and `exit` would drop the rest. A signal ends the wait for its reader.
-  stoppingSinceMs = Number.NEGATIVE_INFINITY
-  process.stdout.write("", () => process.exit(code))
-})
+runProcess(Effect.provide(command, NodeContext.layer), { isBroker: commandName === "start" && !helpWanted })

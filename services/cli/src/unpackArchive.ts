@@ -52,7 +52,7 @@ export const unpack = (content: Stream.Stream<Uint8Array, CliFailure>, folder: s
           }
         }
       })
-    yield* content.pipe(Stream.runForEach(take), Effect.ensuring(Effect.ignore(closeFile)))
+    yield* content.pipe(Stream.runForEach(take), Effect.zipRight(closeFile), Effect.ensuring(Effect.ignore(closeFile)))
     // Its last file says what the others are.
     if (!isOver || last !== backupNames.contents) yield* Effect.fail(cutOff)
     return unpacked

@@ -124,6 +124,7 @@ describe("users", { timeout }, () => {
     await writeFile(file, `${alice}\nbob:plain\n`)
     const first = await broker.run(["user", "import", file])
     expect(first.stdout).toMatch(/^Users imported with their passwords: 1\..*\nNot imported: bob: .*\nThis is the first user/)
+    expect(first.code).toBe(1)
     expect((await broker.run(["user", "import", file])).stdout).toMatch(
       /with their passwords: 0\. Already present and unchanged: 1\./
     )

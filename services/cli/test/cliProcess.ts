@@ -8,7 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 
-const bin = fileURLToPath(new URL("../bin/effectmq.js", import.meta.url))
+export const bin = fileURLToPath(new URL("../bin/effectmq.js", import.meta.url))
 
 /** What the process inherits: nothing of ours. */
 const cleanEnvironment = (): NodeJS.ProcessEnv =>

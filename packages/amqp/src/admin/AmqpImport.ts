@@ -37,5 +37,5 @@ export const importDefinitions = Effect.gen(function* () {
   }
   for (const key of unread) report.list("key", key, "it is not supported")
   yield* audited(into, "amqp-definitions-import", String(Object.values(report.imported).reduce((sum, count) => sum + count, 0)))
-  return ok(Schema.encodeSync(AmqpImportReport)({ imported: report.imported, skipped: [...report.skipped] }))
+  return ok(Schema.encodeSync(AmqpImportReport)(report.summary))
 })

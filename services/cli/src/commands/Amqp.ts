@@ -259,10 +259,14 @@ const importDefinitions = Command.make(
         { method: "POST", path: ["amqp", "definitions"], body, answerMsMax: 600_000 },
         AmqpImportReport
       )
-      if (options.json) return yield* json(report)
+      const [warnings, failures] = [new Set(report.warnings), report.failed?.length ?? 0]
       const counts = Object.entries(report.imported).map(([kind, count]) => `${count} ${kind}`)
-      yield* line(counts.length === 0 ? "Nothing was imported." : `Imported: ${counts.join(", ")}.`)
-      for (const skipped of report.skipped) yield* line(`Not imported: ${skipped}`)
+      const lines = [
+        counts.length === 0 ? "Nothing was imported." : `Imported: ${counts.join(", ")}.`,
+        ...report.skipped.map((each) => `${warnings.has(each) ? "Warning" : "Not imported"}: ${each}`)
+      ]
+      yield* options.json ? json(report) : line(lines.join("\n"))
+      if (failures > 0) yield* Effect.fail(failed(`${failures} of the entries in ${options.file[0]} could not be imported`))
     })
 ).pipe(Command.withDescription("import users, virtual hosts, queues and other definitions from RabbitMQ"))
 

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call, update } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
+import { endings, setEnding } from "../internal/runProcess.js"
 import * as Flags from "../internal/Flags.js"
 import { line, record } from "../Output.js"
 import { textOf } from "../TextFile.js"
@@ -44,6 +45,7 @@ export const devices = Command.make(
         ...new Set([...options.names, ...lines.map((each) => each.trim()).filter((each) => each !== ""), ...numbered])
       ]
       if (names.length === 0) return yield* Effect.fail(usage("name the devices, or use --file or --count"))
+      yield* setEnding(endings.producing)
       let skipped = 0
       if (!options.json) yield* line("name,secret")
       for (let at = 0; at < names.length; at += namesPerCall) {

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { IPublishPacket } from "mqtt"
 import type { CliFailure } from "../CliFailure.js"
+import { endings, setEnding } from "../internal/runProcess.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { connect, mqttOptions, rejected } from "../MqttClient.js"
@@ -85,6 +86,7 @@ export const sub = Command.make(
       }
       const wanted = Option.getOrElse(options.count, () => Number.POSITIVE_INFINITY)
       if (!(wanted >= 1)) return yield* Effect.fail(usage(`--count ${wanted}: expected 1 or more`))
+      yield* setEnding(Option.isSome(options.count) ? endings.producing : endings.watching)
       const session = Option.isNone(options.sessionExpiry)
         ? {}
         : { clean: false, properties: { sessionExpiryInterval: options.sessionExpiry.value } }

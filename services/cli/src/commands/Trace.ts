@@ -11,6 +11,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { nodeOptions, receive } from "../AdminClient.js"
 import { failed, unreachable } from "../CliFailure.js"
+import { endings, setEnding } from "../internal/runProcess.js"
 import * as Flags from "../internal/Flags.js"
 import { line } from "../Output.js"
 import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
@@ -54,6 +55,7 @@ export const trace = Command.make(
   (options) =>
     Effect.gen(function* () {
       const { client, json, seconds } = options
+      yield* setEnding(endings.watching)
       const content = yield* receive(options, { path: ["trace"], query: { client, seconds } })
       let hasEnded = false
       yield* Stream.fromReadableStream(() => content, cutOff).pipe(

@@ -98,12 +98,16 @@ const importFile = Command.make(
       const before = yield* statusOf(options)
       const wish = { method: "POST", path: ["users", "import"], body: { mosquitto }, answerMsMax: 600_000 } as const
       const report = yield* call(options, wish, UserImportReport)
-      if (options.json) return yield* json(report)
       const { added, known, skipped } = report
-      yield* line(`Users imported with their passwords: ${added}. Already present and unchanged: ${known}.`)
-      for (const each of skipped) yield* line(`Not imported: ${each}`)
-      if (added > 0) yield* tellOfFirst(before)
+      if (options.json) yield* json(report)
+      else {
+        yield* line(`Users imported with their passwords: ${added}. Already present and unchanged: ${known}.`)
+        for (const each of skipped) yield* line(`Not imported: ${each}`)
+        if (added > 0) yield* tellOfFirst(before)
+      }
       if (added + known === 0) yield* Effect.fail(failed(`no user of ${options.file[0]} could be imported`))
+      if (skipped.length > 0)
+        yield* Effect.fail(failed(`${skipped.length} of the entries in ${options.file[0]} could not be imported`))
     })
 ).pipe(Command.withDescription("import users and passwords from Mosquitto"))
 

@@ -1,6 +1,7 @@
 /**
  * What the steps of an import share: the report that they write, and their way to the metadata.
  */
+import type { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
@@ -9,12 +10,39 @@ import { type AdminError, ofMetadata } from "@effectmq/admin/AdminRequest"
 /** The file of a single virtual host does not name it. */
 export type TenantOf = (vhost: string | undefined) => string
 
+const lineOf = (kind: string, name: string, why: string): string => `${kind} ${name}: ${why}`
+
 export class Report {
   readonly imported: Record<string, number> = {}
   readonly skipped = new Set<string>()
+  private readonly warnings = new Set<string>()
+  private readonly failed = new Set<string>()
 
+  /** For something that is left out because it is not supported. */
   list(kind: string, name: string, why: string): void {
-    this.skipped.add(`${kind} ${name}: ${why}`)
+    this.skipped.add(lineOf(kind, name, why))
+  }
+
+  /** For an entry that is imported, but acts differently here. */
+  warn(kind: string, name: string, why: string): void {
+    this.list(kind, name, why)
+    this.warnings.add(lineOf(kind, name, why))
+  }
+
+  /** For an entry that was refused or could not be stored. */
+  fail(kind: string, name: string, why: string): void {
+    this.list(kind, name, why)
+    this.failed.add(lineOf(kind, name, why))
+  }
+
+  get summary(): AmqpImportReport {
+    const { failed, imported, skipped, warnings } = this
+    return {
+      imported,
+      skipped: [...skipped],
+      ...(warnings.size > 0 && { warnings: [...warnings] }),
+      ...(failed.size > 0 && { failed: [...failed] })
+    }
   }
 
   /** Counts what works, and lists what does not. Answers whether it worked. */
@@ -31,7 +59,7 @@ export class Report {
     return Effect.match(effect, {
       onSuccess: () => true,
       onFailure: (error) => {
-        this.list(kind, name, error.message)
+        this.fail(kind, name, error.message)
         return false
       }
     })

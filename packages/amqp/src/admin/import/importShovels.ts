@@ -94,7 +94,7 @@ export const importShovels = (given: RabbitDefinitions, report: Report, tenantOf
       const put = putShovel(tenant, { tenant: tenantOf(vhost), name, value }, options, (was) => was ?? options.isPaused === true)
       const noted = Effect.map(put, (connector) => {
         if (connector.isPaused)
-          report.list(
+          report.warn(
             "shovels",
             shown,
             `it is paused; start it with: effectmq connector resume ${connector.name} --tenant ${tenant}`

@@ -75,7 +75,7 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
     })) {
       for (const policy of policies) {
         const { name, priority, vhost } = policy
-        const definition = yield* definitionOf(policy, (why) => report.list(kind, nameIn(name, vhost), why))
+        const definition = yield* definitionOf(policy, (why) => report.warn(kind, nameIn(name, vhost), why))
         // An empty policy still keeps those of lower priority away from its queues.
         if (definition.size === 0 && !policies.some((other) => other.vhost === vhost && other.priority < priority)) continue
         yield* make(kind, name, vhost, (host) => putPolicy(host, policy, definition, kind !== "policies"))

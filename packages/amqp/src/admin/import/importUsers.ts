@@ -14,18 +14,25 @@ import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { ownHashing, rabbitHash, verifyRabbitHash } from "@effectmq/security/core/RabbitHash"
 import { PasswordHash } from "@effectmq/security/PasswordHash"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { ManagementTag } from "@effectmq/schemas/metadata/AmqpLabels"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { hasPassword } from "@effectmq/admin/UsersResource"
 import { badRequest, readThenWrite } from "@effectmq/admin/AdminRequest"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { changeAccounts, ruleSteps } from "../../internal/admin/changeAccounts.js"
+import { roleOfTags } from "../../internal/management/userRoutes.js"
 import { changeLimits } from "../../internal/admin/HostsResource.js"
 import { permissionRules } from "./permissionRules.js"
 import { nameIn, type Report, type TenantOf } from "./Report.js"
 
+export const tagNotKept =
+  "is not kept by this import; to get its rights, import the file with POST /api/definitions of RabbitMQ's HTTP API"
+
 type User = typeof RabbitUser.Type
 
 const tagsOf = ({ tags }: User) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim())
+const givesRights = (tag: string): boolean => Schema.is(ManagementTag)(tag) || roleOfTags([tag]) !== null
 const isAdministrator = (user: User): boolean => tagsOf(user).includes("administrator")
 
 /** RabbitMQ lets `guest` with its first password in from its own machine only. Here it would be an administrator for everybody. */
@@ -48,7 +55,7 @@ export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit
     const metadata = yield* Metadata
     const refused = rules.filter((rule) => {
       const error = ruleError(metadata.image(), { tenant, ...rule })
-      if (error !== undefined) report.list("permissions", nameIn(rule.id, tenant), error.message)
+      if (error !== undefined) report.fail("permissions", nameIn(rule.id, tenant), error.message)
       return error !== undefined
     })
     const valid = rules.filter((rule) => !refused.includes(rule))
@@ -77,11 +84,11 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
       const { allowsAll, notes, rules } = permissionRules(permission, topics, [])
       if (!allowsAll && administrators.has(user))
         notes.push("wider here: an administrator is a superuser, and ACL rules do not apply to superusers")
-      for (const note of notes) report.list("permissions", nameIn(user, vhost), note)
+      for (const note of notes) report.warn("permissions", nameIn(user, vhost), note)
       const deniesTopics = rules.some(({ effect, names }) => effect === "deny" && names === undefined)
       if (deniesTopics && (tenantsById.get(tenant)?.aclDefault ?? usualDefault) === "allow") {
         const remedy = `effectmq acl default deny --tenant ${tenant}`
-        report.list("permissions", `in ${vhost}`, `wider here: topics that begin with $ are open to all users until '${remedy}'`)
+        report.warn("permissions", `in ${vhost}`, `wider here: topics that begin with $ are open to all users until '${remedy}'`)
       }
       if (yield* putRules(tenant, user, rules, report)) report.count("permissions")
       else unlimited.add(nameKey(tenant, user))
@@ -148,11 +155,15 @@ export const importUsers = (file: RabbitDefinitions, report: Report, tenantOf: T
     const unlimited = yield* importPermissions(given, report, tenantOf)
     for (const user of given.users) {
       const list = (why: string) => report.list("users", user.name, why)
-      for (const tag of tagsOf(user)) if (tag !== "" && tag !== "administrator") list(`the tag ${tag} gives no rights here`)
+      const warn = (why: string) => report.warn("users", user.name, why)
+      for (const tag of tagsOf(user)) {
+        if (tag !== "" && tag !== "administrator")
+          warn(`the tag ${tag} ${givesRights(tag) ? tagNotKept : "gives no rights here"}`)
+      }
       const tenants = new Set(given.permissions.filter((one) => one.user === user.name).map(({ vhost }) => tenantOf(vhost)))
       if (tenants.size === 0 && isAdministrator(user)) {
         tenants.add(tenantOf("/"))
-        list("wider here: an administrator without permissions is a superuser of the virtual host /")
+        warn("wider here: an administrator without permissions is a superuser of the virtual host /")
       }
       if (tenants.size === 0) list("it has permissions on no virtual host")
       let isImported = false

@@ -7,6 +7,7 @@ import { version } from "@effectmq/schemas/Version"
 import { exportedHash } from "@effectmq/security/core/RabbitHash"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { tagNotKept } from "../../admin/import/importUsers.js"
 import { definitionsLimits } from "../../admin/AmqpImport.js"
 import { bindingFields } from "./bindingRoutes.js"
 import { exchangesOf } from "./exchangeRoutes.js"
@@ -116,8 +117,11 @@ const imported = (request: ViewRequest) =>
       const wish = { password, passwordHash, hashingAlgorithm, tags, role: roleOfTags(tags) }
       yield* request.call("PUT", `${user}?keepPasswords=true`, wish)
     }
-    for (const line of report.skipped) yield* Effect.logWarning(`import of definitions: ${line}`)
-    const failed = report.skipped.filter((line) => /^(vhosts|exchanges|queues|bindings) /.test(line))
+    for (const line of report.skipped) {
+      // This route has just stored the tags.
+      if (!line.endsWith(tagNotKept)) yield* Effect.logWarning(`import of definitions: ${line}`)
+    }
+    const failed = report.failed ?? report.skipped.filter((line) => /^(vhosts|exchanges|queues|bindings) /.test(line))
     return failed.length === 0 ? done : yield* new AdminError({ status: 400, error: "BadRequest", message: failed.join("; ") })
   })
 

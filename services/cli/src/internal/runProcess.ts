@@ -1,0 +1,114 @@
+/**
+ * Runs a command as the whole process, and chooses the exit code. The code is 0 only if the command has finished its work.
+ */
+import { constants } from "node:os"
+import process from "node:process"
+import * as ValidationError from "@effect/cli/ValidationError"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import { CliFailure, exitCodes } from "../CliFailure.js"
+import { printable } from "../Output.js"
+
+/** How the running command may end. */
+export interface Ending {
+  /** The command runs until it is stopped, so a stop by a signal is a success. */
+  readonly isStopSuccess: boolean
+  /** What happens if the reader of standard output goes away, as `head` does. `continue`: the work is finished without its output. */
+  readonly withoutReader: "continue" | "succeed" | "fail"
+}
+
+export const endings = {
+  /** The default: a command whose work has an end. */
+  finite: { isStopSuccess: false, withoutReader: "continue" },
+  /** Its output is the result of its work, and cannot be printed again. */
+  producing: { isStopSuccess: false, withoutReader: "fail" },
+  /** It shows events for as long as somebody watches. */
+  watching: { isStopSuccess: true, withoutReader: "succeed" },
+  serving: { isStopSuccess: true, withoutReader: "fail" },
+  /** It waits for its next run. */
+  scheduled: { isStopSuccess: true, withoutReader: "continue" }
+} as const satisfies Record<string, Ending>
+
+let ending: Ending = endings.finite
+
+/** Applies from now on. */
+export const setEnding = (next: Ending): Effect.Effect<void> =>
+  Effect.sync(() => {
+    ending = next
+  })
+
+const complain = (message: string): void => void process.stderr.write(`effectmq: ${message}\n`)
+
+/** As shells report a process that a signal has ended. */
+const codeOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal]
+
+const codeOfFailure = (cause: Cause.Cause<unknown>): number => {
+  // A finalizer cannot fail, so it reports its failure as a defect.
+  const [first] = [...Cause.failures(cause), ...Cause.defects(cause)]
+  // The command's own parser has already said what is wrong.
+  if (ValidationError.isValidationError(first)) return exitCodes.usage
+  complain(first instanceof CliFailure ? printable(first.message) : Cause.pretty(cause, { renderErrorCause: true }))
+  return first instanceof CliFailure ? exitCodes[first.kind] : exitCodes.failed
+}
+
+/** One Ctrl-C can arrive twice: from the terminal, and from npm, which passes it on. */
+const sameSignalMs = 500
+
+/** A broker reads its configuration again on SIGHUP, and can be stopped successfully from the very beginning. */
+export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker }: { readonly isBroker: boolean }): void => {
+  // This is the code if the event loop runs empty while the command still waits for something.
+  process.exitCode = exitCodes.failed
+  if (isBroker) ending = endings.serving
+  let stopped: { readonly atMs: number; readonly code: number; readonly message: string | undefined } | undefined
+  /** The code that the command has ended with. Its output may still be on its way. */
+  let finalCode: number | undefined
+  /** Not 0 if output that matters was lost. */
+  let outputCode = 0
+
+  const fiber = Effect.runFork(command)
+  const stop = (code: number, message?: string) => {
+    stopped ??= { atMs: performance.now(), code, message }
+    Effect.runFork(Fiber.interruptAsFork(fiber, fiber.id()))
+  }
+
+  process.stdout.on("error", ({ code, message }: NodeJS.ErrnoException) => {
+    if (code === "EPIPE" && ending.withoutReader === "continue") return
+    if (code === "EPIPE" && ending.withoutReader === "succeed") return stop(0)
+    if (outputCode === 0) complain(`standard output cannot be written: ${message}`)
+    outputCode = code === "EPIPE" ? codeOfSignal("SIGPIPE") : exitCodes.failed
+    if (ending.withoutReader !== "continue") stop(outputCode)
+  })
+  // Nothing can be reported about standard error, and the command's work does not depend on it.
+  if (!isBroker) process.stderr.on("error", () => {})
+
+  const onSignal = (signal: NodeJS.Signals) => {
+    const code = codeOfSignal(signal)
+    if (finalCode !== undefined) process.exit(finalCode || code)
+    if (stopped === undefined)
+      return ending.isStopSuccess ? stop(0) : stop(code, `stopped by ${signal} before the command had finished`)
+    // The first signal asks for an orderly stop, and the second one does not wait for it.
+    if (performance.now() - stopped.atMs > sameSignalMs) process.exit(stopped.code || exitCodes.failed)
+  }
+  for (const signal of isBroker ? ["SIGINT", "SIGTERM"] : ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, onSignal)
+
+  const codeOf = (exit: Exit.Exit<unknown, unknown>): number => {
+    if (Exit.isSuccess(exit)) return 0
+    if (stopped === undefined || !Cause.isInterruptedOnly(exit.cause)) return codeOfFailure(exit.cause)
+    if (stopped.message !== undefined) complain(stopped.message)
+    return stopped.code
+  }
+
+  fiber.addObserver((exit) => {
+    const code = codeOf(exit)
+    const isPending = process.stdout.writableLength > 0
+    if (isBroker || (stopped !== undefined && (code !== 0 || ending.isStopSuccess))) process.exit(code || outputCode)
+    finalCode = code
+    // The error of the last write is reported in a later turn of the event loop.
+    const exitSoon = () => setImmediate(() => process.exit(code || outputCode))
+    // A pipe takes 64 KiB at once, and `exit` would drop the rest.
+    if (isPending) process.stdout.write("", exitSoon)
+    else exitSoon()
+  })
+}
