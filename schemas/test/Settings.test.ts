@@ -77,7 +77,7 @@ describe("precedence", () => {
       { flags: [`${key}=`] },
       { flags: [`${key}= `] }
     ]
-    for (const input of inputs) expect(problemsOf(input), JSON.stringify(input)).toMatchObject([{ key }])
+    for (const input of inputs) expect(problemsOf(input).problems, JSON.stringify(input)).toMatchObject([{ key }])
   })
 
   it("takes lists and objects as JSON, lists of texts also with commas", () => {

@@ -62,22 +62,25 @@ const listConnections = Effect.gen(function* () {
   return ok({ connections: items.map(summaryOf), more })
 })
 
-/** Closes the connection, with the reason in the request's body. */
-export const closeConnection = (tenantId: string, client: ConnectedClient) =>
-  Effect.gen(function* () {
-    const { reason: given = "" } = yield* body(CloseConnectionBody)
-    const reason = given.slice(0, new TextEncoder().encodeInto(given, new Uint8Array(closeReasonBytesMax)).read) || undefined
+/** The reason in the request's body. */
+export const closeReason = Effect.map(
+  body(CloseConnectionBody),
+  ({ reason = "" }) =>
+    reason.slice(0, new TextEncoder().encodeInto(reason, new Uint8Array(closeReasonBytesMax)).read) || undefined
+)
+
+export const closeConnection = (tenantId: string, client: ConnectedClient, reason: string | undefined) =>
+  Effect.suspend(() => {
     client.end(reason)
-    yield* audited(tenantId, "connection-end", client.clientId, reason)
-    return done
+    return Effect.as(audited(tenantId, "connection-end", client.clientId, reason), done)
   })
 
 const endConnection = Effect.gen(function* () {
   const tenantId = yield* tenant
-  const id = yield* pathPart("id")
+  const [id, reason] = [yield* pathPart("id"), yield* closeReason]
   const connected = yield* connectedTo(tenantId)
   for (const one of connected()) {
-    if (one.id === id) return yield* closeConnection(tenantId, one.client)
+    if (one.id === id) return yield* closeConnection(tenantId, one.client, reason)
   }
   return yield* Effect.fail(notFound(`there is no connection ${id}`))
 })

@@ -42,7 +42,8 @@ export const restoreSessions = (
     const finishers: Array<() => void> = []
     const unwritten: Array<() => void> = []
     for (const [clientId, loaded] of opened.sessionsByClientId) {
-      const session = makeSession(context, clientId, loaded)
+      const progress = loaded.progress && opened.store.withoutReleased(loaded.progress, space.log)
+      const session = makeSession(context, clientId, { ...loaded, progress })
       registry.restored(session)
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))

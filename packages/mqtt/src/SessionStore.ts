@@ -3,11 +3,12 @@
  *
  * docs/architecture/mqtt.md says what waits for what; `SessionWriter` writes.
  *
- * The checkpoint says up to where the log's QoS 2 origins are in progress records; the log is held from there on.
+ * The checkpoint says up to where the log's QoS 2 origins are in progress records; the log is held from there on. It also says up to
+ * where the log was released, so that a restart does not report trimmed messages as lost (`TrimRecorder`).
  */
 import { firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { groupTime } from "@effectmq/messaging/groupTime"
-import type { LogHolder, MessageLog } from "@effectmq/messaging/log/MessageLog"
+import type { LogHolder, MessageLog, TrimRecorder } from "@effectmq/messaging/log/MessageLog"
 import { type Time, systemTime } from "@effectmq/messaging/Time"
 import { topicHash } from "@effectmq/messaging/core/RouteTable"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -21,13 +22,15 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import type { Session } from "./core/Session.js"
+import { Session } from "./core/Session.js"
 import type { SessionJournal } from "./core/SessionPorts.js"
+import { isOvertaken } from "./core/SessionProgress.js"
 import {
   checkpointKey,
   decodeCheckpoint,
   decodeHeader,
   decodeProgress,
+  decodeReleased,
   decodeSubscription,
   decodeWill,
   encodeCheckpoint,
@@ -62,17 +65,23 @@ const sessionsPerRound = 1000
 const roundsMax = 100
 
 /** The sessions of one tenant. */
-export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
+export class TenantSessionStore implements SessionJournal<Session>, LogHolder, TrimRecorder {
   private readonly writers: ReadonlyArray<SessionWriter>
   private moved = new Set<Session>()
+  /** Overtaken sessions whose progress has been marked for writing since it last moved. */
+  private readonly overtakenSessions = new WeakSet<Session>()
+  /** The released offsets for the next checkpoint. */
+  private readonly releasing: Array<number>
   private checkpointing = false
   private again: Array<() => void> = []
 
   constructor(
     shards: ReadonlyArray<Shard>,
     time: Time,
-    private checkpoint: ReadonlyArray<number>
+    private checkpoint: ReadonlyArray<number>,
+    private storedReleased: ReadonlyArray<number> = []
   ) {
+    this.releasing = [...storedReleased]
     this.writers = shards.map((shard) => new SessionWriter(shard, time))
   }
 
@@ -93,6 +102,27 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
 
   progressMoved(session: Session): void {
     this.moved.add(session)
+    this.overtakenSessions.delete(session)
+  }
+
+  overtaken(holder: LogHolder): void {
+    if (!(holder instanceof Session) || holder.ended || this.overtakenSessions.has(holder)) return
+    if (!isOvertaken(holder.outbound, holder.context.space.log)) return
+    this.overtakenSessions.add(holder)
+    this.moved.add(holder)
+  }
+
+  released(source: number, offset: number): number {
+    this.releasing[source] = offset
+    return this.storedReleased[source] ?? 0
+  }
+
+  /** The progress for a restored session. Its positions pass over the part of the log that is gone and had nothing for it. */
+  withoutReleased(progress: StoredProgress, log: MessageLog): StoredProgress {
+    if (progress.isOvertaken === true) return progress
+    const passed = (source: number) =>
+      source < log.sourceCount ? Math.min(this.storedReleased[source] ?? 0, log.start(source)) : 0
+    return { ...progress, positions: progress.positions.map((position, source) => Math.max(position, passed(source))) }
   }
 
   ended(session: Session, filters: ReadonlyArray<string>): void {
@@ -126,6 +156,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
       return
     }
     const positions = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
+    const released = Array.from(this.releasing, (offset) => offset ?? 0)
     const moved = [...this.moved]
     const step = Math.max(sessionsPerRound, Math.ceil(moved.length / roundsMax))
     this.moved = new Set()
@@ -139,7 +170,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
           for (const session of moved) if (!session.ended) this.moved.add(session)
           this.saved(done)
         } else if (until < moved.length) writeFrom(until)
-        else this.writeCheckpoint(positions, done)
+        else this.writeCheckpoint(positions, released, done)
       })
     }
     writeFrom(0)
@@ -155,13 +186,23 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder {
     for (const writer of this.writers) writer.whenWritten(written)
   }
 
-  private writeCheckpoint(positions: ReadonlyArray<number>, done: (() => void) | undefined): void {
-    if (positions.every((position, source) => position === this.checkpoint[source])) {
+  private writeCheckpoint(
+    positions: ReadonlyArray<number>,
+    released: ReadonlyArray<number>,
+    done: (() => void) | undefined
+  ): void {
+    const isStored =
+      positions.every((position, source) => position === this.checkpoint[source]) &&
+      released.every((offset, source) => offset === (this.storedReleased[source] ?? 0))
+    if (isStored) {
       this.saved(done)
       return
     }
-    ;(this.writers[0] as SessionWriter).put(checkpointKey, encodeCheckpoint(positions), (ok) => {
-      if (ok) this.checkpoint = positions
+    ;(this.writers[0] as SessionWriter).put(checkpointKey, encodeCheckpoint(positions, released), (ok) => {
+      if (ok) {
+        this.checkpoint = positions
+        this.storedReleased = released
+      }
       this.saved(done)
     })
   }
@@ -268,11 +309,12 @@ const open = (engines: typeof ShardEngines.Service, options: SessionStoreOptions
       // Parts of a session whose header is gone: it had ended.
       if (session.header === undefined) loaded.sessionsByClientId.delete(clientId)
     }
-    const store = new TenantSessionStore(shards, time, loaded.checkpoint)
+    const store = new TenantSessionStore(shards, time, loaded.checkpoint, loaded.released)
     return { store, sessionsByClientId: loaded.sessionsByClientId, willsByOrigin: loaded.willsByOrigin }
   }).pipe(Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(error)))
 
 interface Loaded {
+  released?: ReadonlyArray<number>
   readonly sessionsByClientId: Map<string, LoadedSession>
   readonly willsByOrigin: Map<string, StoredWill>
   checkpoint: ReadonlyArray<number>
@@ -291,6 +333,7 @@ const take = (loaded: Loaded, recordKey: string, value: Buffer | undefined): voi
   const key = readSessionKey(recordKey)
   if (key.part === "checkpoint") {
     loaded.checkpoint = value === undefined ? [] : decodeCheckpoint(value)
+    loaded.released = value === undefined ? [] : decodeReleased(value)
     return
   }
   if (key.part === "will") {

@@ -257,6 +257,7 @@ export class TenantTable {
         space.peers.onExclusiveLost = (filter) => registry.exclusiveLost(filter)
       }
       space.log.hold(opened.store)
+      space.log.recorder = opened.store
       yield* restoreSessions(context, registry, opened)
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs)

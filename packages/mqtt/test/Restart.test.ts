@@ -32,6 +32,71 @@ it.each(["corrupt", "io", "not-owner"] as const)("a restore fails if it cannot r
   expect(publishes((await world.crash()).connect("reader", persistent).take())).toHaveLength(1)
 })
 
+describe("messages that are gone from the log at a restart", () => {
+  const save = (world: MqttWorld) => {
+    world.save()
+    world.settle()
+  }
+
+  /** `idle` is offline throughout, and `away` misses two messages after three that were for `online`. */
+  const begin = async () => {
+    const world = await MqttWorld.make({ sources: 1 })
+    const [idle, away, online] = ["idle", "away", "online"].map((name) => {
+      const client = world.connect(name, persistent)
+      client.subscribe(name, { qos: 1 })
+      return client
+    })
+    idle.cut()
+    away.cut()
+    save(world)
+    const publisher = world.connect("publisher")
+    for (const topic of ["online", "online", "online", "away", "away"]) publisher.publish(topic, "x", { qos: 1, messageId: 1 })
+    for (const { messageId } of publishes(online.take())) online.send({ cmd: "puback", messageId })
+    return world
+  }
+
+  const maintain = async (world: MqttWorld) => {
+    save(world)
+    await Effect.runPromise(world.tenant.space.maintain)
+  }
+
+  /** By session: how many messages it receives after the restart, and how many it counts as dropped. */
+  const afterRestart = async (world: MqttWorld) => {
+    const again = await world.crash()
+    const clients = ["idle", "away", "online"].map((name) => [name, again.connect(name, persistent)] as const)
+    await vi.waitFor(() => {
+      again.advance(100)
+      again.settle()
+      for (const [name] of clients) expect(again.tenant.registry.get(name)?.outbound.feed?.isCurrent).toBe(true)
+    })
+    return clients.map(([name, client]) => [publishes(client.take()).length, again.tenant.registry.get(name)?.droppedCount])
+  }
+
+  it("are not counted as dropped if they were trimmed", async () => {
+    const world = await begin()
+    await maintain(world)
+    await maintain(world)
+    expect(world.tenant.space.log.start(0)).toBe(3)
+    expect(await afterRestart(world)).toEqual([
+      [0, 0],
+      [2, 0],
+      [0, 0]
+    ])
+  })
+
+  it("are counted only for the session that retention has taken them from", async () => {
+    const world = await begin()
+    await Effect.runPromise(world.shard("__mqtt/0").trim(4))
+    await maintain(world)
+    save(world)
+    expect(await afterRestart(world)).toEqual([
+      [0, 0],
+      [1, 1],
+      [0, 0]
+    ])
+  })
+})
+
 describe("a retained message in flight at QoS 2", () => {
   const begin = async () => {
     const world = await MqttWorld.make()

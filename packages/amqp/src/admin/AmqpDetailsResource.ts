@@ -1,7 +1,7 @@
 /**
  * `/amqp/details`: queues and exchanges with the policies that apply, and rates. `/amqp-connections`: connections, channels and consumers.
  */
-import { closeConnection } from "@effectmq/admin/ConnectionsResource"
+import { closeConnection, closeReason } from "@effectmq/admin/ConnectionsResource"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
@@ -149,10 +149,10 @@ const listConnections = Effect.gen(function* () {
 })
 
 const endConnection = Effect.gen(function* () {
-  const [tenantId, id] = [yield* tenant, yield* pathPart("id")]
+  const [tenantId, id, reason] = [yield* tenant, yield* pathPart("id"), yield* closeReason]
   const { "node.id": nodeId } = yield* settings
   for (const client of yield* visibleClients(tenantId)) {
-    if (`amqp-${nodeId}-${client.id}` === id) return yield* closeConnection(tenantId, client)
+    if (`amqp-${nodeId}-${client.id}` === id) return yield* closeConnection(tenantId, client, reason)
   }
   return yield* notFound(`there is no connection ${id}`)
 })

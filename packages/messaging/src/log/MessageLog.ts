@@ -25,6 +25,20 @@ export interface LogHolder {
   lowestHeld(source: number): number
 }
 
+/**
+ * A reader's stored position does not move while the log has nothing for it. After a restart, it may therefore be before the start of the log
+ * although the reader has lost nothing. The recorder stores what is needed to tell this from a loss by retention.
+ */
+export interface TrimRecorder {
+  /** Retention has removed messages that the holder needs. */
+  overtaken(holder: LogHolder): void
+  /**
+   * Apart from those that were overtaken, no holder needs anything before `offset`. Returns the latest such offset that is durable, and the
+   * log is not trimmed past that.
+   */
+  released(source: number, offset: number): number
+}
+
 export type ReadCallback = (entries: ReadonlyArray<LogEntry>, nextOffset: number, lostCount: number) => void
 
 /** Who gets what is read from the log. */
@@ -56,6 +70,7 @@ export class MessageLog {
   private readonly replays: ReadonlyArray<LogReplay>
   /** The tenant's space, once it is there. */
   readers: LogReaders = nobody
+  recorder: TrimRecorder | undefined = undefined
   /** True while `readers.readAgain` is called. */
   isReplaying = false
   /** What is given out is only to be counted. */
@@ -239,8 +254,14 @@ export class MessageLog {
       (shard, source) =>
         Effect.suspend(() => {
           let lowest = this.dispatched(source)
-          for (const holder of this.holders) lowest = Math.min(lowest, holder.lowestHeld(source))
-          return lowest > shard.startOffset() ? shard.trim(lowest) : Effect.void
+          const start = shard.startOffset()
+          for (const holder of this.holders) {
+            const held = holder.lowestHeld(source)
+            if (held < start) this.recorder?.overtaken(holder)
+            lowest = Math.min(lowest, held)
+          }
+          lowest = Math.min(lowest, this.recorder?.released(source, Math.max(lowest, start)) ?? lowest)
+          return lowest > start ? shard.trim(lowest) : Effect.void
         }),
       { discard: true }
     )

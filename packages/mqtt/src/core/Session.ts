@@ -23,7 +23,7 @@ import { type Kept, storedOf } from "./KeptSubscription.js"
 import { Outbound, type Receiver } from "./Outbound.js"
 import { Replay, type ReplayStart } from "./Replay.js"
 import type { SessionContext, SessionCounters, SessionOutput } from "./SessionPorts.js"
-import { inflightOf, positionsOf, replaysOf } from "./SessionProgress.js"
+import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
 import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./SubscribeTarget.js"
 import type { Timed } from "./TimerHeap.js"
@@ -464,6 +464,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     const { outbound, nextHandOut, inboundUses, replaysByText, context } = this
     return {
       positions: positionsOf(outbound, context.space.log.sourceCount),
+      ...(isOvertaken(outbound, context.space.log) && { isOvertaken: true }),
       nextUse: inboundUses?.nextUse ?? 1,
       uses: inboundUses === undefined ? [] : [...inboundUses.values()],
       nextHandOut,

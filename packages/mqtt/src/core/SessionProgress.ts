@@ -1,6 +1,7 @@
 /**
  * The way of messages to a client, as it is stored.
  */
+import type { MessageLog } from "@effectmq/messaging/log/MessageLog"
 import { retainedSource } from "./Delivery.js"
 import type { Outbound } from "./Outbound.js"
 import type { Replay } from "./Replay.js"
@@ -9,6 +10,14 @@ import type { StoredDelivery, StoredReplay } from "./SessionRecords.js"
 /** By source of the log; none where the session has no subscription of its own. */
 export const positionsOf = ({ feed }: Outbound, sourceCount: number): Array<number> =>
   feed === undefined ? [] : Array.from({ length: sourceCount }, (_, source) => feed.safePosition(source))
+
+/** Whether retention has removed messages that the session had not read. */
+export const isOvertaken = ({ feed }: Outbound, log: MessageLog): boolean => {
+  for (let source = 0; feed !== undefined && source < log.sourceCount; source++) {
+    if (feed.safePosition(source) < log.start(source)) return true
+  }
+  return false
+}
 
 /** In the order in which identifiers were given. */
 export const inflightOf = (outbound: Outbound): Array<StoredDelivery> =>

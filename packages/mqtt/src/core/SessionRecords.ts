@@ -7,9 +7,9 @@
  * | ------------------------ | ----------------------------------------------------------------------------------------- |
  * | `h` clientId             | u8 version, u8 protocol level, u8 flags (1 user, 2 will, 4 external), incarnation, expirySeconds, createdAtMs, disconnectedAtMs (0: connected), [string user], [will], connection, [string external identity as JSON] |
  * | `f` clientId 0 filter    | u8 version, u8 flags (0-1 QoS, 4 no local, 8 retain as published, 16 has identifier, 32 retained to be sent, 64-128 retain handling), [identifier], count, since of each source, [string filter where it was rewritten] |
- * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays |
+ * | `p` clientId             | u8 version, count, position of each source, nextUse, count, inbound uses, count, in-flight, nextHandOut, count, replays, [u8 1: overtaken by retention] |
  * | `w` : origin of a will   | u8 version, will, [u8 flags (1 user, 4 external), [string user], [string external]]: it is being published, or will be if the broker ends |
- * | `c`                      | u8 version, count, position of each source: origins before it are in progress records      |
+ * | `c`                      | u8 version, count, position of each source: origins before it are in progress records, [count, released offset of each source] |
  *
  * will: u8 flags (0-1 QoS, 4 retain, 8 expiry, 16 properties), string topic, string payload, delaySeconds, [expirySeconds], [properties].
  * properties: u8 flags (1 format given, 2 format is text, 4 content type, 8 response topic, 16 correlation), [strings in that order], count, pairs of strings.
@@ -18,6 +18,7 @@
  * replay: string filter, position, until.
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
+ * Releases before 0.7.1 ignore the optional last part of progress and of the checkpoint.
  */
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
@@ -97,6 +98,8 @@ export interface StoredProgress {
   /** In the order of their first sending. */
   readonly inflight: ReadonlyArray<StoredDelivery>
   readonly replays: ReadonlyArray<StoredReplay>
+  /** Retention had removed messages at one of the positions before the session read them. */
+  readonly isOvertaken?: boolean
 }
 
 export type SessionKey =
@@ -383,6 +386,7 @@ export const encodeProgress = (progress: StoredProgress): Buffer => {
     writer.varlong(position)
     writer.varlong(until)
   }
+  if (progress.isOvertaken === true) writer.uint8(1)
   return writer.copy()
 }
 
@@ -402,16 +406,25 @@ export const decodeProgress = (value: Uint8Array): StoredProgress => {
   for (let left = reader.unsignedVarint(); left > 0; left--) {
     replays.push({ filter: getString(reader), position: reader.varlong(), until: reader.varlong() })
   }
-  return { positions, nextUse, uses, nextHandOut, inflight, replays }
+  const progress = { positions, nextUse, uses, nextHandOut, inflight, replays }
+  return reader.remaining > 0 && reader.uint8() === 1 ? { ...progress, isOvertaken: true } : progress
 }
 
-export const encodeCheckpoint = (positions: ReadonlyArray<number>): Buffer => {
+export const encodeCheckpoint = (positions: ReadonlyArray<number>, released: ReadonlyArray<number> = []): Buffer => {
   const writer = begin()
   putNumbers(writer, positions)
+  if (released.length > 0) putNumbers(writer, released)
   return writer.copy()
 }
 
 export const decodeCheckpoint = (value: Uint8Array): Array<number> => getNumbers(open(value))
+
+/** By source, the offset before which only overtaken sessions have missed anything. Empty if the checkpoint does not say. */
+export const decodeReleased = (checkpoint: Uint8Array): Array<number> => {
+  const reader = open(checkpoint)
+  getNumbers(reader)
+  return reader.remaining > 0 ? getNumbers(reader) : []
+}
 
 /** What tags a QoS 2 message of a persistent session in the log: unique to one use of one packet identifier. */
 export const originOf = (clientId: string, incarnation: number, packetId: number, use: number): string =>
