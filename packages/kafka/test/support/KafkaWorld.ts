@@ -1,6 +1,7 @@
 /**
  * A Kafka server with everything in memory, and clients that speak by the server's own tables.
  */
+import type { ShardGroups } from "@effectmq/cluster/ShardGroups"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -40,6 +41,8 @@ export interface WorldOptions {
   readonly version?: string
   /** Changes what the server sees of the metadata. */
   readonly metadata?: (real: MetadataService) => MetadataService
+  /** Replaces the one fixed shard group of a single node. */
+  readonly groups?: Layer.Layer<ShardGroups>
   readonly onLog?: (message: string) => void
   readonly onAudit?: (entry: TrailEntry) => void
 }
@@ -78,6 +81,7 @@ const layerOf = (options: WorldOptions) =>
     listeners: [{ kind: "tcp", host: "127.0.0.1", port: 9092 }],
     kafka: { ...(options.engines === undefined ? {} : { engine: "memory" }), ...options.kafka }
   }).pipe(
+    Layer.provide(options.groups ?? Layer.empty),
     Layer.provide(
       Layer.effect(
         Metadata,

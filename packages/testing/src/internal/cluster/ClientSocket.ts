@@ -22,6 +22,8 @@ export const answerMsMax = 5_000
 
 export class ClientSocket {
   readonly nodeId: number
+  /** How long `next` waits. */
+  patienceMs = answerMsMax
   private received: Buffer = Buffer.alloc(0)
   private isClosed = false
   private wake = () => {}
@@ -92,7 +94,7 @@ export class ClientSocket {
   }
 
   async next(): Promise<Buffer> {
-    const frame = await this.poll(answerMsMax)
+    const frame = await this.poll(this.patienceMs)
     if (frame === undefined) throw new Disconnected("no answer")
     return frame
   }

@@ -27,6 +27,12 @@ export interface Client {
   succeeded(what: string): void
 }
 
+/** The same client, which gives a connection up sooner. It reaches a successor while the former owner still answers other clients. */
+export const impatient = (client: Client, patienceMs: number): Client => ({
+  ...client,
+  connect: (...target) => Object.assign(client.connect(...target), { patienceMs })
+})
+
 const patienceMs = 60_000
 const violationsMax = 5
 /** A cluster has adapted to a fault after this time. Until the next change, the same requests would only repeat the same steps. */

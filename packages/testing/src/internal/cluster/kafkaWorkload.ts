@@ -11,7 +11,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { Disconnected } from "./ClientSocket.js"
 import { boundTopic } from "./boundTopic.js"
 import { batchesOf, KafkaConnection, type Partition } from "./KafkaConnection.js"
-import type { Client, Run, Workload } from "./Run.js"
+import { type Client, impatient, type Run, type Workload } from "./Run.js"
 
 const inFlightMax = 5
 /** OUT_OF_ORDER_SEQUENCE_NUMBER, DUPLICATE_SEQUENCE_NUMBER and UNKNOWN_PRODUCER_ID: the leader has forgotten what it acknowledged. */
@@ -19,6 +19,7 @@ const sequenceErrors = [45, 46, 59]
 /** NOT_ENOUGH_REPLICAS and KAFKA_STORAGE_ERROR: librdkafka concludes that the batch was not stored, and may give it another sequence. */
 const notStoredErrors = [19, 56]
 const offsetOutOfRange = 1
+const writerPatiencesMs = [1_500, 5_000]
 const observerPausesMs = [300, 700, 1500]
 
 interface Topic {
@@ -55,7 +56,7 @@ class PartitionClients {
   ) {
     this.name = `${topic.name}/${index}`
     this.partition = { topic: topic.name, index }
-    run.client(`producer of ${this.name}`, (client) => this.produce(client))
+    run.client(`producer of ${this.name}`, (client) => this.produce(impatient(client, run.random.pick(writerPatiencesMs))))
     run.client(`reader of ${this.name}`, (client) => this.read(client))
     run.client(`observer of ${this.name}`, (client) => this.observe(client))
   }
@@ -177,7 +178,7 @@ const committer = (run: Run, group: string, topic: Topic): (() => ReadonlyArray<
   })
   run.client(group, async (client) => {
     if (isConfirmed) return
-    const connection = await connect(client)
+    const connection = await connect(impatient(client, run.random.pick(writerPatiencesMs)))
     do {
       const isFinal = !run.isWriting
       await judgeOffset(connection)
