@@ -433,7 +433,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/GroupOwnership.ts",
     find: "this.proof.request(done)",
     replace: "queueMicrotask(() => done(undefined))",
-    seed: 1
+    seed: 2
   },
   "a former owner delivers the messages of its queues": {
     suite: "owners",

@@ -6,13 +6,10 @@ import { AmqpConnection } from "./AmqpConnection.js"
 import { Disconnected } from "./ClientSocket.js"
 import { type Client, impatient, type Run } from "./Run.js"
 
-const queue = "tickets"
 const waitMs = 1_500
 const listenMs = 300
 
-export const ticketWorkload = (run: Run): void => {
-  const hasFormerOwners = run.scenario.faults.some(({ durationMs, kind }) => kind === "isolate" && durationMs >= 7_000)
-  if (!hasFormerOwners) return
+const worker = (run: Run, queue: string): void => {
   const settled = new Set<string>()
   let count = 0
 
@@ -56,4 +53,10 @@ export const ticketWorkload = (run: Run): void => {
     for (const look of await Promise.allSettled(looks))
       if (look.status === "rejected" && !(look.reason instanceof Disconnected)) throw look.reason
   })
+}
+
+/** Several queues are used, so that the node that is cut off owns one of them. */
+export const ticketWorkload = (run: Run): void => {
+  const hasFormerOwners = run.scenario.faults.some(({ durationMs, kind }) => kind === "isolate" && durationMs >= 7_000)
+  if (hasFormerOwners) for (const number of [1, 2, 3, 4]) worker(run, `tickets-${number}`)
 }
