@@ -41,7 +41,10 @@ describe.runIf(SmallDisk.isPermitted("full disk of one node of a cluster"))("a f
         "auth.allowAnonymous": true,
         "log.level": "info",
         "cluster.electionTimeoutMs": 3000,
-        "cluster.nodeTimeoutSeconds": 8
+        "cluster.nodeTimeoutSeconds": 8,
+        // This is about a node that has no space at all, as when its ballast is used up.
+        "storage.ballastBytes": 0,
+        "storage.reserveBytes": 0
       },
       directoryOf: (nodeId) => (nodeId === full ? small.folder : undefined)
     })

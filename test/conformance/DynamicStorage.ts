@@ -90,6 +90,19 @@ export const dynamicStorage = ({ shows, api, folder, set, unset, metric, connect
       await end()
     })
 
+    shows(["storage.reserveBytes", "storage.reservePercent"], "publishers are stopped, and resume", async () => {
+      const { topic, end } = await away()
+      const publisher = await connect()
+      const payload = Buffer.from("x")
+      await set("storage.reservePercent", 100)
+      expect(await published(publisher, topic, payload)).toBe(0)
+      await set("storage.reserveBytes", 2 ** 50)
+      expect(await published(publisher, topic, payload)).toBe(0x97)
+      await set("storage.reservePercent", 0)
+      expect(await published(publisher, topic, payload)).toBe(0)
+      await end()
+    })
+
     shows("storage.segmentBytes", "segments are closed sooner", async () => {
       const segments = () => readdirSync(join(folder, "shards", "segments")).filter((name) => name.endsWith(".log")).length
       const { topic, end } = await away()

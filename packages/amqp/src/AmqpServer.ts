@@ -40,6 +40,7 @@ import { AmqpConnection } from "./connection/AmqpConnection.js"
 import { type AmqpOptions, defaultAmqpOptions } from "./connection/AmqpOptions.js"
 import { AmqpCounters, type ConnectionContext, type RelayedClient } from "./connection/ConnectionContext.js"
 import { Definitions } from "./Definitions.js"
+import { PublisherBlock } from "./internal/PublisherBlock.js"
 import { makeLogin } from "./LoginService.js"
 import { ProtocolChoice } from "./ProtocolChoice.js"
 import { Queues } from "./Queues.js"
@@ -86,12 +87,6 @@ export class AmqpServer extends Context.Tag("@effectmq/amqp/AmqpServer")<AmqpSer
 /** How often heartbeats are looked at. */
 const tickMs = 1000
 
-/** Alarms that make publishers wait, and what they are told. */
-const blockingAlarms: Readonly<Record<string, string>> = {
-  "memory-high": "low on memory",
-  "storage-takes-no-writes": "low on disk"
-}
-
 /** With `Metadata` and `Controller` its streams are topics, which the other protocols can read. */
 export const layerStrict = (
   options: AmqpServerOptions
@@ -127,14 +122,10 @@ const make = (given: AmqpServerOptions) =>
     const counters = new AmqpCounters()
     const connections = new Set<ServedConnection>()
 
-    const blockedBy = (): string | undefined => {
-      for (const { name } of alarms.active()) {
-        const reason = Object.hasOwn(blockingAlarms, name) ? blockingAlarms[name] : undefined
-        if (reason !== undefined) return reason
-      }
-      return undefined
-    }
     const queues = yield* Queues
+    const block = new PublisherBlock(alarms, queues.pressure)
+    queues.pressure.onWritten = block.update
+    const blockedBy = () => block.reason
     const pipeline = yield* makePipeline
     const countRefusal = () => void counters.forwardsRefused++
     const ports = yield* loginPorts
@@ -168,8 +159,8 @@ const make = (given: AmqpServerOptions) =>
     const hosts = yield* NodeHosts.make(common, {
       leave,
       followAlarm: (listener) => {
-        listener(blockedBy())
-        return alarms.onChange(() => listener(blockedBy()))
+        listener(block.reasonForNodes)
+        return block.onChange(() => listener(block.reasonForNodes))
       },
       locator: () => options.current.queueLocator ?? "balanced",
       reply: (host, message) => replyTakerOf({ repliesByName }, host, message.routingKey)?.reply(message)
@@ -243,7 +234,9 @@ const make = (given: AmqpServerOptions) =>
     const stopTracing = context.packets?.onChange((clientId) => {
       for (const connection of connections) if (connection.clientId === clientId) connection.followPacketTrace()
     })
-    const stopAlarms = alarms.onChange(() => {
+    const stopAlarms = alarms.onChange(() => block.alarmsChanged())
+    block.alarmsChanged()
+    block.onChange(() => {
       for (const connection of connections) connection.followAlarm()
     })
     yield* Effect.addFinalizer(() =>
@@ -256,6 +249,7 @@ const make = (given: AmqpServerOptions) =>
     )
     yield* Effect.sync(() => {
       const now = nowMs()
+      block.update()
       for (const connection of connections) connection.tick(now)
       for (const tenant of tenantsToReview) reviewBindings(tenant)
       tenantsToReview.clear()

@@ -89,6 +89,8 @@ const ofGroup = (
     const streams = yield* StreamTopics.make(engines, run)
     const pressure = (yield* areMoving) ? ofNode.branch() : ofNode
     if (pressure !== ofNode) yield* Effect.addFinalizer(() => Effect.sync(() => pressure.end()))
+    const removeRoom = pressure.addRoom(() => engine.space?.roomBytes() ?? Number.POSITIVE_INFINITY)
+    yield* Effect.addFinalizer(() => Effect.sync(removeRoom))
     // Also on a single node: the timer of a consumer timeout would keep the process alive after the broker has stopped.
     const time = yield* scopedTime(systemTime)
     const queues = yield* NodeQueues.open({

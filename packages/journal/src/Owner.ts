@@ -9,8 +9,10 @@
 import { Ticker } from "@effectmq/schemas/Ticks"
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { groupRoom, plentyOfRoom, type ReplicaRoom } from "./core/groupRoom.js"
 import { congestedBytes, entryBytes, pendingBytesMax, smallEntryBytes } from "./core/limits.js"
 import { committedIndex, type Recovery, recoveryOf } from "./core/Quorum.js"
 import { asStorageError } from "./internal/calls.js"
@@ -192,8 +194,16 @@ export class Owner implements ReplicaWriter, JournalWriter {
     return new StorageError({ reason: "full", message: `${pendingBytesMax} bytes wait for a quorum of replicas already` })
   }
 
+  roomBytes(): number {
+    let roomBytes = Number.POSITIVE_INFINITY
+    for (const replicas of this.voters) roomBytes = Math.min(roomBytes, groupRoom(replicas, this.roomOf))
+    return roomBytes
+  }
+
   isCongested(): boolean {
     if (this.pendingBytes > congestedBytes) return true
+    // Several groups write to one disk, and each knows only its own entries. So little may be under way when the room is small.
+    if (this.isAheadOfRoom) return true
     const { tail } = this.replica
     for (const { isLinked, lateCopies, needsAfter } of this.followers.values()) {
       if (isLinked && lateCopies >= lateCopiesMax && tail.bytesBetween(needsAfter, tail.last) > congestedBytes) return true
@@ -204,7 +214,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   submit(operation: Operation | undefined, done: Done): void {
     const { failure } = this
     if (failure !== undefined) return queueMicrotask(() => done(failure))
-    this.callbacks.push(done)
+    this.callbacks.push(operation?.kind === "remove" ? this.afterRemoval(done) : done)
     if (operation !== undefined) {
       this.operations.push(operation)
       this.gatheredBytes += operation.key.length + operation.payload.length
@@ -246,6 +256,41 @@ export class Owner implements ReplicaWriter, JournalWriter {
 
   private readonly syncedBy = (nodeId: number): number =>
     nodeId === this.options.nodeId ? this.replica.synced : (this.followers.get(nodeId)?.synced ?? -1)
+
+  /** The room of a replica that is in sync, once it has stored what is on its way. */
+  private readonly roomOf = (nodeId: number): ReplicaRoom | undefined => {
+    const { space } = this.replica.options.logEngine
+    if (nodeId === this.options.nodeId) {
+      if (space === undefined) return plentyOfRoom
+      return { roomBytes: space.roomBytes() - this.pendingBytes, isExhausted: space.isExhausted() }
+    }
+    const follower = this.followers.get(nodeId)
+    if (follower?.isInSync !== true) return undefined
+    const { room } = follower
+    return room === plentyOfRoom ? room : { ...room, roomBytes: room.roomBytes - this.unsyncedBytes(follower) }
+  }
+
+  private get isAheadOfRoom(): boolean {
+    const { space } = this.replica.options.logEngine
+    if (space?.isExhausted() === false && this.pendingBytes > inFlightBytesFor(space.roomBytes())) return true
+    for (const follower of this.followers.values()) {
+      const { isExhausted, roomBytes } = follower.room
+      if (!isExhausted && this.unsyncedBytes(follower) > inFlightBytesFor(roomBytes) && follower.isInSync) return true
+    }
+    return false
+  }
+
+  private unsyncedBytes({ synced }: Follower): number {
+    const { tail } = this.replica
+    return this.gatheredBytes + tail.bytesBetween(synced, tail.last)
+  }
+
+  private afterRemoval(done: Done): Done {
+    return (error) => {
+      if (error === undefined) for (const follower of this.followers.values()) follower.skipEntriesIfFull()
+      done(error)
+    }
+  }
 
   private get pendingBytes(): number {
     const { applied, tail } = this.replica

@@ -17,6 +17,7 @@ import {
   type RemoteShardState
 } from "@effectmq/schemas/journal/RemoteShards"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
 import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
@@ -69,7 +70,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   private calls = 0
   private readonly inTurn = inTurns(readsAtOnce)
   private batches: Answer["batches"] = []
-  private standing: Pick<Progress, "faults" | "isCongested"> = { faults: {}, isCongested: false }
+  private standing: Pick<Progress, "faults" | "isCongested" | "roomBytes"> = { faults: {}, isCongested: false }
   private readonly afterRound = new Set<() => void>()
   /** The copy of each recent batch, oldest first. */
   private readonly recent: Array<RemoteCopy> = []
@@ -138,8 +139,12 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
     return new StorageError({ reason: "full", message: `${pendingBytesMax} bytes wait for the primary already` })
   }
 
+  roomBytes(): number {
+    return Math.max(0, (this.standing.roomBytes ?? Number.POSITIVE_INFINITY) - this.pendingBytes)
+  }
+
   isCongested(): boolean {
-    return this.pendingBytes > congestedBytes || this.standing.isCongested
+    return this.pendingBytes > Math.min(congestedBytes, inFlightBytesFor(this.roomBytes())) || this.standing.isCongested
   }
 
   submit(operation: Operation, done: Done): void {

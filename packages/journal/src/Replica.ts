@@ -15,6 +15,7 @@ import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import { EntryTail } from "./core/EntryTail.js"
+import { smallEntryBytes } from "./core/limits.js"
 import { asStorageError, type Run } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
 import { Rounds } from "./internal/Rounds.js"
@@ -171,6 +172,7 @@ export class Replica {
     shards: ReadonlyArray<ShardState<ShardOptions>>
   ): Promise<ReadonlyArray<number>> {
     return this.exclusively(writer, async () => {
+      this.options.logEngine.space?.expectRemoval()
       await this.openStore()
       await this.giveUpWhole()
       if (this.state.lineage !== lineage) {
@@ -182,6 +184,9 @@ export class Replica {
   }
 
   storeCopied(writer: ReplicaWriter, into: ShardSet, piece: Buffer): Promise<void> {
+    // The copy would use up the ballast, which this replica needs to apply a removal.
+    if (into === this.shards && piece.length > smallEntryBytes && this.options.logEngine.space?.isExhausted() === true)
+      return Promise.reject(new Error("its disk is full"))
     return this.exclusively(writer, () =>
       into.apply([{ bytes: piece }]).catch(async (error) => {
         if (error instanceof ShardDamaged) await into.markDamaged(error.key)

@@ -22,6 +22,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { reportedRoom } from "./core/groupRoom.js"
 import { keyOf, placeOf, type Run, toFailure } from "./internal/calls.js"
 import { MessageLink } from "./internal/MessageLink.js"
 
@@ -247,12 +248,14 @@ export class ShardServer {
       })
     )
     const isCongested = congested.size > 0
-    const standing = `${isCongested} ${Object.keys(faults)}`
+    const rooms = this.options.engines.map(({ space }) => space?.roomBytes() ?? Number.POSITIVE_INFINITY)
+    const roomBytes = reportedRoom(Math.min(...rooms))
+    const standing = `${isCongested} ${roomBytes} ${Object.keys(faults)}`
     if (outcomes.length === 0 && touched.size === 0 && standing === this.standing) return
     this.standing = standing
     this.outcomes = []
     const shards = [...touched].flatMap((lent) => (this.lent.get(lent.key) === lent ? [(lent.reported = stateOf(lent))] : []))
     touched.clear()
-    this.link.send({ is: "progress", outcomes, shards, faults, isCongested })
+    this.link.send({ is: "progress", outcomes, shards, faults, isCongested, roomBytes })
   }
 }

@@ -6,6 +6,7 @@ import { decodeCommit, encodeSynced } from "@effectmq/schemas/journal/CompactMes
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import { OwnerMessage, type ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
 import { Ticker } from "@effectmq/schemas/Ticks"
+import { reportedRoom } from "./core/groupRoom.js"
 import { asStorageError } from "./internal/calls.js"
 import { MessageLink } from "./internal/MessageLink.js"
 import type { Replica, ReplicaWriter } from "./Replica.js"
@@ -28,6 +29,10 @@ class RemoteOwner implements ReplicaWriter {
   private isFollowing = false
   private copyBeganMs = 0
   private reported = ""
+  private reportedRoom: { readonly bytes: number | undefined; readonly isExhausted: boolean } = {
+    bytes: undefined,
+    isExhausted: false
+  }
   /** Entries get their credit when they are synced. */
   readonly unsynced: Array<{ readonly index: number; readonly release: () => void }> = []
 
@@ -36,19 +41,29 @@ class RemoteOwner implements ReplicaWriter {
     readonly replica: Replica,
     private readonly link: Link,
     private readonly canOwn: () => boolean,
-    private readonly readsCompact: boolean
+    private readonly hello: Extract<OwnerMessage, { is: "hello" }>
   ) {}
 
   progressed(): void {
     if (!this.isFollowing) return
     const { fault, isWhole, synced: index } = this.replica
     while (this.unsynced[0] !== undefined && this.unsynced[0].index <= index) this.unsynced.shift()?.release()
+    this.reportRoom()
     const canOwn = fault === undefined && this.canOwn()
     const report = `${index} ${isWhole} ${canOwn}`
     if (report === this.reported) return
     const synced = { is: "synced", index, isWhole, canOwn } as const
-    this.link.send(this.readsCompact ? encodeSynced(synced) : synced)
+    this.link.send(this.hello.readsCompact === true ? encodeSynced(synced) : synced)
     this.reported = report
+  }
+
+  private reportRoom(): void {
+    const space = this.hello.readsRoom === true ? this.replica.options.logEngine.space : undefined
+    if (space === undefined) return
+    const [bytes, isExhausted] = [reportedRoom(space.roomBytes()), space.isExhausted()]
+    if (bytes === this.reportedRoom.bytes && isExhausted === this.reportedRoom.isExhausted) return
+    this.reportedRoom = { bytes, isExhausted }
+    this.link.send({ is: "room", bytes, isExhausted })
   }
 
   evicted(): void {
@@ -96,7 +111,7 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     // It may not hear of that otherwise, and would go on serving what it has.
     if (replica === undefined && host.isPast(hello.groupId, hello.epoch)) return link.send({ is: "superseded" })
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
-    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello.readsCompact === true)
+    owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello)
     await replica.admit(owner)
     link.send({ is: "position", position: replica.position, repeatsCommits: true, readsCompact: true, answersPings: true })
   }

@@ -5,6 +5,7 @@
  * them when it has committed; retained and stream copies beside it. The publisher's `Acknowledger` is called when all of it
  * is durable: at once where nothing had to be stored.
  */
+import { reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./log/BacklogCount.js"
@@ -128,6 +129,10 @@ export class TenantSpace implements StreamReaders {
   publish(message: Message, acknowledger?: Acknowledger, token = 0): number {
     const { peers } = this
     if (peers?.isHolding(message, acknowledger?.isWill === true) === true) return peers.hold(message, acknowledger, token)
+    if (message.retain && message.qos > 0 && this.writes.lacksRoomToRetain(message)) {
+      acknowledger?.acknowledged(token, reserveReached, 0, -1, -1)
+      return 0
+    }
     const taken =
       peers !== undefined && message.retain && peers.retained === undefined ? this.retained.asNewest(message) : message
     return this.take(taken, this.routes.route(message.topic), acknowledger, token)

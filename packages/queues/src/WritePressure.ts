@@ -4,6 +4,7 @@
  *
  * The node's own disk slows all publishers. Any other store, and each shard group that can move, has a `branch`, which slows only those who write to it.
  */
+import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
 import { Fifo } from "./core/Fifo.js"
 
 /** Given to an engine at a time. Engines refuse appends once 64 MiB wait. */
@@ -12,6 +13,12 @@ const appendingBytesMax = 24 * 1024 * 1024
 export class WritePressure {
   /** Of the branch for a link: why the node at its other end wants publishers to wait. */
   alarm: string | undefined = undefined
+  /** Of the root: called after each write to any store, so that a disk reserve is noticed before the next timer. */
+  onWritten: (() => void) | undefined = undefined
+  /** Of the root: for each shard group, what publishers may still write to its disks. */
+  private readonly rooms = new Set<() => number>()
+  /** Of the root: the smallest room, as of the last `measureRoom`. */
+  private roomBytes = Number.POSITIVE_INFINITY
   private bytes = 0
   private waiting: Array<() => void> = []
   private appendingBytes = 0
@@ -24,7 +31,33 @@ export class WritePressure {
   constructor(readonly bytesMax = 16 * 1024 * 1024) {}
 
   get isHigh(): boolean {
-    return this.bytes > this.bytesMax
+    return this.bytes > this.highBytes
+  }
+
+  /** Publishers can be blocked only after their messages were taken, so fewer may be under way near a disk reserve. */
+  private get highBytes(): number {
+    return Math.min(this.bytesMax, inFlightBytesFor(this.root.roomBytes))
+  }
+
+  /** Returns a function that removes the room. */
+  addRoom(roomBytes: () => number): () => void {
+    this.root.rooms.add(roomBytes)
+    return () => void this.root.rooms.delete(roomBytes)
+  }
+
+  /** The smallest room of this node's shard groups. */
+  measureRoom(): number {
+    const { root } = this
+    root.roomBytes = Number.POSITIVE_INFINITY
+    for (const roomBytes of root.rooms) root.roomBytes = Math.min(root.roomBytes, roomBytes())
+    return root.roomBytes
+  }
+
+  /** Whether a node at the other end of any link has given this reason to wait. */
+  hasAlarm(reason: string): boolean {
+    if (this.alarm === reason) return true
+    for (const branch of this.branches) if (branch.hasAlarm(reason)) return true
+    return false
   }
 
   /** So far over the limit that the writers are not among those who can be slowed. */
@@ -73,7 +106,8 @@ export class WritePressure {
 
   remove(bytes: number): void {
     this.bytes -= bytes
-    if (this.waiting.length === 0 || this.bytes > this.bytesMax / 2) return
+    this.root.onWritten?.()
+    if (this.waiting.length === 0 || this.bytes > this.highBytes / 2) return
     const waiting = this.waiting
     this.waiting = []
     for (const callback of waiting) callback()

@@ -10,6 +10,7 @@
  * - Everything is checked at open; what SQLite does to the file is heard of: it makes no checkpoint of its own accord.
  */
 import * as SqlClient from "@effect/sql/SqlClient"
+import type { Ballast } from "@effectmq/storage/Ballast"
 import { Disk } from "@effectmq/storage/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
@@ -23,6 +24,7 @@ import { checkTables, connect } from "./internal/store/SqliteFile.js"
 import { readContent } from "./internal/store/StoreContent.js"
 import { guarded } from "./internal/store/StoreFailure.js"
 import { checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
+import { withBallast } from "./internal/store/withBallast.js"
 import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftStore.js"
 
 export interface SqliteRaftStoreOptions {
@@ -32,6 +34,8 @@ export interface SqliteRaftStoreOptions {
   readonly driver?: SqliteDriver.SqliteDriver
   /** The size of SQLite's write-ahead log that triggers a checkpoint. Default 1 MiB. */
   readonly checkpointBytes?: number
+  /** A write that finds the disk full takes its space from here. */
+  readonly ballast?: Ballast | undefined
   /** A second witness in another directory. It shows that the store's files were all deleted, or all replaced by older ones. */
   readonly outerWitness?: {
     readonly path: string
@@ -56,7 +60,7 @@ export const make = (
     Effect.gen(function* () {
       if (outerWitness?.allowsNewStore === false) yield* refuseIfDeleted(filename, outerWitness.path)
       yield* makeIfMissing(filename, clientOf)
-      const database = yield* connect(yield* clientOf(filename))
+      const database = withBallast(yield* connect(yield* clientOf(filename)), options.ballast)
       yield* checkTables(database)
       const content = yield* readContent(database)
       const wal = yield* openLog(filename)

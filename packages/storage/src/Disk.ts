@@ -55,6 +55,10 @@ export interface DiskService {
   lock(directory: string): () => void
   /** Room for files below the directory; absent or undefined: nobody knows. */
   readonly freeBytes?: (directory: string) => number | undefined
+  /** The size of the directory's file system, and the part that this process may still take. Without it, there is no `DiskReserve`. */
+  readonly space?: (directory: string) => { readonly freeBytes: number; readonly totalBytes: number } | undefined
+  /** Shortens a file. A disk that has `space` needs it for the `Ballast`. */
+  readonly truncate?: (file: DiskFile, sizeBytes: number) => void
   /** Whether the file is still the one under its name, which somebody else may have removed. Absent: it is. */
   readonly isThere?: (file: DiskFile) => boolean
   /** The inode number of a file or directory, which a copy of it does not share. */

@@ -9,6 +9,7 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { DiskReserve, type Reserve } from "./DiskReserve.js"
 import { captureAlone } from "./EngineBackup.js"
 import { trimFrames } from "./FrameMemory.js"
 import * as Option from "effect/Option"
@@ -18,6 +19,7 @@ import { Disk, type DiskService } from "./Disk.js"
 import type { FileLog } from "./internal/file/FileLog.js"
 import { removeLeftCopy } from "./internal/file/FileLogCopy.js"
 import { fileLogDefaults, type FileLogOptions, resolveFileLogOptions } from "./internal/file/FileLogOptions.js"
+import { watchSpace } from "./internal/file/LogSpace.js"
 import { prepareFileBackup } from "./internal/file/prepareFileBackup.js"
 import { recover } from "./internal/file/Recovery.js"
 import { rewriteLog } from "./internal/file/rewriteLog.js"
@@ -39,6 +41,8 @@ export type FileEngineOptions = { readonly directory: string } & {
 
 /** Of the smallest disks. */
 const walFileBytesMin = 1024 * 1024
+
+const segmentsPerDiskMin = 64
 
 const secondsBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 
@@ -75,19 +79,29 @@ const walFileBytesFor = (disk: DiskService, directory: string): number => {
   const free = disk.freeBytes?.(directory)
   if (free === undefined || free >= usual * 8) return usual
   const walDirectory = join(directory, "wal")
-  let taken = 0
+  const sizes: Array<number> = []
   try {
     for (const name of disk.list(walDirectory)) {
       const file = disk.open(join(walDirectory, name), "read")
-      taken += disk.sizeBytes(file)
+      sizes.push(disk.sizeBytes(file))
       disk.close(file)
     }
   } catch {
     // There is no log yet.
   }
+  const taken = sizes.reduce((sum, size) => sum + size, 0)
+  // Two files of a size are enough for a log, and on a full disk they could not be replaced.
+  const isKept = (bytes: number) => sizes.filter((size) => size === bytes).length >= 2
   let bytes = usual
-  while (bytes > walFileBytesMin && bytes * 8 > free + taken) bytes /= 2
+  while (bytes > walFileBytesMin && bytes * 8 > free + taken && !isKept(bytes)) bytes /= 2
   return bytes
+}
+
+/** Retention frees whole segments, so a small disk gets small ones. */
+const withSegmentsFor = (reserve: Reserve | undefined, options: FileLogOptions): FileLogOptions => {
+  const bytesMax = Math.max(walFileBytesMin, Math.floor((reserve?.totalBytes ?? Number.POSITIVE_INFINITY) / segmentsPerDiskMin))
+  const segmentBytes = Math.min(options.segmentBytes, bytesMax)
+  return { ...options, segmentBytes, compactSegmentBytes: Math.min(options.compactSegmentBytes, bytesMax) }
 }
 
 /** The engine of a directory; released with the scope. `syncIntervalMs`, `segmentBytes` and the scrub's options may change; the rest stays as it was first. */
@@ -135,7 +149,8 @@ export const make = (given: Options<FileEngineOptions>) =>
     )
     removeLeftCopy(disk, options.directory)
     const walFileBytes = options.walFileBytes ?? walFileBytesFor(disk, options.directory)
-    const resolved = resolveFileLogOptions({ ...options, walFileBytes })
+    const reserve = yield* DiskReserve
+    const resolved = withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes }))
     if (resolved.batchBytesMax < fileLogDefaults.batchBytesMax && options.walFileBytes === undefined) {
       yield* Effect.logWarning("the disk is almost full: larger messages are refused").pipe(
         Effect.annotateLogs({ directory: options.directory, bytesMax: resolved.batchBytesMax })
@@ -143,7 +158,7 @@ export const make = (given: Options<FileEngineOptions>) =>
     }
     const log = yield* Effect.acquireRelease(
       Effect.tryPromise({
-        try: () => recover(disk, resolved, hooks, options.random ?? Math.random),
+        try: () => recover(disk, resolved, hooks, options.random ?? Math.random, reserve),
         catch: (cause) => toStorageError(`opening ${resolved.directory}`, cause)
       }),
       (log) => Effect.promise(() => log.close())
@@ -163,7 +178,9 @@ export const make = (given: Options<FileEngineOptions>) =>
     )
     yield* cleaned.pipe(Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)), Effect.forkScoped)
     yield* Effect.promise(() => log.tick()).pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
-    const stop = live.onChange((changed) => log.configure(resolveFileLogOptions({ ...options, walFileBytes, ...changed })))
+    const stop = live.onChange((changed) =>
+      log.configure(withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes, ...changed })))
+    )
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const scope = yield* Effect.scope
     // One that runs, and one that begins when it has ended, serve everybody who asked.
@@ -179,7 +196,8 @@ export const make = (given: Options<FileEngineOptions>) =>
       return Effect.asVoid(Effect.forkIn(oneClean.withPermits(1)(begin), scope))
     })
     const { reports, ...repairs } = yield* watchDamage(log, live, Option.getOrUndefined(meters))
-    const whole: ShardEngineService = { ...service(log, cleanSoon, reports), ...repairs }
+    const space = reserve && (yield* watchSpace(log, reserve))
+    const whole: ShardEngineService = { ...service(log, cleanSoon, reports), ...repairs, space }
     return whole
   })
 

@@ -44,6 +44,10 @@ export class ForwardingShard implements Shard {
     return this.shard.sizeBytes()
   }
 
+  roomBytes(): number {
+    return this.shard.roomBytes?.() ?? Number.POSITIVE_INFINITY
+  }
+
   isCongested(): boolean {
     return this.shard.isCongested?.() === true
   }

@@ -48,19 +48,26 @@ const lockDirectory = (directory: string): (() => void) => {
     () => new SqliteFile(join(directory, "lock"), hasBetterSqlite() ? openBetterSqlite : openPrebuilt)
   )
   try {
-    database.run("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
+    // A journal file could not be written on a full disk.
+    database.run("PRAGMA journal_mode = MEMORY; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
   } catch (cause) {
     database.close()
     if (!String((cause as { code?: unknown }).code).startsWith("SQLITE_BUSY")) throw toDiskError("lock", directory, cause)
     let owner = "another process"
     try {
-      owner = `process ${fs.readFileSync(ownerPath, "utf8").trim()}`
+      const name = fs.readFileSync(ownerPath, "utf8").trim()
+      if (name !== "") owner = `process ${name}`
     } catch {
       // The holder is just writing its name; the lock counts, not the name.
     }
     throw new DiskError("ELOCKED", `the directory ${directory} is in use by ${owner}`)
   }
-  attempt("write", ownerPath, () => fs.writeFileSync(ownerPath, `${pid}\n`))
+  try {
+    attempt("write", ownerPath, () => fs.writeFileSync(ownerPath, `${pid}\n`))
+  } catch (error) {
+    // A node must start on a full disk, so that an operator can free space.
+    if ((error as DiskError).code !== "ENOSPC") throw error
+  }
   return () => database.close()
 }
 
@@ -75,6 +82,16 @@ const makeDirectories = (path: string): void => {
     if (code !== "ENOENT" || fs.existsSync(above)) throw cause
     makeDirectories(above)
     makeDirectories(path)
+  }
+}
+
+const space: NonNullable<DiskService["space"]> = (directory) => {
+  try {
+    const { bavail, blocks, bsize } = fs.statfsSync(directory)
+    // Some network and FUSE file systems report no size.
+    return blocks === 0 ? undefined : { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+  } catch {
+    return undefined
   }
 }
 
@@ -106,14 +123,9 @@ export const make: DiskService = {
     }
   },
   lock: lockDirectory,
-  freeBytes: (directory) => {
-    try {
-      const { bavail, bsize } = fs.statfsSync(directory)
-      return bavail * bsize
-    } catch {
-      return undefined
-    }
-  },
+  freeBytes: (directory) => space(directory)?.freeBytes,
+  space,
+  truncate: (file, sizeBytes) => attempt("truncate", file.path, () => fs.ftruncateSync(descriptorOf(file), sizeBytes)),
   inodeOf: (path) => attempt("look at", path, () => fs.statSync(path, { bigint: true }).ino),
   isThere: (file) => {
     try {

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { markedDamage } from "./DamagedRocks.js"
+import { DiskReserve } from "./DiskReserve.js"
 import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
 import { compact } from "./internal/rocks/RocksCompaction.js"
@@ -84,6 +85,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
     const damage = markedDamage(options.directory)
     if (damage !== undefined) return yield* new StorageError({ reason: "corrupt", message: damage })
+    const reserve = yield* DiskReserve
     const isNew = !isUsed(options.directory)
     const problem = yield* Effect.tryPromise({ try: () => rebuildIfWanted(databaseOptions), catch: failed("rebuilding") })
     if (problem !== undefined) yield* Effect.logWarning(`RocksDB keeps replaced records until another start: ${problem}`)
@@ -93,7 +95,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
       Effect.tryPromise({
         try: async () => {
           const { database, writer } = await openRocks(databaseOptions)
-          const log = new RocksLog(database, writer, logOptions(options), now)
+          const log = new RocksLog(database, writer, logOptions(options), now, reserve)
           try {
             await loadDump(options.directory, writer)
             if (witness !== undefined) await checkWitness(log, witness, options.directory)
@@ -108,6 +110,8 @@ export const make = (given: Options<RocksEngineOptions>) =>
       }),
       (log) => Effect.promise(() => log.close())
     )
+    const leave = reserve?.add({ owedBytes: () => log.gatheredBytes })
+    yield* Effect.addFinalizer(() => Effect.sync(() => leave?.()))
     const stop = live.onChange((changed) => {
       log.options = logOptions({ ...options, syncIntervalMs: changed.syncIntervalMs })
     })

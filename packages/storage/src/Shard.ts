@@ -123,6 +123,8 @@ export interface Shard {
    * the backlog grows much larger.
    */
   isCongested?(): boolean
+  /** The bytes that publishers may still write before a disk with the shard reaches its reserve. `append` ignores it: see `withinReserve`. */
+  roomBytes?(): number
   /** True if the shard stores a copy of each batch, so that a writer gains nothing by moving the batch to pooled memory first. */
   copiesBatches?(): boolean
   /** The size of the largest batch that `append` does not refuse as `too-large`, if it is known. */

@@ -15,6 +15,16 @@ import type { ShardDamage, SoundCopy } from "./ShardDamage.js"
 import type { StorageError } from "./StorageError.js"
 import type { TopicDefinitions } from "./TopicDefinitions.js"
 
+/** The state of an engine's `DiskReserve`. */
+export interface EngineSpace {
+  /** As `Shard.roomBytes`. */
+  roomBytes(): number
+  /** Whether the reserve itself is used up. */
+  isExhausted(): boolean
+  /** Records are about to be removed. If the disk is full, the engine may use more of the ballast for the writes that precede that. */
+  expectRemoval(): void
+}
+
 export interface ShardEngineService {
   readonly name: EngineName
   /** The size of the largest batch that the engine accepts. Default 16 MiB. */
@@ -47,6 +57,8 @@ export interface ShardEngineService {
   readonly clean: Effect.Effect<void, StorageError>
   /** Makes all earlier appends durable, whatever their durability. A journal calls it on the engines that do not store its log. */
   readonly sync?: Effect.Effect<void, StorageError>
+  /** Absent if the engine keeps no reserve. */
+  readonly space?: EngineSpace | undefined
   /** Returns the reason why the engine rejects writes, or undefined while it accepts them. */
   fenced(): StorageError | undefined
   /**

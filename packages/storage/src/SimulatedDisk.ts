@@ -104,6 +104,10 @@ export class SimulatedDisk implements DiskService {
   #faultByCall = new Map<number, Fault>()
   /** While set, writes that make a file longer fail with ENOSPC. */
   full = false
+  /** The size of the disk. Writes that need more fail with ENOSPC. */
+  totalBytes = Number.POSITIVE_INFINITY
+  /** The space that other programs take. */
+  foreignBytes = 0
   /** Called when a planned fault stops the machine. */
   whenStopped: () => void = () => undefined
 
@@ -143,6 +147,8 @@ export class SimulatedDisk implements DiskService {
    */
   restarted(unsynced: "lost" | "kept"): SimulatedDisk {
     const disk = new SimulatedDisk(this.random)
+    disk.totalBytes = this.totalBytes
+    disk.foreignBytes = this.foreignBytes
     const copies = new Map<Inode, Inode>()
     const copied = (inode: Inode): Inode => {
       const known = copies.get(inode)
@@ -217,7 +223,28 @@ export class SimulatedDisk implements DiskService {
     return Buffer.from(inode.bytes.subarray(0, inode.sizeBytes))
   }
 
+  sizeOf(path: string): number {
+    return this.#find(path).sizeBytes
+  }
+
+  get availableBytes(): number {
+    if (this.full) return 0
+    if (this.totalBytes === Number.POSITIVE_INFINITY) return this.totalBytes
+    let bytes = this.totalBytes - this.foreignBytes
+    for (const { names } of this.#directories.values()) for (const { sizeBytes } of names.values()) bytes -= sizeBytes
+    return Math.max(0, bytes)
+  }
+
   // The port
+
+  space(): { readonly freeBytes: number; readonly totalBytes: number } | undefined {
+    const { totalBytes } = this
+    return totalBytes === Number.POSITIVE_INFINITY ? undefined : { freeBytes: this.availableBytes, totalBytes }
+  }
+
+  truncate(file: DiskFile, sizeBytes: number): void {
+    this.truncateNow(file, sizeBytes)
+  }
 
   makeDirectory(path: string): void {
     this.#call("make", path)
@@ -271,7 +298,8 @@ export class SimulatedDisk implements DiskService {
       return what.length
     }
     const fault = this.#call("write", file.path, () => put(half))
-    if (this.full && position + bytes.length > inode.sizeBytes) throw new DiskError("ENOSPC", `no space to write ${file.path}`)
+    const growthBytes = position + bytes.length - inode.sizeBytes
+    if (growthBytes > 0 && growthBytes > this.availableBytes) throw new DiskError("ENOSPC", `no space to write ${file.path}`)
     if (fault?.kind === "short" && half.length > 0) return put(half)
     return put(fault?.kind === "flip" ? this.#flipped(bytes) : bytes)
   }

@@ -11,6 +11,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
+import { withinReserve } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import { latestOf } from "./internal/latestOf.js"
@@ -110,7 +111,7 @@ export class PartitionWriters {
       Effect.match(this.openShard(topic, partition), {
         onFailure: (error) => finish(waiting, -1, error),
         onSuccess: (shard) => {
-          const writer = new ShardWriter(shard, systemTime, encode, finish)
+          const writer = new ShardWriter(withinReserve(shard), systemTime, encode, finish)
           lane.target = writer
           for (const append of waiting) writer.append(append)
         }

@@ -3,6 +3,8 @@
  */
 const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-takes-no-writes": "Free disk space or replace the disk. If the log is fenced, restart the node.",
+  "storage-space-low": "Enlarge the disk, or lower the retention of large topics, before publishers are stopped.",
+  "storage-reserve-reached": "Delete a topic, purge a queue, lower a retention or enlarge the disk. Publishers then resume.",
   "storage-damaged": "Check this node's disk. The node repairs the damage from other nodes; without one, restore a backup.",
   "storage-set-aside": "Once all shard groups are online, delete the folder that the alarm names, and check this node's disk.",
   "storage-slow": "Look for other programs that use this disk. Topics with durability interval do not wait for syncs.",

@@ -42,7 +42,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   },
   {
     reason: "the node's local storage is opened with it",
-    keys: ["data.dir"]
+    keys: ["data.dir", "storage.ballastBytes"]
   },
   { reason: "the node's data is decrypted with it", keys: keyNames.filter((key) => /^encryption\.(keyFile|vault\.)/.test(key)) },
   {

@@ -41,6 +41,27 @@ export const nodeKeys = {
     unit: "bytes",
     doc: "Size at which a shard's segment file is rolled."
   }),
+  "storage.reserveBytes": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 0,
+    max: 1024 * 1024 * oneGibibyte,
+    unit: "bytes",
+    doc: "Free disk space that publishers may not use, up to `storage.reservePercent` of the disk. 0 lets them fill the disk. See [Full disks](../how-to/full-disks.md)."
+  }),
+  "storage.reservePercent": integer({
+    fallback: 5,
+    min: 0,
+    max: 100,
+    unit: "percent",
+    doc: "Upper limit of the reserve, as a share of the disk's size."
+  }),
+  "storage.ballastBytes": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 0,
+    max: 16 * oneGibibyte,
+    unit: "bytes",
+    doc: "Maximum size of the file that holds space for deletions, in case another program fills the disk. It starts at 4 MiB and grows with the data, up to 4 % of the disk."
+  }),
   "storage.scrub.bytesPerSecond": integer({
     fallback: 2 * 1024 * 1024,
     min: 0,

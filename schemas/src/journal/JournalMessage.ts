@@ -45,8 +45,8 @@ export const OwnerMessage = orLaterKinds(
   Schema.Union(
     /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
-    /** From now on the replica refuses older epochs. */
-    kind("hello", { groupId: Schema.Number, epoch: Schema.Number, readsCompact }),
+    /** From now on the replica refuses older epochs. `readsRoom`: the owner knows the message `room`, which release 0.7.0 does not. */
+    kind("hello", { groupId: Schema.Number, epoch: Schema.Number, readsCompact, readsRoom: Schema.optional(Schema.Boolean) }),
     kind("copy", { lineage: Schema.Number, shards: Schema.Array(ShardState) }),
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
     kind("follow", { after: LogEnd, wholeAt: Schema.optional(Schema.Number) }),
@@ -71,6 +71,8 @@ export const ReplicaMessage = orLaterKinds(
       answersPings: Schema.optional(Schema.Boolean)
     }),
     kind("pong", { number: Schema.Number }),
+    /** What publishers may still write to its disk; absent: plenty. `isExhausted`: the disk's reserve is used up too. */
+    kind("room", { bytes: Schema.optional(Schema.Number), isExhausted: Schema.Boolean }),
     /** Instead of `position`: the metadata name a later epoch. */
     kind("superseded", {}),
     /** Where its copy of each shard ends. */

@@ -55,7 +55,9 @@ export const Progress = kind("progress", {
   shards: Schema.Array(RemoteShardState),
   /** By engine: why it takes no writes. */
   faults: Schema.Record({ key: Schema.String, value: Schema.UndefinedOr(Failure) }),
-  isCongested: Schema.Boolean
+  isCongested: Schema.Boolean,
+  /** What publishers may still write to the disks of the group; absent: plenty. */
+  roomBytes: Schema.optional(Schema.Number)
 })
 export type Progress = typeof Progress.Type
 

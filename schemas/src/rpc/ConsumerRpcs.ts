@@ -103,7 +103,9 @@ export const Hold = call(
     dueMs: Int,
     user: Text,
     producer: Schema.optional(Text),
-    owner: Schema.optional(RecordOwner)
+    owner: Schema.optional(RecordOwner),
+    /** It comes from a producer, and is refused at the disk reserve, unlike the retry of a consumer. Release 0.7.0 ignores this. */
+    isNew: Schema.optional(Schema.Boolean)
   },
   Schema.Void
 )

@@ -1,6 +1,7 @@
 /**
  * The metadata of this node as the settings say: of a node alone, of a member of a cluster, or of one that only follows.
  */
+import { DiskReserve } from "@effectmq/storage/DiskReserve"
 import { join } from "node:path"
 import { RollbackGuard } from "@effectmq/cluster/RollbackGuard"
 import type { Meters } from "@effectmq/metrics/Meters"
@@ -51,11 +52,14 @@ export const storeFile = (settings: Settings): string => join(settings["data.dir
 export const raftStore = (settings: Settings): Layer.Layer<RaftStore, RaftStoreError> =>
   Encryption.raftStore(
     settings,
-    Machine.adapter((machine) =>
-      machine.raftStore({
-        filename: storeFile(settings),
-        outerWitness: { path: witnessPath(settings, "metadata"), allowsNewStore: settings["cluster.join"] }
-      })
+    Layer.unwrapEffect(
+      Effect.zipWith(Machine.Machine, DiskReserve, (machine, reserve) =>
+        machine.raftStore({
+          filename: storeFile(settings),
+          ballast: reserve?.ballast,
+          outerWitness: { path: witnessPath(settings, "metadata"), allowsNewStore: settings["cluster.join"] }
+        })
+      )
     )
   )
 

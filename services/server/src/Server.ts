@@ -41,6 +41,7 @@ import * as ClusterSettings from "./ClusterSettings.js"
 import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import * as Encryption from "./Encryption.js"
+import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
 import { healStores } from "./internal/healStores.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
@@ -130,6 +131,7 @@ const roles = (
         AlarmRules.layer(liveWithRoom),
         ClusterAlarms.layer,
         Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
+        watchDiskReserve,
         StorageFault.layer,
         TenantRemoval.layer,
         AuditParts.topic(settings),
@@ -152,7 +154,7 @@ const roles = (
     Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
     Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings))),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
-    Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer))
+    Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer, diskReserve(live)))
   )
 }
 

@@ -9,6 +9,7 @@ tests:
       - { series: 'effectmq_alarm_active{job="effectmq",name="metadata-no-leader"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="storage-takes-no-writes"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="storage-damaged"}', values: 0x4 1x20 }
+      - { series: 'effectmq_alarm_active{job="effectmq",name="storage-space-low"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="event-loop-slow"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="connections-near-limit"}', values: 0x4 1x20 }
       - { series: 'effectmq_shard_groups_offline{job="effectmq",instance="a"}', values: 0x4 2x20 }
@@ -27,6 +28,7 @@ tests:
           - { labels: '{alertname="EffectMQReplicasBehind"}', value: 1 }
           - { labels: '{alertname="EffectMQStorageFails"}', value: 1 }
           - { labels: '{alertname="EffectMQStorageDamaged"}', value: 1 }
+          - { labels: '{alertname="EffectMQDiskLow"}', value: 1 }
           - { labels: '{alertname="EffectMQOverloaded"}', value: 1 }
           - { labels: '{alertname="EffectMQNearLimit"}', value: 1 }
           - { labels: '{alertname="EffectMQMessagesLost"}', value: 1 }

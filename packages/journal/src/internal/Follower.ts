@@ -5,6 +5,7 @@ import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { decodeSynced, encodeCommit } from "@effectmq/schemas/journal/CompactMessage"
 import { type OwnerMessage, type Position, ReplicaMessage, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import type { TailEntry } from "../core/EntryTail.js"
+import { plentyOfRoom } from "../core/groupRoom.js"
 import { commonIndex, contradicts } from "../core/Quorum.js"
 import type { Replica } from "../Replica.js"
 import { asStorageError } from "./calls.js"
@@ -48,6 +49,8 @@ export class Follower implements PingedReplica {
   /** What it has acknowledged on the current link while it was whole. */
   synced = -1
   canOwn = false
+  /** As it has reported on the current link. */
+  room = plentyOfRoom
   /** It needs the entries after this one. */
   needsAfter = Number.POSITIVE_INFINITY
   /** Copies after which the log had already moved on too far. */
@@ -67,6 +70,7 @@ export class Follower implements PingedReplica {
   private redial: ReturnType<typeof setTimeout> | undefined
   private linkedAtMs = 0
   private isClosed = false
+  private isCopyWanted = false
   /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
@@ -129,6 +133,13 @@ export class Follower implements PingedReplica {
     this.link?.send({ is: "ping", number })
   }
 
+  /** A replica that cannot store the entries before a removal would never free its space. A copy begins by removing what the group has removed. */
+  skipEntriesIfFull(): void {
+    if (!this.room.isExhausted || this.canOwn || this.isInSync) return
+    this.isCopyWanted = true
+    this.link?.close("the replica has no space for the entries before a removal")
+  }
+
   async sendVolatile(): Promise<void> {
     const { volatile } = this.parts.replica
     await volatile.adopt()
@@ -173,6 +184,7 @@ export class Follower implements PingedReplica {
     this.canOwn = false
     this.canPing = false
     this.isPinging = false
+    this.room = plentyOfRoom
     this.answer?.(undefined)
     if (!this.isClosed) this.redial = setTimeout(() => this.dial(), this.problem === undefined ? redialMs : redialAfterProblemMs)
   }
@@ -182,7 +194,7 @@ export class Follower implements PingedReplica {
     const { epoch, groupId, opened, progressed } = this.parts
     this.link = link
     try {
-      const hello = { is: "hello", groupId, epoch, readsCompact: true } as const
+      const hello = { is: "hello", groupId, epoch, readsCompact: true, readsRoom: true } as const
       const { answersPings, position, readsCompact = false, repeatsCommits = false } = await this.ask(link, hello, "position")
       this.canPing = answersPings === true && !link.isClosed
       this.position = position
@@ -209,7 +221,8 @@ export class Follower implements PingedReplica {
     const { shards, tail } = replica
     if (contradicts(replica.position, position)) throw new Error(contradiction)
     const common = commonIndex({ ...replica.position, end: tail.endAt(tail.last) }, position)
-    const isCopied = common < tail.base
+    const isCopied = common < tail.base || this.isCopyWanted
+    this.isCopyWanted = false
     const after = tail.endAt(isCopied ? replica.applied : common)
     this.needsAfter = after.index
     if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() })
@@ -260,6 +273,10 @@ export class Follower implements PingedReplica {
       this.answeredPing = message.number
       this.ping(this.wantedPing)
       return this.parts.answeredPing()
+    }
+    if (message.is === "room") {
+      this.room = { roomBytes: message.bytes ?? Number.POSITIVE_INFINITY, isExhausted: message.isExhausted }
+      return
     }
     if (message.is !== "synced") return this.answer?.(message)
     this.needsAfter = message.index

@@ -17,6 +17,8 @@ export interface JournalWriter {
   /** Why no append is taken now. */
   refusal(): StorageError | undefined
   isCongested(): boolean
+  /** As `Shard.roomBytes`, for all replicas. */
+  roomBytes(): number
   /** Callbacks come in order, and never within the call. */
   submit(operation: Operation, done: Done): void
   /** Runs the task once, after the callbacks of all operations that were committed together. */
@@ -89,6 +91,10 @@ export class JournalShard implements Shard {
 
   sizeBytes(): number {
     return this.copy.sizeBytes()
+  }
+
+  roomBytes(): number {
+    return this.writer.roomBytes()
   }
 
   isCongested(): boolean {

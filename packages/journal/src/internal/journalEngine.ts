@@ -74,6 +74,11 @@ export const journalEngine = (
         one.engine === engine.name ? [one.id] : []
       )
     ),
+    space: {
+      roomBytes: () => writer.roomBytes(),
+      isExhausted: () => engine.space?.isExhausted() === true,
+      expectRemoval: () => engine.space?.expectRemoval()
+    },
     fenced: () => writer.refusal() ?? engine.fenced()
   }
 }

@@ -11,6 +11,7 @@ import {
   batchRecordCount,
   setPartitionLeaderEpoch
 } from "@effectmq/schemas/record/RecordBatch"
+import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -228,6 +229,11 @@ class Production {
     const partition = this.partitionOf(topic, outcome.index)
     if (typeof partition === "number" || topic === undefined || records === null) {
       this.refuse(attempt, typeof partition === "number" ? partition : ErrorCode.invalidRecord)
+      return true
+    }
+    // A repeated batch takes no space, and its producer must learn that it is stored.
+    if (isAtReserve(partition.shard) && this.isNext(partition, attempt)) {
+      this.refuse(attempt, storageErrorCode(reserveReached), reserveReached.message)
       return true
     }
     const isStored = () => {

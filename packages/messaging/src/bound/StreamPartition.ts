@@ -15,6 +15,7 @@ import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { withinReserve } from "@effectmq/storage/withinReserve"
 import type * as Effect from "effect/Effect"
 import { PublishRules } from "../core/PublishRules.js"
 import { streamTopicOf } from "../core/StreamTopic.js"
@@ -115,7 +116,7 @@ export class StreamPartition implements Acknowledger {
     readonly target: Shard = shard
   ) {
     this.writer = new ShardWriter<Append>(
-      target,
+      withinReserve(target),
       time,
       encodeAppend,
       (appends, baseOffset, error) => this.appended(appends, baseOffset, error),

@@ -12,6 +12,7 @@ import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { isAtReserve } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -98,7 +99,7 @@ export class Delayed {
   private isCatchingUp = false
 
   private constructor(
-    shard: Shard,
+    private readonly shard: Shard,
     private readonly time: Time,
     /** May be replaced; what is over a bound that was lowered stays. */
     public limits: DelayedLimits,
@@ -158,6 +159,11 @@ export class Delayed {
   /** What those that wait cost to keep. */
   get bytes(): number {
     return this.sizeBytes
+  }
+
+  /** Whether its disks have no room for publishers. `schedule` ignores that. */
+  get isAtReserve(): boolean {
+    return isAtReserve(this.shard)
   }
 
   has(id: string): boolean {

@@ -24,6 +24,7 @@ import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { reserveReached } from "@effectmq/storage/withinReserve"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
@@ -108,6 +109,7 @@ export class HeldRecords {
   hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
     return Effect.async((resume) => {
       const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
+      if (call.isNew === true && this.delayed.isAtReserve) return resume(Effect.fail(unavailable(reserveReached)))
       const target: HeldTarget = { topic, topicId, partition, producer, owner }
       const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
       const nowMs = systemTime.nowMs()

@@ -87,6 +87,11 @@ export class PublishWrites {
     route.peers?.send(publish)
   }
 
+  /** Whether the disk reserve keeps a retained message out. Removals take no space, and the node's own figures are not stored. */
+  lacksRoomToRetain({ payloadEnd, payloadStart, topic }: Message): boolean {
+    return this.log.isAtReserve && payloadEnd > payloadStart && !isNodeFigure(topic)
+  }
+
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
 
   private readonly appendInTurn = (publish: PendingPublish): void => {
@@ -170,6 +175,7 @@ export class PublishWrites {
 
   private storeRetained(publish: PendingPublish): void {
     const { message, route } = publish
+    if (message.qos === 0 && this.lacksRoomToRetain(message)) return
     const owners = isNodeFigure(message.topic) ? undefined : this.space.peers?.retained
     if (route.isReceived && (owners !== undefined || this.retained.hasNewer(message))) return
     if (owners !== undefined && message.qos === 0) return owners.write(message, undefined)

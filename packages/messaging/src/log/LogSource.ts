@@ -8,6 +8,7 @@
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { withinReserve } from "@effectmq/storage/withinReserve"
 import type * as Effect from "effect/Effect"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
@@ -50,7 +51,7 @@ export class LogSource {
     private readonly forwarded: ForwardedAppends = { pending: 0 }
   ) {
     this.writer = new ShardWriter<PendingPublish>(
-      shard,
+      withinReserve(shard),
       time,
       encodePublish,
       (publishes, _baseOffset, error) => this.committed(publishes, error),

@@ -108,6 +108,11 @@ export class MessageLog {
     return this.shards[0]?.isCongested?.() === true
   }
 
+  /** Whether the disks of this shard group have no room for publishers. */
+  get isAtReserve(): boolean {
+    return this.shards[0]?.roomBytes?.() === 0
+  }
+
   /** Appends the message of a publish; `publish.done` follows. */
   append(source: number, publish: PendingPublish): void {
     ;(this.sources[source] as LogSource).append(publish)

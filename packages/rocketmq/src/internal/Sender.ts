@@ -122,8 +122,8 @@ export class Sender {
           done(error ? sendRefusalOf(error) : { offset })
         )
       const held = isTransaction
-        ? this.hold(client, topic, partition, first, nowMs + transactionMsMax, { producer: sending.producer() })
-        : this.hold(client, topic, partition, first, dueMs, { owner: ownerOf(client) })
+        ? this.hold(client, topic, partition, first, nowMs + transactionMsMax, { producer: sending.producer(), isNew: true })
+        : this.hold(client, topic, partition, first, dueMs, { owner: ownerOf(client), isNew: true })
       this.parts.run(Effect.match(held, { onFailure: done, onSuccess: (heldId) => done({ offset: 0, heldId, isTransaction }) }))
     }
     if (diverted.length === 0) store()
@@ -137,7 +137,7 @@ export class Sender {
     partition: number,
     record: LogRecord,
     dueMs: number,
-    more: Pick<CallOf<"Hold">, "producer" | "owner"> = {}
+    more: Pick<CallOf<"Hold">, "producer" | "owner" | "isNew"> = {}
   ) {
     const id = randomInt(1, 2 ** 31) * 2 ** 22 + randomInt(2 ** 22)
     const call = {

@@ -9,6 +9,7 @@ import type { Append } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 
 /** A try can arrive after a later one only for as long as a broken link is still read. */
@@ -18,6 +19,7 @@ const overtaken = new StorageError({ reason: "io", message: "a later try of this
 /** Answers their base offsets. Nothing is appended behind a batch that is refused. If only some are stored, the outcome of the call is unknown. */
 const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError> =>
   Effect.async((resume) => {
+    if (batches.length > 0 && isAtReserve(shard)) return resume(Effect.fail(reserveReached))
     const baseOffsets: Array<number> = []
     let isCutShort = false
     const done: AppendCallback = (error, baseOffset) => {
@@ -57,7 +59,8 @@ export class ForwardedAppends {
         })
       }
       if ((attemptsBySender.get(producerId) ?? 0) > attempt) return yield* Effect.fail(overtaken)
-      return [...stored, ...(yield* appendAll(shard, batches.slice(stored.length)))]
+      const rest = appendAll(shard, batches.slice(stored.length))
+      return [...stored, ...(yield* stored.length > 0 ? Effect.mapError(rest, withUnknownOutcome) : rest)]
     })
   }
 }

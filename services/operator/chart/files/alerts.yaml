@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged files: {{ $labels.name }}"
           action: Run effectmq alarm list on that node for the file, and check its disk.
+      - alert: EffectMQDiskLow
+        expr: effectmq_alarm_active{job=~"effectmq.*",name=~"storage-space-low|storage-reserve-reached"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space: {{ $labels.name }}"
+          action: Raise storage.size, shorten the retention of large topics, or delete one. Publishers are stopped at the reserve.
       - alert: EffectMQOverloaded
         expr: effectmq_alarm_active{job=~"effectmq.*",name=~"event-loop-slow|storage-slow|memory-high"} > 0
         for: 10m

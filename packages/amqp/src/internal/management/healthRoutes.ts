@@ -5,7 +5,7 @@ import type { AmqpCertificate } from "@effectmq/schemas/admin/AmqpCluster"
 import type { AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import { matching } from "./namePattern.js"
-import { amqpNodes, brokers, cluster, diskAlarm, listenersOf, memoryAlarm, status } from "./nodeRoutes.js"
+import { amqpNodes, brokers, cluster, isDiskAlarm, listenersOf, memoryAlarm, status } from "./nodeRoutes.js"
 import { queuesPath } from "./queueRoutes.js"
 import type { Answer, ViewRequest, ViewRoutes } from "./ViewRequest.js"
 
@@ -30,7 +30,7 @@ const alarms = (isLocal: boolean) =>
     Effect.map(brokers(request), (all) => {
       const asked = all.filter(({ nodeId }) => !isLocal || nodeId === request.settings["node.id"])
       const raised = asked.flatMap(({ alarms, name }) =>
-        alarms.filter((one) => one === memoryAlarm || one === diskAlarm).map((one) => `${name}: ${one}`)
+        alarms.filter((one) => one === memoryAlarm || isDiskAlarm(one)).map((one) => `${name}: ${one}`)
       )
       return { reason: raised.join("; ") || undefined }
     })

@@ -19,7 +19,8 @@ export const brokers = ({ call }: ViewRequest) => call<ReadonlyArray<BrokerSumma
 export const amqpNodes = ({ call }: ViewRequest) => call<ReadonlyArray<AmqpNodeSummary>>("GET", "/amqp-nodes")
 
 /** Those that block publishers, as RabbitMQ's do. */
-export const [memoryAlarm, diskAlarm] = ["memory-high", "storage-takes-no-writes"]
+export const memoryAlarm = "memory-high"
+export const isDiskAlarm = (name: string): boolean => name === "storage-takes-no-writes" || name === "storage-reserve-reached"
 
 const protocolByListener: Readonly<Record<string, string>> = {
   "amqp.tcp": "amqp",
@@ -134,7 +135,7 @@ const nodes = (request: ViewRequest) =>
         mem_calculation_strategy: "rss",
         mem_alarm: broker?.alarms.includes(memoryAlarm),
         disk_free: amqp?.diskFreeBytes,
-        disk_free_alarm: broker?.alarms.includes(diskAlarm),
+        disk_free_alarm: broker?.alarms.some(isDiskAlarm),
         sockets_used: amqp?.connections,
         sockets_total: amqp?.connectionsMax,
         ...(amqp && countersOf([amqp], churnKeys))

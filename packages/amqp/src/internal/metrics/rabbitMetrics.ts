@@ -105,7 +105,11 @@ const addNode = (out: Exposition, { counters, node: { totals }, server: { meters
   const add = (name: string, help: string, value: number | undefined) => out.add(`rabbitmq_${name}`, help, value)
   const isRaised = (alarm: string) => meters?.value("effectmq_alarm_active", { name: alarm }) ?? 0
   add("alarms_memory_used_watermark", "1 while the alarm memory-high is raised", isRaised("memory-high"))
-  add("alarms_free_disk_space_watermark", "1 while the storage takes no writes", isRaised("storage-takes-no-writes"))
+  add(
+    "alarms_free_disk_space_watermark",
+    "1 while the disk is at its reserve, or the storage takes no writes",
+    Math.max(isRaised("storage-takes-no-writes"), isRaised("storage-reserve-reached"))
+  )
   add("process_resident_memory_bytes", "Resident memory", meters?.value("effectmq_process_resident_memory_bytes"))
   add("erlang_uptime_seconds", "Time since the start", meters?.value("effectmq_process_uptime_seconds"))
   add("connections", "Open AMQP connections", totals.connectionsOpened - totals.connectionsClosed)

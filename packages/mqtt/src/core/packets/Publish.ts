@@ -3,6 +3,7 @@
  *
  * The hot path: for the topic the client published to last, everything but the message itself is known already.
  */
+import { reserveReached } from "@effectmq/storage/withinReserve"
 import { isUtf8 } from "node:buffer"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { Message } from "@effectmq/messaging/Message"
@@ -187,7 +188,7 @@ const isIntercepted = (machine: ConnectionMachine, pipeline: Pipeline, { propert
   return !machine.isPipelineIdle
 }
 
-/** False where a limit of delayed or retained messages refuses it. */
+/** False where a limit of delayed or retained messages refuses it, or the disk reserve refuses a delayed one. */
 const route = (machine: ConnectionMachine, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean => {
   const { principal, tenant } = machine.admission as Admission
   const { space } = tenant
@@ -197,7 +198,7 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
     const atMs = dueMs(message.publishedAtMs)
     const scheduled = acknowledger && new Scheduled(acknowledger)
     const id =
-      atMs === undefined
+      atMs === undefined || space.log.isAtReserve
         ? undefined
         : space.delayed.schedule(message, atMs, scheduled, token, principal.user, undefined, principal.external)
     return id !== undefined || qos === 0
@@ -218,7 +219,9 @@ const explain = (machine: ConnectionMachine, qos: number, token: number, reason:
 
 const refuseOverLimit = (machine: ConnectionMachine, qos: number, token: number): void => {
   const kind = machine.lastDueMs === undefined ? "retained" : "delayed"
-  explain(machine, qos, token, `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)`)
+  const isAtReserve = (machine.admission as Admission).tenant.space.log.isAtReserve
+  const overLimit = `the message exceeds a limit for ${kind} messages (settings mqtt.${kind}.*)`
+  explain(machine, qos, token, isAtReserve ? reserveReached.message : overLimit)
   refuseLater(machine, qos, token, ReasonCode.quotaExceeded)
 }
 

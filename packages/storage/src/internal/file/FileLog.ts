@@ -10,6 +10,7 @@ import { join } from "node:path"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { DiskService } from "../../Disk.js"
+import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"
 import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { guard } from "../guard.js"
@@ -27,6 +28,7 @@ import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
 import { SegmentWriter } from "./SegmentWriter.js"
 import { isNoSpace } from "./StorageFailure.js"
+import { storeReferenced } from "./storeReferenced.js"
 import type { WalFiles } from "./WalFiles.js"
 import { type FrameFields, frameKind } from "./WalFrame.js"
 import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
@@ -54,6 +56,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly readAhead: ReadAhead
   readonly writeBehind: WriteBehind
   readonly batchBytesMax: number
+  readonly reserve: Reserve | undefined
   nextShardNumber = 1
   /** Where the log begins that the catalog on disk needs. */
   walSequence = 1
@@ -87,6 +90,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     readonly files: WalFiles,
     readonly hooks: FileLogHooks
   ) {
+    this.reserve = files.options.reserve
     this.segmentsDirectory = join(options.directory, "segments")
     this.handles = new FileHandles(disk, options.openFilesMax)
     this.tables = new SegmentTables(disk, this.handles, this.segmentsDirectory, options.tablesMax)
@@ -97,7 +101,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       new SegmentWriter(disk, this.handles, this.segmentsDirectory, this.tables, this.large, (all) => this.#storeJournals(all))
     this.#writer = newWriter()
     this.#compactionWriter = newWriter()
-    this.wal = new WriteAheadLog<LogEntry>(disk, files, { ...options, filesMax: options.walFilesMax }, this)
+    this.wal = new WriteAheadLog<LogEntry>(disk, files, options, this)
     this.writeBehind = new WriteBehind(this.#writer, { ...options, now: hooks.now }, this.#goOn, () => this.wal.isWaiting)
     const compactionOptions = { ...options, segmentBytes: options.compactSegmentBytes, now: hooks.now }
     this.compaction = new Compaction(this.#compactionWriter, this.tables, compactionOptions, this.#goOn)
@@ -137,11 +141,14 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** A quarter of what may wait is enough to keep the disk at work. */
   isCongested(): boolean {
-    return this.wal.gatheredBytes * 4 > this.options.gatheredBytesMax
+    const { gatheredBytes } = this.wal
+    if (this.reserve !== undefined && gatheredBytes > inFlightBytesFor(this.reserve.roomBytes)) return true
+    return gatheredBytes * 4 > this.options.gatheredBytesMax
   }
 
   log(entry: LogEntry): void {
     this.wal.append(entry)
+    this.reserve?.accepted(entry.payload.length)
   }
 
   dirty(shard: FileShard): void {
@@ -354,11 +361,17 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       const garbage = this.#garbage
       this.#garbage = []
       const catalog = this.catalog()
+      const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
       try {
-        await saveCatalog(this.disk, this.options.directory, catalog, async () => {
-          await this.#writer.syncDirectory()
-          await this.#compactionWriter.syncDirectory()
-        })
+        await saveCatalog(
+          (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk,
+          this.options.directory,
+          catalog,
+          async () => {
+            await this.#writer.syncDirectory()
+            await this.#compactionWriter.syncDirectory()
+          }
+        )
       } catch (error) {
         this.#garbage = [...garbage, ...this.#garbage]
         this.#saveWanted = true
@@ -369,6 +382,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       this.discard(this.large.release(catalog))
       if (this.#held !== undefined) this.#held.push(...garbage)
       else for (const segment of garbage) this.#unlink(segment)
+      if (garbage.length > 0) void this.reserve?.refresh()
     })
     this.#saving = result.catch(() => undefined)
     return result
@@ -394,34 +408,12 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async tick(): Promise<void> {
     this.readAhead.expire()
     if (this.wal.error !== undefined && this.wal.error.reason !== "full") return
-    this.#missDirectory()
+    const { removedPath } = this.files
+    if (removedPath !== undefined) this.wal.fence(new Error(`${removedPath} has been removed`))
     if (this.#retryCheckpoint) await this.checkpoint()
-    else if (this.#saveWanted) await this.#durably(() => this.#save())
+    if (this.#saveWanted) await this.#durably(() => this.#save())
     if (this.#areCutsSaved) await this.wal.resume()
-    if (++this.#ticks % referenceTicksMax === 0) await this.#storeReferenced()
-  }
-
-  /**
-   * While the log refers to a batch, damage to the batch is damage to the log, which the scrub does not find and which stops a start. So the
-   * catalog takes large batches over soon, even if the log is too quiet for a checkpoint.
-   */
-  async #storeReferenced(): Promise<void> {
-    const { shardNumbers } = this.large
-    if (shardNumbers.length === 0) return
-    const shards = shardNumbers.flatMap((number) => this.shardsByNumber.get(number) ?? [])
-    await this.#durably(async () => {
-      // A journal is trimmed by its replica, so its entries need not be written a second time.
-      for (const shard of shards) if (shard.options.syncsAlone !== true) await this.flush(shard)
-      await this.#save()
-    })
-  }
-
-  /** What is written to a file that somebody has removed is lost with the process: nobody may take it for stored. */
-  #missDirectory(): void {
-    const { current, older } = this.files
-    const newest = current ?? older[older.length - 1]
-    if (newest === undefined || this.disk.isThere?.(newest.file) !== false) return
-    this.wal.fence(new Error(`${newest.file.path} has been removed`))
+    if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
   }
 
   // Retention and compaction

@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import type { Reserve } from "../../DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import { giveBack } from "../../LentBatch.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
@@ -52,6 +53,7 @@ export class LogEntry {
 /** What a shard needs of its engine. */
 export interface ShardHost {
   readonly batchBytesMax: number
+  readonly reserve: Reserve | undefined
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead
   /** Why nothing can be appended now. */
@@ -96,6 +98,10 @@ export class FileShard extends BaseShard implements Shard {
     let bytes = this.tail.sizeBytes
     for (const segment of this.segments) bytes += segment.sizeBytes
     return bytes
+  }
+
+  roomBytes(): number {
+    return this.host.reserve?.roomBytes ?? Number.POSITIVE_INFINITY
   }
 
   isCongested(): boolean {

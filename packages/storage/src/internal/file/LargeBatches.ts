@@ -84,6 +84,13 @@ export class LargeBatches {
     return this.#unsynced.size === 0 && !this.#madeFiles && this.#failure === undefined
   }
 
+  /** Whether a file is kept only for batches that have been removed, so that the next catalog may release it. */
+  get hasUnwantedFiles(): boolean {
+    const isUnwanted = ({ references, shard }: ReferencedFile) =>
+      shard === undefined || shard.removed || (references.at(-1)?.endOffset ?? Number.POSITIVE_INFINITY) <= shard.start
+    return [...this.#filesByShard.values()].some((files) => files.some(isUnwanted))
+  }
+
   #find(shardNumber: number, baseOffset: number): ReferencedFile | undefined {
     return this.#filesByShard.get(shardNumber)?.findLast(({ segment }) => segment.baseOffset === baseOffset)
   }

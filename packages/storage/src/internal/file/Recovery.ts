@@ -10,6 +10,7 @@
 import { join } from "node:path"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import { type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
+import type { Reserve } from "../../DiskReserve.js"
 import { EngineWitness } from "../EngineWitness.js"
 import { type Catalog, loadCatalog, saveCatalog } from "./Catalog.js"
 import { FileLog, type FileLogHooks } from "./FileLog.js"
@@ -173,7 +174,8 @@ export const recover = async (
   disk: DiskService,
   options: FileLogOptions,
   hooks: FileLogHooks,
-  random: () => number
+  random: () => number,
+  reserve?: Reserve
 ): Promise<FileLog> => {
   const walDirectory = join(options.directory, "wal")
   disk.makeDirectory(walDirectory)
@@ -185,7 +187,8 @@ export const recover = async (
     directory: walDirectory,
     fileBytes: options.walFileBytes,
     filesMax: options.walFilesMax,
-    random
+    random,
+    reserve
   })
   const log = new FileLog(disk, options, files, hooks)
   const found = await findWalFiles(disk, walDirectory)
@@ -253,7 +256,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     }
   }
   files.last = { sequence: lastSequence, end: ends[ends.length - 1] }
-  if (files.spares.length === 0 && files.count < options.walFilesMax) {
+  if (!files.hasSpare() && files.mayGrow) {
     await files.prepare().catch((error) => {
       // Without space the log opens full, for readers.
       if (!isNoSpace(error)) throw error

@@ -3,14 +3,21 @@
  *
  * A file is either part of the log (it has a sequence and waits until segments hold its content) or spare. All are filled with zeros
  * when they are made, so that a commit changes no metadata of the file system.
+ *
+ * If the disk has no space for a file, small ones are made from the `Ballast`. They are removed when they are released.
  */
 import { basename, join } from "node:path"
-import { type DiskFile, type DiskService, writeFully } from "../../Disk.js"
+import { DiskError, type DiskFile, type DiskService, writeFully } from "../../Disk.js"
+import type { Reserve } from "../../DiskReserve.js"
 import type { EngineWitness } from "../EngineWitness.js"
+import { isNoSpace } from "./StorageFailure.js"
 import { encodeWalHeader, frameHeaderSizeBytes, walHeaderSizeBytes } from "./WalFrame.js"
 import { recordSyncedEnd } from "./WalWitness.js"
 
 const zerosBytes = 1024 * 1024
+const smallFileBytes = 256 * 1024
+/** With fewer files, a checkpoint could release none. */
+const filesMin = 2
 
 export class WalFile {
   /** Where the next frame goes; 0 while the header is not written. */
@@ -44,6 +51,7 @@ export interface WalFilesOptions {
   readonly fileBytes: number
   readonly filesMax: number
   readonly random: () => number
+  readonly reserve?: Reserve | undefined
 }
 
 export class WalFiles {
@@ -55,7 +63,11 @@ export class WalFiles {
   isHeld = false
   /** What the last file before `current` is and where its frames end; what the next one follows. */
   last = { sequence: 0, end: 0 }
+  /** Allows one small file from the part of the ballast that ordinary writes leave alone. An operator may restart a node to free space. */
+  isRemovalExpected = true
   #preparing: Promise<void> | undefined
+  /** Of the file that is being made. */
+  #unwrittenBytes = 0
   #nextNumber = 1
   readonly #retired = new Set<DiskFile>()
 
@@ -102,24 +114,75 @@ export class WalFiles {
     return this.older.length + this.spares.length + (this.current === undefined ? 0 : 1) + (this.#preparing === undefined ? 0 : 1)
   }
 
+  /** Whether to make another file rather than wait for a checkpoint. Near the reserve, the log keeps to the files that it needs. */
+  get mayGrow(): boolean {
+    const { fileBytes, filesMax, reserve } = this.options
+    return this.count < filesMax && (reserve === undefined || this.#lacksFile || reserve.roomBytes > 4 * fileBytes)
+  }
+
+  /** The space that files will take which the log cannot do without. */
+  get owedBytes(): number {
+    if (this.#preparing !== undefined) return this.#unwrittenBytes
+    return this.#lacksFile ? this.options.fileBytes : 0
+  }
+
+  get #lacksFile(): boolean {
+    const files = [...this.older, ...this.spares, this.current]
+    return files.filter((one) => one?.sizeBytes === this.options.fileBytes).length < filesMin
+  }
+
+  /** Whether a spare can take a frame of this size. */
+  hasSpare(frameBytes = 0): boolean {
+    return this.spares.some(({ sizeBytes }) => sizeBytes >= walHeaderSizeBytes + frameBytes)
+  }
+
   /** Makes a spare file; rejects with the disk's error and leaves nothing behind. */
   prepare(): Promise<void> {
-    this.#preparing ??= this.#prepare().finally(() => {
+    const { directory, fileBytes, reserve } = this.options
+    // The attempt would take the last free space from other writes for a moment.
+    if (
+      this.#preparing === undefined &&
+      reserve !== undefined &&
+      (this.disk.space?.(directory)?.freeBytes ?? fileBytes) < fileBytes
+    )
+      return Promise.reject(new DiskError("ENOSPC", `no space for another file in ${directory}`))
+    return this.#prepareOnce(this.disk, fileBytes)
+  }
+
+  /** Makes a small spare that can take a frame of this size, from the ballast if necessary. Rejects with `cause` if it may not. */
+  async prepareSmall(frameBytes: number, cause: unknown): Promise<void> {
+    const { directory, fileBytes, reserve } = this.options
+    if (reserve === undefined || !isNoSpace(cause)) throw cause
+    const { ballast } = reserve
+    const sizeBytes = Math.min(fileBytes, Math.max(smallFileBytes, walHeaderSizeBytes + frameBytes))
+    const leftBytes = ballast.sizeBytes + (this.disk.space?.(directory)?.freeBytes ?? 0) - sizeBytes
+    if (leftBytes < ballast.targetBytes / 2) {
+      // The last part is for the catalog and the metadata.
+      if (!this.isRemovalExpected || sizeBytes > smallFileBytes || leftBytes < ballast.targetBytes / 8) throw cause
+      this.isRemovalExpected = false
+    }
+    await this.#prepareOnce(ballast.drawingDisk(), sizeBytes)
+  }
+
+  #prepareOnce(disk: DiskService, fileBytes: number): Promise<void> {
+    this.#preparing ??= this.#prepare(disk, fileBytes).finally(() => {
       this.#preparing = undefined
     })
     return this.#preparing
   }
 
-  async #prepare(): Promise<void> {
-    const { directory, fileBytes } = this.options
+  async #prepare(disk: DiskService, fileBytes: number): Promise<void> {
+    const { directory } = this.options
     const path = WalFiles.pathOf(directory, this.#nextNumber++)
-    const file = this.disk.open(path, "write")
+    this.#unwrittenBytes = fileBytes
+    const file = disk.open(path, "write")
     try {
       const zeros = Buffer.alloc(Math.min(zerosBytes, fileBytes))
       for (let at = 0; at < fileBytes; at += zeros.length) {
-        await writeFully(this.disk, file, zeros.subarray(0, Math.min(zeros.length, fileBytes - at)), at)
+        await writeFully(disk, file, zeros.subarray(0, Math.min(zeros.length, fileBytes - at)), at)
+        this.#unwrittenBytes = Math.max(0, fileBytes - at - zeros.length)
       }
-      await writeFully(this.disk, file, encodeWalHeader({ sequence: 0, salt: this.salt(), previousEnd: 0 }), 0)
+      await writeFully(disk, file, encodeWalHeader({ sequence: 0, salt: this.salt(), previousEnd: 0 }), 0)
       await this.disk.sync(file)
       await this.disk.syncDirectory(directory)
     } catch (error) {
@@ -135,8 +198,9 @@ export class WalFiles {
   }
 
   /** Makes a spare the current file. There must be a spare, and what is current must be synced. */
-  advance(): void {
-    const spare = this.spares.shift()
+  advance(frameBytes = 0): void {
+    const index = this.spares.findIndex(({ sizeBytes }) => sizeBytes >= walHeaderSizeBytes + frameBytes)
+    const [spare] = index < 0 ? [] : this.spares.splice(index, 1)
     if (spare === undefined) throw new Error("there is no spare log file")
     if (this.current !== undefined) {
       this.older.push(this.current)
@@ -171,6 +235,12 @@ export class WalFiles {
     if (this.current === undefined) return
     this.#retired.add(this.current.file)
     this.current.sealed = true
+  }
+
+  /** The path of the newest file, if somebody has removed it. What is written to such a file is lost with the process. */
+  get removedPath(): string | undefined {
+    const newest = this.current ?? this.older.at(-1)
+    return newest === undefined || this.disk.isThere?.(newest.file) !== false ? undefined : newest.file.path
   }
 
   get hasRetired(): boolean {

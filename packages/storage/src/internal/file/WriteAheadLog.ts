@@ -46,7 +46,6 @@ export interface WalOwner<E extends WalEntry> {
 export interface WriteAheadLogOptions {
   /** A group is written when it has grown to this. */
   readonly groupBytesMax: number
-  readonly filesMax: number
   readonly syncIntervalMs: number
 }
 
@@ -70,7 +69,8 @@ export class WriteAheadLog<E extends WalEntry> {
   #fenceAfterSync: unknown
   #timer: NodeJS.Timeout | undefined
   #syncIntervalMs: number
-  #wakeRoll: (() => void) | undefined
+  /** Takes the cause if the checkpoint that the log waits for has found no space. */
+  #wakeRoll: ((noSpace?: unknown) => void) | undefined
   #wakeClose: (() => void) | undefined
   #slab: Buffer
   readonly #pumpTask = () => {
@@ -133,15 +133,16 @@ export class WriteAheadLog<E extends WalEntry> {
     }
     let count = 0
     let bytes = current?.position === 0 ? walHeaderSizeBytes : 0
+    const bytesMax = Math.min(this.options.groupBytesMax, (current?.sizeBytes ?? 0) - walHeaderSizeBytes)
     while (count < this.#gathered.length && count < room) {
       const size = frameSizeBytes(this.#gathered[count].payload.length)
-      if (count > 0 && bytes + size > this.options.groupBytesMax) break
+      if (count > 0 && bytes + size > bytesMax) break
       bytes += size
       count++
     }
     if (current === undefined || current.sealed || current.position + current.referencedBytes + bytes > current.sizeBytes) {
       this.#busy = true
-      void this.#roll()
+      void this.#roll(frameSizeBytes(this.#gathered[0].payload.length))
       return
     }
     const group = count === this.#gathered.length ? this.#gathered : this.#gathered.slice(0, count)
@@ -272,22 +273,25 @@ export class WriteAheadLog<E extends WalEntry> {
     }
   }
 
-  /** Goes on in another file; waits for one where there are as many as may be. */
-  async #roll(): Promise<void> {
+  /** Goes on in another file that can take a frame of this size; waits for one where there are as many as may be. */
+  async #roll(frameBytes: number): Promise<void> {
     const files = this.files
     try {
       const current = files.current
+      // A small file may be left before anything is written to it. Without a header it would be a gap in the sequence.
+      if (current?.position === 0) await files.writeHeader()
       if (current !== undefined && current.durable < current.position) {
         await this.disk.sync(current.file)
         current.durable = current.position
       }
-      while (files.spares.length === 0 && this.error === undefined) {
-        if (files.count < this.options.filesMax) await files.prepare()
+      while (!files.hasSpare(frameBytes) && this.error === undefined) {
+        if (files.mayGrow) await files.prepare().catch((cause) => files.prepareSmall(frameBytes, cause))
         else {
-          const woken = new Promise<void>((resolve) => (this.#wakeRoll = resolve))
+          const woken = new Promise<unknown>((resolve) => (this.#wakeRoll = resolve))
           this.owner.rolled()
-          await woken
+          const noSpace = await woken
           this.#wakeRoll = undefined
+          if (noSpace !== undefined && !files.hasSpare(frameBytes)) await files.prepareSmall(frameBytes, noSpace)
         }
       }
       if (this.error !== undefined) {
@@ -295,9 +299,9 @@ export class WriteAheadLog<E extends WalEntry> {
         this.#wakeClose?.()
         return
       }
-      files.advance()
+      files.advance(frameBytes)
     } catch (error) {
-      if (isNoSpace(error)) this.#full([], error)
+      if (isNoSpace(error) && this.error === undefined) this.#full([], error)
       else this.#fence([], error)
       return
     }
@@ -309,7 +313,7 @@ export class WriteAheadLog<E extends WalEntry> {
 
   /** Makes a spare file beside other work, where there is none and one may be. */
   prepareSpare(): void {
-    if (this.files.spares.length > 0 || this.files.count >= this.options.filesMax || this.error !== undefined) return
+    if (this.files.hasSpare() || !this.files.mayGrow || this.error !== undefined) return
     this.files.prepare().then(
       () => this.#wakeRoll?.(),
       (error) => {
@@ -368,9 +372,9 @@ export class WriteAheadLog<E extends WalEntry> {
     this.#full([], cause)
   }
 
-  /** Says that writing behind finds no space; where the log waits for a file, it is full. */
+  /** Says that writing behind finds no space; where the log waits for a file, it is full unless it gets a small one. */
   noSpace(cause: unknown): void {
-    if (this.#wakeRoll !== undefined && this.error === undefined) this.#full([], cause)
+    if (this.error === undefined) this.#wakeRoll?.(cause)
   }
 
   /** Makes spares of the files before `sequence`, whose content is safe elsewhere. */
@@ -382,13 +386,13 @@ export class WriteAheadLog<E extends WalEntry> {
   /** Tries to take entries again after the log was full. */
   async resume(): Promise<void> {
     if (this.error?.reason !== "full" || this.#busy) return
-    const current = this.files.current
+    const { error: full, files } = this
+    const { current } = files
     const fits = current !== undefined && !current.sealed && current.position === 0
-    if (!fits && this.files.spares.length === 0) {
-      if (this.files.count >= this.options.filesMax) return
+    if (!fits && !files.hasSpare()) {
       this.#busy = true
       try {
-        await this.files.prepare()
+        await (files.mayGrow ? files.prepare() : Promise.reject(full)).catch((cause) => files.prepareSmall(0, cause))
       } catch (error) {
         this.#busy = false
         if (!isNoSpace(error)) this.#fence([], error)

@@ -6,6 +6,7 @@ import { retentionCut } from "../Retention.js"
 import type { Compaction } from "./Compaction.js"
 import type { FileShard } from "./FileShard.js"
 import type { Segment } from "./Segment.js"
+import { isNoSpace } from "./StorageFailure.js"
 import type { WriteBehind } from "./WriteBehind.js"
 
 export interface CleaningHost {
@@ -33,7 +34,9 @@ const retain = async (log: CleaningHost, shard: FileShard): Promise<void> => {
   if (growing !== undefined && !growing.sealed) {
     // A segment that grows slowly is sealed early, so that it can be removed when its retention ends.
     const isOld = retentionMs !== undefined && nowMs - growing.openedAtMs > retentionMs / 4
-    if (isOld || (cut !== undefined && cut >= growing.endOffset)) await log.seal(growing)
+    // Retention must go on if the disk is too full for the seal.
+    if (isOld || (cut !== undefined && cut >= growing.endOffset))
+      await log.seal(growing).catch((error) => (isNoSpace(error) ? undefined : Promise.reject(error)))
   }
   if (cut !== undefined && !shard.removed) shard.moveStart(cut)
 }

@@ -72,6 +72,7 @@ export class ShardMoves {
       remove: (id) => (isOwn(id) ? engine.remove(id) : this.remove(engine, id)),
       clean: engine.clean,
       fenced: fenced.bind(engine),
+      space: engine.space,
       ...(isShared === undefined ? {} : { isShared }),
       ...(hasTier === undefined ? {} : { hasTier }),
       ...(tierFault === undefined ? {} : { tierFault: tierFault.bind(engine) }),

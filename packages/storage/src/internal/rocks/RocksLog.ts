@@ -10,6 +10,7 @@
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import { retains, type ReadOptions, type ReadResult, type ShardOptions } from "../../Shard.js"
 import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
@@ -84,7 +85,8 @@ export class RocksLog implements RocksHost {
     readonly writer: RocksWriter,
     /** May change: each is looked at when it is needed. */
     public options: RocksLogOptions,
-    readonly now: () => number
+    readonly now: () => number,
+    readonly reserve: Reserve | undefined = undefined
   ) {}
 
   get batchBytesMax(): number {
@@ -136,11 +138,15 @@ export class RocksLog implements RocksHost {
   }
 
   isCongested(): boolean {
-    return this.gatheredBytes * 4 > this.options.gatheredBytesMax
+    return (
+      this.gatheredBytes >
+      Math.min(this.options.gatheredBytesMax / 4, inFlightBytesFor(this.reserve?.roomBytes ?? Number.POSITIVE_INFINITY))
+    )
   }
 
   append(entry: RocksEntry): void {
     this.gatheredBytes += entry.batch.length
+    this.reserve?.accepted(entry.batch.length)
     this.#entries.push(entry)
     this.#begin()
   }

@@ -8,6 +8,7 @@
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import type { Reserve } from "../../DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
@@ -30,6 +31,7 @@ export class RocksEntry {
 /** What a shard needs of its engine. */
 export interface RocksHost {
   readonly batchBytesMax: number
+  readonly reserve: Reserve | undefined
   /** Why nothing can be appended now. */
   refusal(): StorageError | undefined
   isCongested(): boolean
@@ -65,6 +67,10 @@ export class RocksShard extends BaseShard implements Shard {
 
   sizeBytes(): number {
     return this.bytes
+  }
+
+  roomBytes(): number {
+    return this.host.reserve?.roomBytes ?? Number.POSITIVE_INFINITY
   }
 
   isCongested(): boolean {

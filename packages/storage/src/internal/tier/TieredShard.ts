@@ -91,6 +91,10 @@ export class TieredShard implements Shard {
     return this.runs.reduce((bytes, run) => bytes + runBytes(run), Math.min(this.pendingBytes, this.local.sizeBytes()))
   }
 
+  roomBytes(): number {
+    return this.local.roomBytes?.() ?? Number.POSITIVE_INFINITY
+  }
+
   isCongested(): boolean {
     return this.local.isCongested?.() === true
   }

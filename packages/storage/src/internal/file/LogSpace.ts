@@ -1,0 +1,71 @@
+/**
+ * The file engine's part in the `DiskReserve`: it tells the reserve what the log has yet to write, and frees space early when there is little.
+ */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import type { Scope } from "effect/Scope"
+import { type DiskUser, inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
+import type { EngineSpace } from "../../ShardEngine.js"
+import type { FileLog } from "./FileLog.js"
+import { isNoSpace } from "./StorageFailure.js"
+
+const tailBytesMin = 1024 * 1024
+
+class LogSpace implements DiskUser, EngineSpace {
+  #tailBytes = 0
+  #isFlushing = false
+
+  constructor(
+    private readonly log: FileLog,
+    private readonly reserve: Reserve
+  ) {}
+
+  roomBytes(): number {
+    return this.reserve.roomBytes
+  }
+
+  isExhausted(): boolean {
+    return this.reserve.isExhausted
+  }
+
+  expectRemoval(): void {
+    this.log.files.isRemovalExpected = true
+  }
+
+  owedBytes(): number {
+    this.#tailBytes = 0
+    for (const { tail } of this.log.writeBehind.dirty) this.#tailBytes += tail.sizeBytes
+    return this.#tailBytes + this.log.files.owedBytes
+  }
+
+  /** Tails are an estimate, since their large batches are on the disk already, and other processes on this disk cannot see them. */
+  measured(): void {
+    const { isExhausted, roomBytes } = this.reserve
+    if (this.#isFlushing || isExhausted || this.#tailBytes <= Math.max(inFlightBytesFor(roomBytes), tailBytesMin)) return
+    this.#isFlushing = true
+    setImmediate(() => void this.log.checkpoint().then(() => (this.#isFlushing = false)))
+  }
+
+  /** An active segment normally stays until it is full, even if all its records are trimmed, as they are after a queue was purged. */
+  async dropTrimmedSegments(): Promise<void> {
+    const { log } = this
+    if (!this.reserve.isLow()) return
+    for (const shard of [...log.shardsByNumber.values()]) {
+      if (log.wal.error !== undefined && log.wal.error.reason !== "full") return
+      const active = shard.segments.at(-1)
+      if (active === undefined || active.sealed || active.endOffset > shard.start) continue
+      await log.seal(active).catch((error) => (isNoSpace(error) ? undefined : log.wal.fence(error)))
+      if (!shard.removed) shard.trimNow(shard.start)
+    }
+  }
+}
+
+export const watchSpace = (log: FileLog, reserve: Reserve): Effect.Effect<EngineSpace, never, Scope> =>
+  Effect.gen(function* () {
+    const space = new LogSpace(log, reserve)
+    const leave = reserve.add(space)
+    yield* Effect.addFinalizer(() => Effect.sync(leave))
+    const drop = Effect.promise(() => log.inCleaningTurn(() => space.dropTrimmedSegments()))
+    yield* drop.pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
+    return space
+  })

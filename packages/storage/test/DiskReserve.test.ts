@@ -1,0 +1,154 @@
+/**
+ * The file engine on a small disk: publishers stop at the reserve, and space can be freed after another program has filled the disk.
+ */
+import * as Layer from "effect/Layer"
+import { describe, expect, it } from "vitest"
+import { Disk, type DiskService } from "../src/Disk.js"
+import { DiskReserve, Reserve } from "../src/DiskReserve.js"
+import * as FileEngine from "../src/FileEngine.js"
+import type { Shard } from "../src/Shard.js"
+import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { reserveReached, withinReserve } from "../src/withinReserve.js"
+import { append, idOf, plainOptions, readAll, run, seeded, start, until } from "./Support.js"
+
+const mebibyte = 2 ** 20
+const defaults = { directory: "/data", reserveBytes: 256 * mebibyte, reservePercent: 5, ballastBytesMax: 64 * mebibyte }
+
+const diskOf = (totalBytes: number): SimulatedDisk => {
+  const disk = new SimulatedDisk(seeded(1))
+  disk.totalBytes = totalBytes
+  disk.makeDirectory("/data")
+  return disk
+}
+
+const startOn = async (disk: SimulatedDisk) => {
+  const reserve = new Reserve(disk, () => defaults)
+  await reserve.refresh()
+  const services = Layer.merge(Layer.succeed(Disk, disk), Layer.succeed(DiskReserve, reserve))
+  const running = await start(
+    Layer.provide(FileEngine.layerDisk({ directory: "/data/shards", walFileBytes: mebibyte }), services)
+  )
+  return { ...running, reserve }
+}
+
+const write = (shard: Shard, bytes: number) => append(shard, [{ key: "k", value: "x".repeat(bytes) }])
+
+const segmentBytes = (disk: SimulatedDisk): number =>
+  disk.paths().reduce((sum, path) => sum + (path.includes("/segments/") ? disk.sizeOf(path) : 0), 0)
+
+/** Another program takes all free space, now and in every turn of the event loop. Returns a function that ends it and deletes its files. */
+const fillGreedily = (current: () => SimulatedDisk): (() => void) => {
+  let next: NodeJS.Immediate
+  const take = () => {
+    current().foreignBytes += current().availableBytes
+    next = setImmediate(take)
+  }
+  take()
+  return () => {
+    clearImmediate(next)
+    current().foreignBytes = 0
+  }
+}
+
+describe("the reserve", () => {
+  it.each([
+    [200 * mebibyte, 10 * mebibyte],
+    [2 ** 42, 256 * mebibyte]
+  ])("of a disk of %d bytes is %d bytes", (totalBytes, reserveBytes) => {
+    expect(new Reserve(diskOf(totalBytes), () => defaults).reserveBytes).toBe(reserveBytes)
+  })
+
+  it("leaves a large disk that is 99 % full to publishers, without a warning", () => {
+    const disk = diskOf(2 ** 42)
+    disk.foreignBytes = 0.99 * 2 ** 42
+    const reserve = new Reserve(disk, () => defaults)
+    expect([reserve.roomBytes > 0, reserve.isLow(), reserve.ballast.targetBytes]).toEqual([true, false, 4 * mebibyte])
+  })
+
+  it("stops nobody if it is 0, or if the disk does not know its size", () => {
+    const full = diskOf(mebibyte)
+    full.foreignBytes = mebibyte
+    const unknown: DiskService = diskOf(Number.POSITIVE_INFINITY)
+    for (const reserve of [new Reserve(full, () => ({ ...defaults, reserveBytes: 0 })), new Reserve(unknown, () => defaults)])
+      expect([reserve.roomBytes, reserve.isExhausted]).toEqual([Number.POSITIVE_INFINITY, false])
+  })
+
+  it.each([20_000, 300_000])(
+    "stops a burst of batches of %d bytes, takes other writes, and reopens after a deletion",
+    async (bytes) => {
+      const disk = diskOf(24 * mebibyte)
+      const { close, engine, open, reserve } = await startOn(disk)
+      const [logs, offsets] = [withinReserve(await open("logs")), await open("offsets")]
+      // All within one turn, so that no timer measures the disk.
+      const results = await Promise.allSettled(Array.from({ length: (30 * mebibyte) / bytes }, () => write(logs, bytes)))
+      expect(results.at(-1)).toEqual({ status: "rejected", reason: reserveReached })
+      await run(engine.clean)
+      expect(segmentBytes(disk)).toBeGreaterThan(16 * mebibyte)
+      expect(disk.availableBytes).toBeGreaterThan(reserve.reserveBytes - 2 * bytes - 100_000)
+      expect(reserve.isLow()).toBe(true)
+      await write(offsets, 100)
+      await run(engine.remove(idOf("logs")))
+      await until(() => reserve.roomBytes > 10 * mebibyte)
+      await write(withinReserve(offsets), bytes)
+      await close()
+    }
+  )
+})
+
+describe("on a disk that another program keeps full", () => {
+  const frees: Record<string, (running: Awaited<ReturnType<typeof startOn>>) => Promise<unknown>> = {
+    "a removal": ({ engine }) => run(engine.remove(idOf("logs"))),
+    "a trim of all records": async ({ open }) => run((await open("logs")).trim(Number.MAX_SAFE_INTEGER)),
+    "a lower retention": async ({ open }) => open("logs").then(() => open("logs", { ...plainOptions, retentionBytes: 1000 }))
+  }
+
+  it.each(Object.keys(frees).flatMap((name) => [[name, 0] as const, [name, 3] as const]))(
+    "%s frees space after %d restarts, and writes continue when there is room",
+    async (name, restarts) => {
+      let disk = diskOf(64 * mebibyte)
+      let running = await startOn(disk)
+      const logs = await running.open("logs")
+      for (let count = 0; count < 40; count++) await write(logs, count % 2 === 0 ? 300_000 : 20_000)
+      const end = fillGreedily(() => disk)
+      try {
+        for (let count = 0; count < restarts; count++) {
+          await running.close()
+          disk = disk.restarted("kept")
+          running = await startOn(disk)
+          await write(await running.open("offsets"), 100)
+        }
+        await frees[name]?.(running)
+        await until(() => segmentBytes(disk) < (name === "a lower retention" ? 3 * mebibyte : 1000))
+      } finally {
+        end()
+      }
+      await running.reserve.refresh()
+      await write(withinReserve(await running.open("new")), 500_000)
+      expect(running.reserve.ballast.missingBytes).toBe(0)
+      await running.close()
+      running = await startOn(disk.restarted("lost"))
+      expect(await readAll(await running.open("offsets"))).toHaveLength(restarts)
+      await running.close()
+    }
+  )
+
+  it("ordinary writes leave a part of the ballast for a removal", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, engine, open, reserve } = await startOn(disk)
+    const offsets = await open("offsets")
+    const end = fillGreedily(() => disk)
+    try {
+      const writeForever = async () => {
+        for (;;) await write(offsets, 20_000)
+      }
+      await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
+      expect(reserve.ballast.sizeBytes).toBeGreaterThan(reserve.ballast.targetBytes / 4)
+      engine.space?.expectRemoval()
+      await until(() => engine.fenced() === undefined)
+      await write(offsets, 100)
+    } finally {
+      end()
+    }
+    await close()
+  })
+})
