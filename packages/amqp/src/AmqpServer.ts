@@ -48,6 +48,7 @@ import { tenantOfHost } from "./VirtualHostName.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { Amqp10Connection } from "./internal/amqp10/Amqp10Connection.js"
 import { type RelayedPeer, relayedProtocol } from "./internal/amqp10/Opening.js"
 import type { Amqp10Context } from "./internal/amqp10/Peer.js"
@@ -118,7 +119,7 @@ const make = (given: AmqpServerOptions) =>
     const alarms = yield* Alarms
     const runtime = yield* Effect.runtime<never>()
     const runFork = Runtime.runFork(runtime)
-    const nowMs = () => Date.now()
+    const nowMs = agreedNowMs
     const counters = new AmqpCounters()
     const connections = new Set<ServedConnection>()
 

@@ -50,7 +50,7 @@ export const toTopicMessage = (
 export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
   const given = message.properties
   const replyTopic = given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: given.responseTopic }]
-  const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.expiresAtMs - nowMs)
+  const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
   const persistent = message.qos > 0
   const properties = writeProperties({
     ...(given && fromHeaders([...headersOfProperties(given), ...replyTopic])),

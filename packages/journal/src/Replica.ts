@@ -11,6 +11,7 @@ import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
@@ -177,9 +178,9 @@ export class Replica {
       await this.giveUpWhole()
       if (this.state.lineage !== lineage) {
         await this.shards.clear()
-        await this.save({ ...this.state, lineage, atMs: Date.now() })
+        await this.save({ ...this.state, lineage, atMs: agreedNowMs() })
       }
-      return this.shards.prepareCopy(shards, Math.abs(Date.now() - this.state.atMs))
+      return this.shards.prepareCopy(shards, Math.abs(agreedNowMs() - this.state.atMs))
     })
   }
 
@@ -265,7 +266,7 @@ export class Replica {
         applied: { epoch, index: 0 },
         offset: this.store.endOffset,
         isWhole: true,
-        atMs: Date.now()
+        atMs: agreedNowMs()
       })
       this.resetToCheckpoint()
     })
@@ -434,12 +435,12 @@ export class Replica {
 
   private saveRound(): Promise<void> | undefined {
     const { state, unsavedBytes } = this
-    const isDue = unsavedBytes > checkpointBytes || (unsavedBytes > 0 && Math.abs(Date.now() - state.atMs) > checkpointMs)
+    const isDue = unsavedBytes > checkpointBytes || (unsavedBytes > 0 && Math.abs(agreedNowMs() - state.atMs) > checkpointMs)
     return (state.isWhole ? isDue : this.synced >= this.wholeAt) ? this.checkpoint() : undefined
   }
 
   private checkpoint(): Promise<void> {
-    const atMs = Date.now()
+    const atMs = agreedNowMs()
     this.unsavedBytes = 0
     return this.save({
       lineage: this.state.lineage,

@@ -6,6 +6,7 @@ import { decodeCommit, encodeSynced } from "@effectmq/schemas/journal/CompactMes
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import { OwnerMessage, type ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
 import { Ticker } from "@effectmq/schemas/Ticks"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { reportedRoom } from "./core/groupRoom.js"
 import { asStorageError } from "./internal/calls.js"
 import { MessageLink } from "./internal/MessageLink.js"
@@ -85,7 +86,7 @@ class RemoteOwner implements ReplicaWriter {
         // A later epoch would have closed the link.
         return link.send({ is: "pong", number: message.number })
       case "copy":
-        this.copyBeganMs = Date.now()
+        this.copyBeganMs = agreedNowMs()
         return link.send({ is: "have", ends: await replica.beginCopy(this, message.lineage, message.shards) })
       case "follow":
         if (message.wholeAt === undefined) replica.cutAfter(message.after.index)

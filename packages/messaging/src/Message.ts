@@ -5,6 +5,7 @@
  * until a destination's output or the log takes it.
  */
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Destinations } from "./core/Destinations.js"
 
 export type QoS = 0 | 1 | 2
@@ -118,7 +119,12 @@ export class Message {
   }
 
   isExpired(nowMs: number): boolean {
-    return this.expiresAtMs !== 0 && this.expiresAtMs <= nowMs
+    return this.expiresAtMs !== 0 && this.expiresAtMs <= nowMs && this.remainingMs(nowMs) <= 0
+  }
+
+  /** How long a message that expires has left. While the clock is in doubt, the earlier time counts. */
+  remainingMs(nowMs: number): number {
+    return this.expiresAtMs - Math.max(nowMs - postponedMs(this.publishedAtMs), Math.min(nowMs, this.publishedAtMs))
   }
 
   get payload(): Buffer {

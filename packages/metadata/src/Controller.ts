@@ -3,7 +3,7 @@
  */
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
-import * as Clock from "effect/Clock"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
@@ -41,6 +41,6 @@ export const randomId = (): string => {
 
 /** What every command carries: spread it into a new command. Keep the command for retries, do not stamp it again. */
 export const stamp: Effect.Effect<{ readonly commandId: string; readonly atMs: number }> = Effect.map(
-  Clock.currentTimeMillis,
+  Effect.map(nodeClock, (clock) => clock.nowMs()),
   (atMs) => ({ commandId: `${atMs.toString(36)}-${randomId()}`, atMs })
 )

@@ -16,6 +16,7 @@ import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/error
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { metadataChannel } from "@effectmq/schemas/rpc/MetadataRpcs"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -42,6 +43,7 @@ import { watchMembership } from "./internal/MembershipWatch.js"
 import { staleClock } from "./internal/staleClock.js"
 import { isBeingRebuilt, StoreRebuild } from "./internal/StoreRebuild.js"
 import * as Submitter from "./internal/Submitter.js"
+import { keepTime } from "./internal/TimeKeeper.js"
 import { watchOwnFencing } from "./internal/watchOwnFencing.js"
 import { LocalPeer } from "./LocalPeer.js"
 import { Metadata, type MetadataService } from "./Metadata.js"
@@ -197,13 +199,22 @@ export const make = (
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     const nodeLiveness = new NodeLiveness()
     const complain = (message: string, ...details: ReadonlyArray<unknown>) => void runFork(Effect.logError(message, ...details))
-    const machine = new MetadataMachine({ ...machineDefaults, ...options.machine }, complain, nodeLiveness)
+    const clock = yield* nodeClock
+    const passedMs = (nodeIds: ReadonlyArray<number>, uptimeMs: number) => {
+      const byNodesMs = nodeLiveness.passedMs(nodeIds, uptimeMs)
+      return byNodesMs === undefined ? undefined : Math.min(byNodesMs, clock.nowMs() - clock.postponedMs())
+    }
+    const machine = new MetadataMachine({ ...machineDefaults, ...options.machine }, complain, { passedMs })
     const readTimeoutMs = options.syncMsMax ?? syncMsMax
     const raft = yield* RaftNode.make(
       { ...raftDefaults, readTimeoutMs, ...options.raft, nodeId, initialMembers, contacts },
       machine
     ).pipe(Effect.provideService(RaftStore, stored === store.stored ? store : { ...store, stored }))
     yield* machine.serve(raft)
+    const time = yield* keepTime(clock, nodeId, {
+      voters: () => raft.status().membership.voters,
+      isLeader: () => raft.status().role === "leader"
+    })
 
     const membershipState = new MembershipState(nodeId, stored, machine.view)
     const problemNow = () => membershipState.look(raft.status())
@@ -237,13 +248,13 @@ export const make = (
     const membership = () => raft.status().membership
     const local = { report: MemberPeer.report(raft, machine, membershipState) }
     const status = clusterStatus({ nodeId, local, peers, membership, metadata })
-    const peer = MemberPeer.make({ raft, machine, nodeLiveness, peers, report: local.report, status })
+    const peer = MemberPeer.make({ raft, machine, nodeLiveness, peers, time, report: local.report, status })
     yield* localPeer.install(peer)
 
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const { replica } = machine
     const diverged = (problem: string) => machine.fail(problem)
-    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, diverged }, liveness))
+    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, time, diverged }, liveness))
 
     const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
     const isRefused = transport === undefined ? undefined : refusalOf(transport)
@@ -290,7 +301,8 @@ export const make = (
     yield* register(registration, registered).pipe(Effect.zipRight(keepAddress(options.node, raft, control)), Effect.forkScoped)
     // First of all that is closed: what was asked for here is still answered, and the others need not wait to find a leader.
     yield* Effect.addFinalizer(() => raft.handOver)
-    return { metadata, controller, control, raft, machine, usable: usable(metadata, registered, membershipState) }
+    const canServe = Effect.zipRight(usable(metadata, registered, membershipState), time.awaitTime)
+    return { metadata, controller, control, raft, machine, usable: canServe }
   })
 
 /** Whether the port of a node refuses connections. */

@@ -7,6 +7,7 @@ import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/error
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -32,6 +33,7 @@ import { register, usable } from "./internal/Registration.js"
 import { sharedRuns } from "./internal/shared.js"
 import { staleClock } from "./internal/staleClock.js"
 import * as Submitter from "./internal/Submitter.js"
+import { keepTime } from "./internal/TimeKeeper.js"
 import { watchOwnFencing } from "./internal/watchOwnFencing.js"
 import { LocalPeer } from "./LocalPeer.js"
 import { Metadata, type MetadataService } from "./Metadata.js"
@@ -233,9 +235,12 @@ export const make = (
     }
     yield* localPeer.install(local)
 
+    const time = yield* keepTime(yield* nodeClock, nodeId)
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const diverged = (problem: string) => following.stop(problem)
-    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, diverged }, liveness))
+    yield* Effect.forkScoped(
+      Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, time, diverged }, liveness)
+    )
     yield* watchOwnFencing(nodeId, view)
 
     const registered = yield* Deferred.make<void, MetadataError>()
@@ -261,7 +266,7 @@ export const make = (
         fault ??= closed
       })
     )
-    return { metadata, controller, control, usable: usable(metadata, registered) }
+    return { metadata, controller, control, usable: Effect.zipRight(usable(metadata, registered), time.awaitTime) }
   })
 
 export const layer = (

@@ -54,6 +54,7 @@ import type { SessionRegistry } from "./SessionRegistry.js"
 import type { SessionStore } from "./SessionStore.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { followPacketTrace } from "./internal/followPacketTrace.js"
 
 export interface MqttServerOptions {
@@ -155,7 +156,8 @@ const make = (given: MqttServerOptions) =>
     const flapping = yield* FlappingDetector
     const runtime = yield* Effect.runtime<never>()
     const runFork = Runtime.runFork(runtime)
-    const nowMs = () => given.time?.nowMs() ?? Date.now()
+    const nowMs = () => given.time?.nowMs() ?? agreedNowMs()
+    const hostNowMs = () => given.time?.nowMs() ?? Date.now()
     const uptimeMs = () => performance.now()
 
     const clocks = { nowMs, uptimeMs: () => given.time?.uptimeMs?.() ?? uptimeMs() }
@@ -178,7 +180,7 @@ const make = (given: MqttServerOptions) =>
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
       counters: new ConnectionCounters(),
-      login: makeLogin({ ...ports, flapping, nowMs, tenant: openTenant }, runtime),
+      login: makeLogin({ ...ports, flapping, nowMs: hostNowMs, tenant: openTenant }, runtime),
       nowMs,
       receivedAtMs: nowMs(),
       epoch: 0,

@@ -10,6 +10,7 @@
  *   [MQTT-3.1.3-9].
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ProtocolVersion, Will } from "./codec/Packets.js"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
@@ -54,6 +55,8 @@ export class SessionRegistry {
   private readonly sessionsByClientId = new Map<string, Session>()
   private readonly timers = new TimerHeap()
   private lastIncarnation = 0
+  /** When the restored sessions began to run. */
+  private begunAtMs = 0
   private connected = 0
   private persistent = 0
   /** Wills published since start. */
@@ -208,13 +211,15 @@ export class SessionRegistry {
   /** The deadline of a session without a connection: `SessionContext.deadline` leads here. */
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
-    if (expiresAtMs(session) <= nowMs) {
+    const isDue = expiresAtMs(session) <= nowMs
+    if (isDue && expiresAtMs(session) + postponedMs(session.disconnectedAtMs) <= nowMs) {
       this.sessionsExpired++
       this.end(session)
       return
     }
     if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
-    this.arm(session)
+    if (isDue) this.timers.set(session, nowMs + recheckPostponedMs)
+    else this.arm(session)
   }
 
   /** Lets deadlines come that have. Called a few times a second. */
@@ -311,19 +316,25 @@ export class SessionRegistry {
 
   /** Timers of restored sessions begin: called when all of them are there, so that their wills find their subscribers. */
   begin(): void {
+    this.begunAtMs = this.context.nowMs()
     for (const session of this.sessionsByClientId.values()) this.arm(session)
     this.timers.advance(this.context.nowMs())
   }
 
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
+    const nowMs = this.context.nowMs()
     for (const session of this.sessionsByClientId.values()) {
       if (session.client !== undefined) continue
-      session.disconnectedAtMs += byMs
-      if (session.willDueMs !== 0) session.willDueMs += byMs
+      // A restored session was not stamped by this clock, which may have been wrong since the start. It must not lose time.
+      const isRestored = session.disconnectedAtMs < this.begunAtMs
+      const shiftMs = isRestored ? Math.max(byMs, Math.min(0, nowMs - session.disconnectedAtMs)) : byMs
+      session.disconnectedAtMs += shiftMs
+      if (session.willDueMs !== 0) session.willDueMs += shiftMs
       this.context.journal.headerChanged(session)
       this.arm(session)
     }
+    this.begunAtMs = Math.min(this.begunAtMs, nowMs)
   }
 
   /** Calls back when no will is on its way. */

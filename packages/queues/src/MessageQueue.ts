@@ -42,6 +42,7 @@ import { work, workUnits } from "./Work.js"
 import { Claims } from "./core/Claims.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
+import { hasExpired, timeToLiveMs } from "./internal/messageExpiry.js"
 import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -178,10 +179,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   expiresAtMs(message: QueueMessage, arrivedAtMs: number): number {
-    const { messageTtlMs } = this.settings
-    const { expirationMs } = message
-    if (expirationMs < 0) return messageTtlMs === undefined ? Number.POSITIVE_INFINITY : arrivedAtMs + messageTtlMs
-    return arrivedAtMs + (messageTtlMs === undefined ? expirationMs : Math.min(messageTtlMs, expirationMs))
+    return arrivedAtMs + timeToLiveMs(this.settings, message)
   }
 
   lost(count: number, bytes: number): void {
@@ -219,7 +217,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     for (let index = 0; index < this.lanes.length; index++) {
       const lane = this.lanes[index] as Lane
       for (let entry = lane.first(); entry !== undefined; entry = lane.first()) {
-        if (entry.expiresAtMs > nowMs || lane.isFresh(entry)) return entry
+        if (!hasExpired(entry, this.settings, nowMs) || lane.isFresh(entry)) return entry
         if (!this.deadLetters.hasRoom()) return undefined
         this.bury(this.take(entry), "expired")
       }
@@ -320,7 +318,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   /** Says when the queue has to look again although nothing happens. */
   private lookAhead(nowMs: number): void {
     const head = this.first(nowMs)
-    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.at(head.expiresAtMs, nowMs)
+    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.expiresAt(head.expiresAtMs, nowMs)
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
     if (this.claims.dueMs <= nowMs) cancelOverdue(this, this.claims, nowMs)

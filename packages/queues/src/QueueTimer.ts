@@ -2,6 +2,7 @@
  * The one timer of a queue: it looks again at the earliest time that somebody asked for. A time that turns out to be needless costs one
  * look; nothing is taken back.
  */
+import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Time } from "./Time.js"
 
 export class QueueTimer {
@@ -32,11 +33,17 @@ export class QueueTimer {
     })
   }
 
+  /** Like `at`, for a deadline that may have passed without effect because it is postponed. */
+  expiresAt(dueMs: number, nowMs: number): void {
+    this.at(dueMs <= nowMs && postponedMs() > 0 ? nowMs + recheckPostponedMs : dueMs, nowMs)
+  }
+
   /** Whether the queue has been unused for so long. If not, it looks again when it will have been. */
   hasIdled(durationMs: number, nowMs: number): boolean {
     const dueMs = Math.max(this.usedAtMs + durationMs, this.sparedUntilMs)
-    if (dueMs > nowMs) this.at(dueMs, nowMs)
-    return dueMs <= nowMs
+    const hasIdled = dueMs + postponedMs(this.usedAtMs) <= nowMs
+    if (!hasIdled) this.expiresAt(dueMs, nowMs)
+    return hasIdled
   }
 
   stop(): void {

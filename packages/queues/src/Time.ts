@@ -1,6 +1,8 @@
 /**
  * Time as queues and messaging take it: given from outside, so that a simulation can hold it.
  */
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+
 export interface Time {
   /** Wall clock, ms since 1970. Order and durability never depend on it. */
   nowMs(): number
@@ -12,9 +14,9 @@ export interface Time {
   after(delayMs: number, task: () => void): () => void
 }
 
-/** The host's clock and event loop. */
+/** The node's agreed time, and the host's event loop. */
 export const systemTime: Time = {
-  nowMs: () => Date.now(),
+  nowMs: agreedNowMs,
   uptimeMs: () => performance.now(),
   afterTick: (task) => {
     setImmediate(task)

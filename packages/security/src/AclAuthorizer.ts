@@ -11,6 +11,7 @@ import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { aclRulesOf, type Image, userOf } from "@effectmq/metadata/core/Image"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"
@@ -263,8 +264,8 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
       const denied = (action: string) =>
         meters.counter("effectmq_authorization_denied_total", "Actions that ACL rules denied.", { action })
       const metadata = yield* Metadata
-      const time = yield* Effect.clock
-      const timetable = new Timetable(metadata, () => time.unsafeCurrentTimeMillis())
+      const time = yield* nodeClock
+      const timetable = new Timetable(metadata, () => time.nowMs())
       yield* Effect.acquireRelease(
         Effect.sync(() => timetable.start()),
         (stop) => Effect.sync(stop)

@@ -6,6 +6,7 @@ import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -41,12 +42,12 @@ const shortened = (entry: TrailEntry): TrailEntry =>
 
 const makeTrail = ({ nodeId, summaryMs = 10_000 }: AuditRecorderOptions) =>
   Effect.gen(function* () {
-    const clock = yield* Effect.clock
+    const clock = yield* nodeClock
     const newChain = () => ({ queue: new AuditQueue(limits), wake: Effect.unsafeMakeLatch() })
     const chains = { changes: newChain(), access: newChain() }
     const record = (name: AuditChainName, given: TrailEntry) => {
       const { queue, wake } = chains[name]
-      const entry = { ...shortened(given), atMs: Math.floor(clock.unsafeCurrentTimeMillis()), nodeId }
+      const entry = { ...shortened(given), atMs: Math.floor(clock.nowMs()), nodeId }
       if (name === "changes") queue.add(entry)
       else queue.addOrCount(entry)
       wake.unsafeOpen()

@@ -7,6 +7,7 @@
 import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { DiskReserve, type Reserve } from "./DiskReserve.js"
@@ -110,7 +111,7 @@ export const make = (given: Options<FileEngineOptions>) =>
     const live = liveOf(given)
     const options = live.current
     const disk = yield* Disk
-    const clock = yield* Effect.clock
+    const clock = yield* nodeClock
     const meters = yield* Effect.serviceOption(Meters)
     const registered = Option.map(meters, (service) => ({
       seconds: service.histogram("effectmq_wal_sync_seconds", "Time of one sync of the write-ahead log", secondsBuckets),
@@ -122,7 +123,7 @@ export const make = (given: Options<FileEngineOptions>) =>
       bytes: service.counter("effectmq_wal_synced_bytes_total", "Bytes made durable in the write-ahead log")
     }))
     const hooks = {
-      now: () => clock.unsafeCurrentTimeMillis(),
+      now: () => clock.nowMs(),
       synced: Option.match(registered, {
         onNone: () => () => {},
         onSome:

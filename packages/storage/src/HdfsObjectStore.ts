@@ -7,6 +7,7 @@
  *
  * Who a node is is said by a user name. Kerberos is not spoken.
  */
+import { nodeClock, postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as HttpClient from "@effect/platform/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -139,7 +140,7 @@ class HdfsFolder implements ObjectStoreService {
   /** What was replaced goes, and what somebody began long ago and never ended. What stays is removed the next time. */
   private removeOld(path: string, files: ReadonlyArray<HdfsFile>, number: number): Effect.Effect<void> {
     const old = files.filter(({ modifiedMs, name }) =>
-      name.startsWith(passingPrefix) ? modifiedMs < this.now() - passingMsMax : Number(name) < number
+      name.startsWith(passingPrefix) ? modifiedMs < this.now() - postponedMs() - passingMsMax : Number(name) < number
     )
     return Effect.forEach(old, ({ name }) => Effect.ignore(this.hdfs.remove(`${path}/${name}`)), { discard: true })
   }
@@ -260,9 +261,9 @@ export const make = (
     if (!URL.canParse(options.url)) return yield* refused(`invalid WebHDFS address: ${options.url}`)
     if (!/^(\/[A-Za-z0-9._=-]+)+$/.test(options.folder)) return yield* refused(`invalid HDFS folder: ${options.folder}`)
     const client = yield* HttpClient.HttpClient
-    const clock = yield* Effect.clock
+    const clock = yield* nodeClock
     const hdfs = new WebHdfs(client, options)
-    return new HdfsFolder(hdfs, options.folder, options.random ?? Math.random, () => clock.unsafeCurrentTimeMillis())
+    return new HdfsFolder(hdfs, options.folder, options.random ?? Math.random, () => clock.nowMs())
   })
 
 export const layer = (options: HdfsObjectStoreOptions): Layer.Layer<ObjectStore, ObjectStoreError> =>

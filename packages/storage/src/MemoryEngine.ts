@@ -7,6 +7,7 @@
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
@@ -123,7 +124,7 @@ class MemoryLog implements MemoryHost {
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options
     for (const shard of [...this.shardsByName.values()]) {
       if (compacts(shard.options.cleanup))
-        await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now())
+        await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now)
     }
   }
 }
@@ -143,9 +144,9 @@ export const make = (given: Options<MemoryEngineOptions> = {}) =>
   Effect.gen(function* () {
     const live = liveOf(given)
     const options = live.current
-    const clock = yield* Effect.clock
+    const clock = yield* nodeClock
     const log = yield* Effect.acquireRelease(
-      Effect.sync(() => new MemoryLog(options, () => clock.unsafeCurrentTimeMillis())),
+      Effect.sync(() => new MemoryLog(options, () => clock.nowMs())),
       (log) => Effect.sync(() => void (log.closed = true))
     )
     const stop = live.onChange((changed) => log.configure(changed))

@@ -8,6 +8,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -150,11 +151,11 @@ export const make = (given: Options<ObjectEngineOptions>) =>
     const options = live.current
     const store = yield* ObjectStore
     const disk = yield* Disk
-    const clock = yield* Effect.clock
+    const clock = yield* nodeClock
     const meters = yield* Effect.serviceOption(Meters)
     const runtime = yield* Effect.runtime<never>()
     const random = options.random ?? Math.random
-    const now = () => clock.unsafeCurrentTimeMillis()
+    const now = () => clock.nowMs()
     const names = options.diskCache === undefined ? undefined : new ShardNames(disk, options.diskCache.directory)
     const wasUsed = ((yield* Effect.promise(async () => names?.read())) ?? []).length > 0
     const uniqueName = () => `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`

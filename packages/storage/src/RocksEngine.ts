@@ -7,6 +7,7 @@
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
@@ -80,8 +81,8 @@ export const make = (given: Options<RocksEngineOptions>) =>
   Effect.gen(function* () {
     const live = liveOf(given)
     const options = live.current
-    const clock = yield* Effect.clock
-    const now = () => clock.unsafeCurrentTimeMillis()
+    const clock = yield* nodeClock
+    const now = () => clock.nowMs()
     const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
     const damage = markedDamage(options.directory)
     if (damage !== undefined) return yield* new StorageError({ reason: "corrupt", message: damage })

@@ -8,6 +8,7 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { isReservedTopic, tierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -70,8 +71,8 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
   Effect.gen(function* () {
     const live = liveOf(given)
     const store = yield* ObjectStore
-    const clock = yield* Effect.clock
-    const now = () => clock.unsafeCurrentTimeMillis()
+    const clock = yield* nodeClock
+    const now = () => clock.nowMs()
     const scope = yield* Effect.scope
     const calls = yield* Effect.acquireRelease(
       Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),

@@ -10,6 +10,8 @@
  *   comes first is drawn, where the world draws.
  */
 import { AsyncResource } from "node:async_hooks"
+import { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
+import { hostClocks } from "@effectmq/schemas/time/NodeClock"
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -68,6 +70,8 @@ export class VirtualProcess implements Running {
   tasksRun = 0
   random: () => number
   effectRandom: Random.Random
+  /** Each incarnation starts with a new one. */
+  agreedClock = new AgreedClock(hostClocks)
   private immediates: Array<VirtualTimer> = []
   private immediatesHead = 0
   private readonly timers = new TimerHeap()
@@ -130,6 +134,7 @@ export class VirtualProcess implements Running {
     this.paused = false
     this.incarnation++
     this.bootLocalMs = this.localMs
+    this.agreedClock = new AgreedClock(hostClocks)
     this.random = this.newRandom()
     this.effectRandom = Random.make(this.random())
   }

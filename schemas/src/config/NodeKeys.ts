@@ -21,6 +21,12 @@ export const nodeKeys = {
     fallback: true,
     doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory before it starts, so that the first messages of clients do not wait for the compiler. The start takes up to a second longer."
   }),
+  "node.clockGraceMinutes": integer({
+    fallback: 1440,
+    min: 0,
+    max: 525600,
+    doc: "For how long a single node distrusts a jump of its clock. Expiry and retention use the earlier time meanwhile. 0 accepts a jump at once."
+  }),
   "data.dir": text({ fallback: "./data", doc: "Data directory. Only one process at a time can use it." }),
 
   "storage.engine": engineName({

@@ -129,7 +129,9 @@ export const Heartbeat = Rpc.make("Heartbeat", {
     /** Whether the leader knows the node at all, with this store. */
     registered: Schema.Boolean,
     fenced: Schema.Boolean,
-    hash: Schema.optional(Schema.String)
+    hash: Schema.optional(Schema.String),
+    /** The agreed time. It is null until the leader knows enough clocks, and absent before 0.7.1. */
+    time: Schema.optional(Schema.NullOr(Schema.Struct({ earliestMs: Schema.Finite, latestMs: Schema.Finite })))
   })
 })
 

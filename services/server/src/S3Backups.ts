@@ -51,6 +51,25 @@ const partKey = (name: string, archive: number, part: number) =>
 const failed = (message: string) => new S3BackupError({ message })
 const asOwn = Effect.mapError(({ message }: { readonly message: string }) => failed(message))
 
+interface Candidate {
+  readonly name: string
+  readonly lacksData: boolean
+  readonly storedAtMs: number
+}
+
+/** The names of the backups that exceed `count`, together with a new one. `newestFirst` does not contain the new one. */
+const surplusOf = (newestFirst: ReadonlyArray<Candidate>, count: number, newLacksData: boolean): ReadonlySet<string> => {
+  const surplus = new Set<string>()
+  let kept = newLacksData ? 0 : 1
+  let keptLacking = 1 - kept
+  for (const { lacksData, name } of newestFirst) {
+    if (kept >= count || (lacksData && keptLacking >= count)) surplus.add(name)
+    else if (lacksData) keptLacking++
+    else kept++
+  }
+  return surplus
+}
+
 export class S3Backups {
   constructor(private readonly store: ObjectStoreService) {}
 
@@ -143,18 +162,18 @@ export class S3Backups {
       const nowMs = all.get(newName)?.at(-1)?.modifiedMs ?? 0
       const others = [...all].filter(([name]) => name !== newName)
       const own = yield* this.manifest(newName)
-      const expired: typeof others = []
-      let kept = own.lacksData === true ? 0 : 1
-      let keptLacking = 1 - kept
+      const byName: Array<Candidate> = []
       for (const backup of others.filter(isComplete).toReversed()) {
         // If the manifest cannot be read, the backup may be that of another cluster.
         const manifest = yield* Effect.orElseSucceed(this.manifest(backup[0]), () => undefined)
         if (manifest === undefined || manifest.clusterId !== own.clusterId) continue
-        const lacksData = manifest.lacksData === true
-        if (kept >= count || (lacksData && keptLacking >= count)) expired.push(backup)
-        else if (lacksData) keptLacking++
-        else kept++
+        const storedAtMs = backup[1].find(({ key }) => key === manifestKey(backup[0]))?.modifiedMs ?? 0
+        byName.push({ name: backup[0], lacksData: manifest.lacksData === true, storedAtMs })
       }
+      // A name comes from the clock of the machine that made the backup. A backup goes only if it is old by the store's clock too.
+      const byStore = byName.toSorted((left, right) => right.storedAtMs - left.storedAtMs)
+      const [oldByName, oldByStore] = [byName, byStore].map((order) => surplusOf(order, count, own.lacksData === true))
+      const expired = others.filter(([name]) => oldByName?.has(name) && oldByStore?.has(name)).toReversed()
       const abandoned = others.filter(
         (one) => !isComplete(one) && one[1].every(({ modifiedMs }) => modifiedMs < nowMs - abandonedMs)
       )

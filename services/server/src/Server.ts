@@ -43,6 +43,7 @@ import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import * as Encryption from "./Encryption.js"
 import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
 import { healStores } from "./internal/healStores.js"
+import * as ClockFile from "./internal/ClockFile.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
 import * as NodeState from "@effectmq/admin/NodeState"
@@ -154,6 +155,7 @@ const roles = (
     Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
     Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings))),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
+    Layer.provide(ClockFile.layer(live)),
     Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer, diskReserve(live)))
   )
 }

@@ -43,8 +43,10 @@ export interface DamageOptions {
 }
 
 /** The witnesses are in a folder of their own, so that they outlast the loss or replacement of the files that they vouch for. */
-export const witnessPath = (settings: Settings, store: "shards" | "rocksdb" | "metadata" | "generations" | "tier"): string =>
-  join(settings["data.dir"], "witness", store)
+export const witnessPath = (
+  settings: Settings,
+  store: "shards" | "rocksdb" | "metadata" | "generations" | "tier" | "clock"
+): string => join(settings["data.dir"], "witness", store)
 
 const encrypted = (live: Live<Settings>, engine: EngineLayer | undefined) => engine && Encryption.engine(live.current, engine)
 

@@ -15,7 +15,7 @@ export class TestTime implements Time {
   private readonly timers = new Set<Timer>()
 
   nowMs(): number {
-    return Date.now() + this.aheadMs
+    return systemTime.nowMs() + this.aheadMs
   }
 
   uptimeMs(): number {

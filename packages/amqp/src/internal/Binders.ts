@@ -6,6 +6,7 @@ import { Actor } from "@effectmq/security/Actor"
 import { type AuthorizerService, mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import { filterOfKey } from "@effectmq/schemas/RoutingKey"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { Binder, Binding } from "../exchanges/Binding.js"
 import { work, workUnits } from "./Work.js"
 
@@ -39,7 +40,7 @@ export const absentRights = (authorizer: AuthorizerService, admission: Admission
     const subject = { principal: { tenant, user, external, superuser: false }, clientId, address: "", isAway: true }
     if (admission === undefined) return authorizer.permissions(subject)
     const actor = new Actor(admission.ports, subject)
-    const loss = actor.loss(Date.now())
+    const loss = actor.loss(agreedNowMs())
     if (loss !== undefined) admission.reviewSoon(tenant)
     return loss === undefined ? actor.permissions : undefined
   }

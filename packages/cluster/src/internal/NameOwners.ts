@@ -13,6 +13,7 @@ import type { Image } from "@effectmq/metadata/core/Image"
 import { originalClusterId, versionsSkipped } from "@effectmq/metadata/core/recoveredImage"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { NameOwner } from "@effectmq/schemas/state/NameOwner"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -25,7 +26,7 @@ export type OwnerChange = readonly [key: string, owner: NameOwner | undefined]
 export const nameOwnersId: ShardId = { tenant: "default", topic: "__topics", partition: 0 }
 
 const time: WriterTime = {
-  nowMs: () => Date.now(),
+  nowMs: agreedNowMs,
   afterTick: (task) => setImmediate(task),
   after: (delayMs, task) => setTimeout(task, delayMs)
 }

@@ -12,6 +12,7 @@ import { Catalogued, Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { type Destination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords, takeLent } from "@effectmq/storage/FrameMemory"
 import { giveBack } from "@effectmq/storage/LentBatch"
@@ -170,6 +171,6 @@ export class JournalStore {
 
 const batchOf = (key: string, value: Buffer | undefined, slab?: Buffer): Buffer => {
   const builder = new RecordBatchBuilder({ sizeBytes: batchOverheadBytes + key.length + (value?.length ?? 0), slab })
-  builder.append(Date.now(), key, value)
+  builder.append(agreedNowMs(), key, value)
   return builder.finish()
 }

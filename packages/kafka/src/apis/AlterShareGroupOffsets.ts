@@ -1,6 +1,7 @@
 /**
  * AlterShareGroupOffsets: a share group without members goes on at other offsets, and forgets what it has settled above them.
  */
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { apiWith } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -51,7 +52,7 @@ export const alterShareGroupOffsets = apiWith(table, auditChanges, ({ groupId, t
       if (topic === undefined || outcome !== succeeded) return outcome
       if (partition < 0 || partition >= topic.partitions) return noPartition
       if (offset < 0) return negative
-      const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: commitTimeMs(topic, Date.now()) }
+      const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: commitTimeMs(topic, agreedNowMs()) }
       commits.push({ topic: topicName, partition, committed })
       return succeeded
     }

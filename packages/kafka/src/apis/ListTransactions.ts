@@ -1,6 +1,7 @@
 /**
  * ListTransactions: the transactional ids that this node coordinates and the client may use. Admin clients ask every broker.
  */
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"
 import { apiWith, type Call } from "../Api.js"
@@ -45,7 +46,7 @@ const list = (transactions: TransactionsService, request: RequestOf<typeof table
   const hosts = transactions.hosts()
   if (hosts.some((host) => host.isLoading(tenant))) return Effect.succeed(refused(ErrorCode.coordinatorLoadInProgress))
   const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
-  const nowMs = Date.now()
+  const nowMs = agreedNowMs()
   return answerList(call, table, {
     field: "transactionStates",
     rest: { errorCode: ErrorCode.none, unknownStateFilters: [...states].filter((name) => !stateNames.has(name)) },

@@ -1,7 +1,6 @@
 /**
  * SaslAuthenticate: one step of the mechanism that SaslHandshake chose. After a refusal the connection ends.
  */
-import { systemTime } from "@effectmq/messaging/Time"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
@@ -29,7 +28,7 @@ const nothing = Buffer.alloc(0)
 
 /** Clients authenticate again before it is over [KIP-368]; 0 is no limit. */
 const lifetimeMs = (expiresAtMs: number | undefined): number =>
-  expiresAtMs === undefined ? 0 : Math.max(1, Math.floor(expiresAtMs - systemTime.nowMs()))
+  expiresAtMs === undefined ? 0 : Math.max(1, Math.floor(expiresAtMs - Date.now()))
 
 export const saslAuthenticate = apiWith(
   table,

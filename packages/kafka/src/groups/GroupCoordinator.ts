@@ -8,6 +8,7 @@
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
 import type { Time } from "@effectmq/messaging/Time"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -350,7 +351,7 @@ export class GroupCoordinator {
     for (const group of [...this.groupsById.values()]) {
       if (group.writes > 0) continue
       if (group.unstored !== undefined) this.settle(group)
-      const places = expiredOffsets(group, nowMs - this.limits.offsetRetentionMs)
+      const places = expiredOffsets(group, nowMs - postponedMs() - this.limits.offsetRetentionMs)
       // A share group stays until it is deleted.
       const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
       if (isOver) this.dissolve(group)

@@ -4,6 +4,7 @@
 import type { Coordinators } from "../internal/Coordinators.js"
 import type { GroupMember, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -179,7 +180,7 @@ export class GroupOperations {
         if (this.elsewhere(groupId) !== undefined) break
         for (let partition = 0; partition < topic.partitions; partition++) {
           const offset = yield* this.locate(topic, partition, target)
-          const committed = { offset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, Date.now()) }
+          const committed = { offset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, agreedNowMs()) }
           commits.push({ topic: name, partition, committed })
         }
       }

@@ -2,6 +2,7 @@
  * The partitions of an OffsetCommit or a TxnOffsetCommit: which of them can be committed, and the answer for all.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { commitStamp } from "../groups/core/GroupOffsets.js"
 import type { OffsetCommit } from "../groups/GroupCoordinator.js"
@@ -42,7 +43,7 @@ export const checkOffsets = (
   client: Client
 ) => {
   const commits: Array<OffsetCommit> = []
-  const nowMs = Date.now()
+  const nowMs = agreedNowMs()
   const missingCode = (name: string) => (isById ? ErrorCode.unknownTopicId : unknownTopicCode(client, "read", name))
   const checked = topics.map(({ name, partitions, topicId = "" }) => {
     const topic = isById ? client.topics.byUuid(topicId) : client.topics.get(name)

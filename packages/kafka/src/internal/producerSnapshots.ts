@@ -1,6 +1,7 @@
 /**
  * Takes the snapshot of a partition's producers and transactions.
  */
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
@@ -27,7 +28,9 @@ export const abridgeSnapshot = (snapshot: ProducerSnapshot, nowMs: number): Prod
   const lastDropped = transactions?.aborted.at(-entriesKept - 1)
   return {
     ...snapshot,
-    producers: producers.filter(({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - seenMs < activeMs),
+    producers: producers.filter(
+      ({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - postponedMs(seenMs) - seenMs < activeMs
+    ),
     transactions:
       transactions === undefined || lastDropped === undefined
         ? transactions

@@ -9,6 +9,7 @@
  * - Producers are kept in the order in which they were last heard of. Beyond the limit the longest silent is forgotten.
  */
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 
 export interface ProducerLimits {
   /** Producers that one partition remembers. */
@@ -182,7 +183,7 @@ export class ProducerSequences {
 
   expire(nowMs: number): void {
     for (const { producerId, seenMs } of this.producersById.values()) {
-      if (nowMs - seenMs < this.limits.producerExpirationMs) return
+      if (nowMs - postponedMs(seenMs) - seenMs < this.limits.producerExpirationMs) return
       this.producersById.delete(producerId)
     }
   }

@@ -18,7 +18,8 @@ import type { Replica } from "../core/Replica.js"
 import { FencingPatience } from "./FencingPatience.js"
 import type { Leaders } from "./Leaders.js"
 import type { NodeLiveness } from "./NodeLiveness.js"
-import { uptimeMs } from "./uptime.js"
+import type { TimeKeeper } from "./TimeKeeper.js"
+import { uptimeMs, uptimeMsNow } from "./uptime.js"
 
 export interface LivenessOptions {
   readonly heartbeatMs: number
@@ -41,6 +42,7 @@ export interface HeartbeatParts {
   readonly replica: Replica
   readonly leaders: Leaders
   readonly peers: ClusterPeersService
+  readonly time?: Pick<TimeKeeper, "answered">
   /** This node has applied something else than the leader. */
   readonly diverged: (problem: string) => void
 }
@@ -53,6 +55,7 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
     if (leader === undefined || leader.member.nodeId === nodeId) return Effect.void
     const { index, hash } = replica.point
     const request = { nodeId, index, clockMs, ...(storeId === undefined ? {} : { storeId }) }
+    const askedAtMs = uptimeMsNow()
     return peers
       .at(leader.member)
       .heartbeat(request)
@@ -62,6 +65,7 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
           onFailure: () => Effect.sync(() => leaders.silent(leader)),
           onSuccess: (found) => {
             if (found._tag === "None") return Effect.sync(() => leaders.silent(leader))
+            if (found.value.leaderId === leader.member.nodeId) parts.time?.answered(found.value.time, askedAtMs)
             return answered(parts, leader.member.nodeId, { index, hash: hashToHex(hash) }, found.value, told)
           }
         })

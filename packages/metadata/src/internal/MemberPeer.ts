@@ -23,6 +23,7 @@ import { settledMembership } from "./MembershipWatch.js"
 import { isOutside, type MembershipState } from "./MembershipState.js"
 import { membershipErrorOf, readUnavailableOf, unavailableOf } from "./raftErrors.js"
 import { rebuildSourceFor, rebuildStore } from "./RebuildSource.js"
+import type { TimeKeeper } from "./TimeKeeper.js"
 import { uptimeMs } from "./uptime.js"
 
 export interface MemberPeerParts {
@@ -30,6 +31,7 @@ export interface MemberPeerParts {
   readonly machine: MetadataMachine
   readonly nodeLiveness: NodeLiveness
   readonly peers: ClusterPeersService
+  readonly time?: Pick<TimeKeeper, "exchange">
   readonly report: Effect.Effect<NodeReport>
   readonly status: Effect.Effect<ClusterStatus>
 }
@@ -152,7 +154,7 @@ export const report = (
   })
 }
 
-export const make = ({ raft, machine, nodeLiveness, peers, report, status }: MemberPeerParts): MetadataPeer<never> => {
+export const make = ({ raft, machine, nodeLiveness, peers, time, report, status }: MemberPeerParts): MetadataPeer<never> => {
   const { replica, view } = machine
 
   /** All of a call are answered together: none costs a fiber of its own. */
@@ -248,7 +250,8 @@ export const make = ({ raft, machine, nodeLiveness, peers, report, status }: Mem
           ...leaderAddress(status),
           registered,
           fenced: known?.fencedAtMs !== undefined,
-          ...(hash === undefined ? {} : { hash: hashToHex(hash) })
+          ...(hash === undefined ? {} : { hash: hashToHex(hash) }),
+          ...(time === undefined ? {} : { time: time.exchange(nodeId, clockMs) })
         }
       }),
 

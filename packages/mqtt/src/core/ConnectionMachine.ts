@@ -479,8 +479,8 @@ const expirySecondsMax = 0xffffffff
 const storageWaitMs = 10
 
 /** What is left of its life [MQTT-3.3.2-6]: never more than it was given, though the clock has since been set back. */
-const secondsLeft = ({ publishedAtMs, expiresAtMs }: Message, nowMs: number): number =>
-  Math.min(Math.max(0, Math.ceil((expiresAtMs - Math.max(publishedAtMs, nowMs)) / 1000)), expirySecondsMax)
+const secondsLeft = (message: Message, nowMs: number): number =>
+  Math.min(Math.max(0, Math.ceil(message.remainingMs(Math.max(message.publishedAtMs, nowMs)) / 1000)), expirySecondsMax)
 
 const endedByReason = (reasonCode: number): DisconnectReason => {
   switch (reasonCode) {

@@ -14,6 +14,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import { budgetOf } from "@effectmq/network/ConnectionBudget"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, RecordOwner } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { Client } from "./Clients.js"
 import { bodyBytesMax, dueMsOf, fromRecord, type Message, toRecord } from "./core/Message.js"
@@ -90,7 +91,7 @@ export class Sender {
 
   private pass(sending: Sending, done: (result: Sent | Refusal) => void): void {
     const { client, messages, partition, topic } = sending
-    const nowMs = Date.now()
+    const nowMs = agreedNowMs()
     let dueMs = 0
     let isTransaction = false
     let sizeBytes = 0
@@ -181,7 +182,7 @@ export class Sender {
     this.throttle(client, 1, message.body.length)
     const { mqttFilter: _, ...unbound } = requestTopic
     const topic: Topic = { ...unbound, name: replyTopic, cleanup: "delete" }
-    const [draft] = this.admit({ client, messages: [message], topic }, Date.now(), false) as [RecordDraft]
+    const [draft] = this.admit({ client, messages: [message], topic }, agreedNowMs(), false) as [RecordDraft]
     this.parts.received.value++
     const divert = draft.refusal?.divert
     if (divert === undefined) return Effect.succeed(fromRecord(draft.result()))

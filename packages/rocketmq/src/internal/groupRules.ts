@@ -10,6 +10,7 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultGroupSettings, rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import { mayWriteHeld } from "@effectmq/messaging/delayed/HeldRecords"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
 import { filterOf } from "./core/Filter.js"
@@ -56,7 +57,7 @@ export const groupRules = ({
       properties.set("DLQ_ORIGIN_TOPIC", properties.get("RETRY_TOPIC") ?? clientName(topic.name))
       properties.set("DLQ_ORIGIN_MESSAGE_ID", properties.get("UNIQ_KEY") ?? "")
       const target = yield* topics.ensure(topic.tenant, deadLetterTopicOf(group))
-      yield* writers.appendOne(target, 0, toRecord(message, Date.now()))
+      yield* writers.appendOne(target, 0, toRecord(message, agreedNowMs()))
       deadLetters.value++
     }),
   mayWrite: mayWriteHeld(rights, recordRules),

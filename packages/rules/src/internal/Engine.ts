@@ -16,6 +16,7 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { CompiledRule, messageOf } from "../core/CompiledRule.js"
@@ -132,7 +133,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
     const host: JobHost = {
       ...parts,
       environmentOf: (tenant) => ({
-        nowMs: Date.now,
+        nowMs: agreedNowMs,
         random: Math.random,
         decode: (payload, use, headers) => codecs.decode(tenant, withHeaderFrame(payload, headers), { ...use, isExact: true }),
         encode: (value, use) => codecs.encode(tenant, value, use),

@@ -7,6 +7,7 @@
  */
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
 import { type Chain, chainHeader, rejectionBy, signChain } from "../core/Chain.js"
@@ -131,7 +132,7 @@ export class RunningRule {
     }
     const consume = (queue: string) =>
       consumeQueue(this.job, queue, 256, async ({ content: { headers, payload }, exchange, routingKey }) => {
-        const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: Date.now() }
+        const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: agreedNowMs() }
         await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`)
       })
     return {

@@ -2,13 +2,14 @@
  * Gives rules the logins, CONNACKs and checks of rights on this node. Each tenant's events wait in a queue of their own.
  */
 import type { AccessEventFields, AccessEvents } from "@effectmq/messaging/core/AccessEvents"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { eventInput } from "../core/Inputs.js"
 import { accessEventNames } from "../core/Source.js"
 import { type Event, EventQueue } from "./EventQueue.js"
 import type { WorkList } from "./serveGroup.js"
 
 const eventOf = (name: string, given: AccessEventFields): Event => {
-  const timestamp = Date.now()
+  const timestamp = agreedNowMs()
   // As text, it keeps nothing of the client's packets in memory.
   const text = JSON.stringify(given)
   return {

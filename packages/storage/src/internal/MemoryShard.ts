@@ -105,11 +105,11 @@ export class MemoryShard extends BaseShard implements Shard {
   }
 
   /** Leaves only the newest committed record of every key, where that is due. */
-  async compact(which: "due" | "all", tombstoneRetentionMs: number, nowMs: number): Promise<void> {
-    const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, nowMs)
+  async compact(which: "due" | "all", tombstoneRetentionMs: number, now: () => number): Promise<void> {
+    const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, now())
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
-    const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs, tombstoneRetentionMs, cipher: this.options.cipher })
+    const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs: now(), tombstoneRetentionMs, cipher: this.options.cipher })
     for (const batch of sources) await pass.note(batch)
     const kept: Array<Uint8Array> = []
     for (const batch of sources) {

@@ -1,6 +1,8 @@
 /**
  * Which offset retention by age and size moves the start of a shard to.
  */
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+
 export interface RetainedRun {
   readonly endOffset: number
   readonly sizeBytes: number
@@ -18,9 +20,10 @@ export const retentionCut = (
 ): number | undefined => {
   let cut: number | undefined
   let rest = sizeBytes
+  const passedMs = limits.nowMs - postponedMs()
   for (const run of runs) {
     rest -= run.sizeBytes
-    const isOld = limits.retentionMs !== undefined && run.maxTimestampMs < limits.nowMs - limits.retentionMs
+    const isOld = limits.retentionMs !== undefined && run.maxTimestampMs < passedMs - limits.retentionMs
     const isOver = limits.retentionBytes !== undefined && rest >= limits.retentionBytes
     if (!isOld && !isOver) break
     cut = run.endOffset

@@ -9,6 +9,8 @@ import crypto from "node:crypto"
 import { syncBuiltinESMExports } from "node:module"
 import process from "node:process"
 import { promisify } from "node:util"
+import type { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
+import { processClock } from "@effectmq/schemas/time/NodeClock"
 import * as DefaultServices from "effect/DefaultServices"
 import { globalValue } from "effect/GlobalValue"
 import * as MutableRef from "effect/MutableRef"
@@ -49,6 +51,7 @@ export interface Running {
   /** Ms since it began, with fractions; never goes back. */
   uptimeMs(): number
   readonly random: () => number
+  readonly agreedClock: AgreedClock
   /** Effect's. */
   readonly effectRandom: Random.Random
 }
@@ -169,6 +172,8 @@ export const replace = (running: () => Running): (() => void) => {
   const services = DefaultServices.liveServices.unsafeMap
   const realRandom: unknown = services.get(Random.Random.key)
   installed = running
+  const realClock = processClock.current
+  processClock.current = () => running().agreedClock
   Object.assign(globalThis, virtualTimers, { Date: VirtualDate })
   Object.assign(crypto, cryptoOf(running))
   Object.assign(globalThis.crypto, { randomUUID: crypto.randomUUID, getRandomValues: crypto.randomFillSync })
@@ -188,6 +193,7 @@ export const replace = (running: () => Running): (() => void) => {
     for (const root of roots) if (!rootsBefore.has(root)) roots.delete(root)
     MutableRef.update(nextFiberId, (fibers) => Math.max(fibers, fibersBefore))
     installed = undefined
+    processClock.current = realClock
     Object.assign(globalThis, globals)
     Object.assign(crypto, realCrypto)
     for (const name of ["randomUUID", "getRandomValues"] as const) Reflect.deleteProperty(globalThis.crypto, name)

@@ -5,6 +5,7 @@
  */
 import { nextTurn } from "@effectmq/admin/NamePages"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { framedMessage } from "../../AmqpMessage.js"
 import { writeProperties } from "../../codec/ContentHeader.js"
@@ -63,7 +64,7 @@ export class EventPublisher implements EventSink {
   publish(routingKey: string, headers: Event["headers"]): void {
     if (this.waiting.length >= waitingMax) return this.warn(`more than ${waitingMax} are waiting`)
     const kept = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, shortened(value)]))
-    this.waiting.push({ routingKey, headers: kept, atMs: Date.now() })
+    this.waiting.push({ routingKey, headers: kept, atMs: agreedNowMs() })
     if (this.isDraining) return
     this.isDraining = true
     this.ports.run(Effect.catchAllDefect(this.drain(), (defect) => Effect.logError("an event could not be published", defect)))

@@ -5,6 +5,7 @@
  * Invariant: only the holder of a partition's token writes. A load or a reset takes the token away at once, before its own write is durable.
  */
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { commitTimeMs, type OffsetPlace } from "../../groups/core/GroupOffsets.js"
 import type { Group, OffsetCommit } from "../../groups/GroupCoordinator.js"
@@ -58,7 +59,7 @@ const find = ({ groups, topics }: ShareHome, place: Place) => {
   const commitOf = (text: ReturnType<typeof encodeShare>): OffsetCommit => ({
     topic: place.topic,
     partition: place.partition,
-    committed: { ...text, leaderEpoch: place.leaderEpoch, committedMs: commitTimeMs(topic, Date.now()) }
+    committed: { ...text, leaderEpoch: place.leaderEpoch, committedMs: commitTimeMs(topic, agreedNowMs()) }
   })
   return { group, stored, token, isCurrent: stored !== undefined && token === place.token, commitOf }
 }

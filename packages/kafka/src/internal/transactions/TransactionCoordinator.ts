@@ -9,6 +9,7 @@
  */
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { Time } from "@effectmq/messaging/Time"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { TransactionOptions } from "../../TransactionOptions.js"
 import type { CoordinatorLog } from "../CoordinatorLog.js"
 import { limits } from "../limits.js"
@@ -227,7 +228,8 @@ export class TransactionCoordinator {
     const nowMs = time.nowMs()
     for (const entry of [...this.live]) {
       this.deliver(entry)
-      if (entry.newest.state === undefined || !isOverdue(entry.newest.state, nowMs)) continue
+      const { state } = entry.newest
+      if (state === undefined || !isOverdue(state, nowMs - postponedMs(state.startedMs))) continue
       this.submit(entry.id, { kind: "timeOut" }, -1, (reply) => {
         if (typeof reply !== "string") this.host.timedOut(entry.id)
       })
@@ -237,7 +239,7 @@ export class TransactionCoordinator {
       this.expiredMs = nowMs
       for (const entry of this.entriesById.values()) {
         const { state } = entry.newest
-        if (state !== undefined && !isLive(state) && nowMs - state.updatedMs >= idRetentionMs)
+        if (state !== undefined && !isLive(state) && nowMs - postponedMs() - state.updatedMs >= idRetentionMs)
           this.write(entry, absent, undefined)
       }
     }

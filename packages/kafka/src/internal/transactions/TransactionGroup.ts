@@ -7,6 +7,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -83,7 +84,7 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         else coordinator.start()
         const expire = Effect.sync(() => {
           const { idRetentionMs, timeoutMsMax } = host.options()
-          pending.expire(systemTime.nowMs() - Math.max(idRetentionMs, 7 * 86_400_000) - timeoutMsMax)
+          pending.expire(systemTime.nowMs() - postponedMs() - Math.max(idRetentionMs, 7 * 86_400_000) - timeoutMsMax)
         })
         run(Effect.forever(Effect.delay(expire, expiryMs)))
         return opened

@@ -6,6 +6,7 @@ import { pollMsMax } from "../../consumers/Consumers.js"
 import { unpackRecord } from "@effectmq/topics/LogRecord"
 import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
 import type { CallOf, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { toGrpc } from "../codec/GrpcMessage.js"
 import { type GrpcRequest, msOf, timeOf } from "../codec/Protobuf.js"
@@ -85,7 +86,7 @@ export const ReceiveMessage: Method = (request, exchange) =>
       const more = { receiptHandle: handleOf(receipt), queueId, queueOffset, deliveryAttempt, ...times }
       isSent &&= exchange.send({ message: toGrpc(name, message, more) })
     }
-    if (isSent && exchange.send({ deliveryTimestamp: timeOf(Date.now()) })) broker.delivered.value += deliveries.length
+    if (isSent && exchange.send({ deliveryTimestamp: timeOf(agreedNowMs()) })) broker.delivered.value += deliveries.length
     else yield* giveBack
     return undefined
   })

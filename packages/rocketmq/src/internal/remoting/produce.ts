@@ -5,6 +5,7 @@ import { placeOf } from "../../consumers/ConsumerPorts.js"
 import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { OpenTransaction } from "../Clients.js"
 import type { Outgoing } from "../codec/Command.js"
@@ -138,7 +139,7 @@ export const sendBack: Handler = (request) =>
     const level = request.integer("delayLevel", 0) || 3 + message.retries
     const isGivenUp = level < 0 || message.retries >= retriesMaxOf(request, "maxReconsumeTimes", group)
     message.retries++
-    const nowMs = Date.now()
+    const nowMs = agreedNowMs()
     const again = toRecord(message, nowMs)
     if (isGivenUp) yield* broker.rules.deadLetter(topic, group, again)
     else {

@@ -1,6 +1,7 @@
 /**
  * The reply to a request. It goes to the node at which its requester waits, and needs the right to read the request's topic.
  */
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import { formatProperties } from "../codec/Properties.js"
@@ -62,7 +63,7 @@ export const reply: Handler = (request) =>
         properties: formatProperties(message.properties, propertiesBytesMax),
         bornHost: client.host,
         storeHost: `${client.connection.localAddress ?? "127.0.0.1"}:${client.connection.localPort}`,
-        storeTimestamp: String(Date.now())
+        storeTimestamp: String(agreedNowMs())
       }
       const call = { tenant: client.tenant, correlationId, fields, body: message.body }
       return (yield* broker.nodes.ask(nodeId, "DeliverReply", call)) ? answer : yield* Effect.fail(notWaiting())

@@ -13,6 +13,7 @@ import { payloadBytesMax } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
+import { agreedNowMs, postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { connect, type IClientPublishOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt"
 import { attempt, type Batch, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
@@ -130,7 +131,11 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       isRepeated: boolean
     ): Promise<ReadonlyArray<Rejection>> => {
       const expiresAtMs = Number(headerOf(record, headerName.expiry) ?? Number.NaN)
-      if (headerOf(record, headerName.publisher) === job.sender.clientId || expiresAtMs <= Date.now()) return []
+      if (
+        headerOf(record, headerName.publisher) === job.sender.clientId ||
+        expiresAtMs + postponedMs(record.timestampMs) <= agreedNowMs()
+      )
+        return []
       const { headers, key, value = empty } = record
       const isBound = options.filter !== undefined || options.topic !== undefined
       const topic = remotePrefix + ((isBound ? undefined : headerText(key)) || record.topic)
@@ -140,7 +145,10 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       if (bytes + Buffer.byteLength(topic) > (offers.maximumPacketSize ?? 2 ** 28))
         return [[record, "too large for the other broker"]]
       const retain = headerOf(record, headerName.retain) === "1" && offers.retainAvailable !== false
-      const messageExpiryInterval = Math.min(Math.ceil((expiresAtMs - Date.now()) / 1000), 2 ** 32 - 1)
+      const messageExpiryInterval = Math.min(
+        Math.ceil((expiresAtMs + postponedMs(record.timestampMs) - agreedNowMs()) / 1000),
+        2 ** 32 - 1
+      )
       const properties = { ...propertiesOf(record), ...(messageExpiryInterval > 0 && { messageExpiryInterval }) }
       if (isRepeated && hasDisallowed(topic, isVersion5 ? properties : undefined)) {
         return [[record, "the other broker did not take it, and its topic or properties have a control character"]]

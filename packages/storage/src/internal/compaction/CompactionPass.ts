@@ -18,6 +18,7 @@ import { createHash } from "node:crypto"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatchAsync } from "../../DecompressBatch.js"
 import type { BatchCipher } from "../../Shard.js"
 import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
@@ -25,6 +26,7 @@ import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
 export interface PassOptions {
   /** What lies before was left by an earlier pass. */
   readonly cleanEnd: number
+  /** It must be read in the turn in which the pass is created. */
   readonly nowMs: number
   readonly tombstoneRetentionMs: number
   readonly keysMax?: number
@@ -71,6 +73,8 @@ export class CompactionPass {
   /** Keys of the last records of producers' clean batches: releases before 0.6.0 left such a record even before its key's tombstone. */
   private readonly leftoverKeys = new Set<string>()
   private readonly horizonMs: number
+  /** The time by which tombstones and producers expire. It is earlier than `nowMs` while the clock is in doubt. */
+  private readonly passedMs: number
   private keepsTombstones: boolean
   private notedEnd: number
   /** Keys of open transactions, and aborted transactions. */
@@ -82,6 +86,7 @@ export class CompactionPass {
   constructor(private readonly options: PassOptions) {
     this.notedEnd = options.cleanEnd
     this.horizonMs = Math.floor(options.nowMs + options.tombstoneRetentionMs)
+    this.passedMs = options.nowMs - postponedMs()
     this.keepsTombstones = this.horizonMs > horizonMsMax
   }
 
@@ -154,7 +159,7 @@ export class CompactionPass {
     const retained = new RetainedRecords(batch, plain ?? batch)
     const storedHorizonMs = batchDeleteHorizonMs(batch)
     const horizonMs = storedHorizonMs ?? this.horizonMs
-    const isExpired = !this.keepsTombstones && horizonMs <= this.options.nowMs && !(control && storedHorizonMs === undefined)
+    const isExpired = !this.keepsTombstones && horizonMs <= this.passedMs && !(control && storedHorizonMs === undefined)
     const endOffset = batchEndOffset(batch)
     const isClean = endOffset <= this.options.cleanEnd
     const { endOffset: passEnd, leftoverKeys } = this
@@ -189,7 +194,7 @@ export class CompactionPass {
   private mayBeLastOfProducer({ baseOffset, maxTimestampMs, producerId }: BatchHeader): boolean {
     if (producerId < 0) return false
     const last = this.lastBatchByProducer.get(producerId)
-    return last === undefined ? maxTimestampMs > this.options.nowMs - producerExpirationMs : last === baseOffset
+    return last === undefined ? maxTimestampMs > this.passedMs - producerExpirationMs : last === baseOffset
   }
 
   private endTransaction(producerId: number, offset: number, hasAborted: boolean): void {

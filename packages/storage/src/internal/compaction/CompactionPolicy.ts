@@ -2,6 +2,7 @@
  * When a shard is compacted, and how far, for every engine.
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
 import type { RetainedRun } from "../Retention.js"
@@ -53,15 +54,16 @@ export const dueCompactionEnd = async (
   let end: number | undefined
   let bytes = 0
   let dirtyBytes = 0
+  const passedMs = nowMs - postponedMs()
   for (const { endOffset, maxTimestampMs, sizeBytes } of runs) {
     if (endOffset > cleanEnd) {
-      if (compactionLagMs > 0 && maxTimestampMs > nowMs - compactionLagMs) break
+      if (compactionLagMs > 0 && maxTimestampMs > passedMs - compactionLagMs) break
       dirtyBytes += sizeBytes
     }
     bytes += sizeBytes
     end = endOffset
   }
-  if (tombstonesDueMs <= nowMs) return end
+  if (tombstonesDueMs <= passedMs) return end
   if (dirtyBytes === 0) return undefined
   return which === "all" || dirtyBytes > bytes * dirtyRatioMin || (await isOverdue(shard, nowMs)) ? end : undefined
 }

@@ -36,11 +36,11 @@ export class Compaction {
 
   /** One pass, where it is due. Rejects with `corrupt` where a segment is damaged; the shard is then as it was. */
   async run(shard: FileShard, which: "due" | "all"): Promise<void> {
-    const nowMs = this.options.now()
     const sealed = shard.segments.filter((segment) => segment.sealed)
-    const limit = await dueCompactionEnd(shard, sealed, which, nowMs)
+    const limit = await dueCompactionEnd(shard, sealed, which, this.options.now())
     if (limit === undefined) return
     const { tombstoneRetentionMs = this.options.tombstoneRetentionMs } = shard.options
+    const nowMs = this.options.now()
     const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
     try {
       for (const segment of sealed) {

@@ -9,6 +9,7 @@
  * - A seal stays for a month: it keeps an owner who was paused from going on.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ObjectInfo } from "../../ObjectStore.js"
 import { readLogHead } from "./LogObject.js"
 import { takeOver } from "./LogRecovery.js"
@@ -102,7 +103,7 @@ const hasBatches = async ({ calls }: ObjectLog, key: string): Promise<boolean> =
 type Depth = "quick" | "thorough"
 
 const sweepLogs = async (log: ObjectLog, depth: Depth): Promise<number> => {
-  const sealsBeforeMs = log.nowMs() - sealsKeptMs
+  const sealsBeforeMs = log.nowMs() - postponedMs() - sealsKeptMs
   const keys: Array<string> = []
   const small: Array<string> = []
   const recentLogs = new Set<string>()

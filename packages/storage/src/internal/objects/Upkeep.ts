@@ -179,7 +179,7 @@ export class Upkeep {
     if (limit === undefined) return
     shard.compactedAtMs = nowMs
     const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
-    const pass = new CompactionPass({ cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
+    const pass = new CompactionPass({ cleanEnd, nowMs: this.now(), tombstoneRetentionMs, cipher: shard.options.cipher })
     const runs = shard.runs.filter(({ endOffset }) => endOffset <= limit)
     for (const run of runs)
       if (run.endOffset > cleanEnd && !pass.isFull) await this.each(shard, [run], (batch) => pass.note(batch))

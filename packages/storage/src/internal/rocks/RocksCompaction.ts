@@ -19,9 +19,9 @@ export const compact = async (
   which: "due" | "all",
   tombstoneRetentionMs: number
 ): Promise<void> => {
-  const nowMs = log.now()
-  const limit = await dueCompactionEnd(shard, shard.runs, which, nowMs)
+  const limit = await dueCompactionEnd(shard, shard.runs, which, log.now())
   if (limit === undefined) return
+  const nowMs = log.now()
   const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
   for (let from = Math.max(shard.start, shard.cleanEnd); from < limit && !pass.isFull && !shard.removed; ) {
     const { batches, nextOffset } = await log.readStored(shard, from, limit, chunk)

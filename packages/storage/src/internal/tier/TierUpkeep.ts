@@ -5,6 +5,7 @@
  */
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { ObjectStoreError, ObjectStoreService } from "../../ObjectStore.js"
 import { retains } from "../../Shard.js"
@@ -46,6 +47,8 @@ interface Leftover {
 
 const readBytes = 1024 * 1024
 const sweptAtOnceMax = 1000
+
+const retainPauseMsMax = 3_600_000
 
 export class TierUpkeep {
   private made = 0
@@ -186,15 +189,17 @@ export class TierUpkeep {
   private retain(shard: TieredShard, which: "due" | "all"): Effect.Effect<void, Failure> {
     const { cleanup, retentionBytes, retentionMs } = shard.options
     if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return Effect.void
-    const nowMs = this.now()
-    if (which === "due" && nowMs < shard.retainAtMs) return Effect.void
+    const waitMs = shard.retainAtMs - this.now()
+    if (which === "due" && waitMs > 0 && waitMs <= retainPauseMsMax) return Effect.void
     // To look costs a read of the index.
-    shard.retainAtMs = nowMs + Math.min(3_600_000, Math.max(10_000, (retentionMs ?? 0) / 20))
+    shard.retainAtMs = this.now() + Math.min(retainPauseMsMax, Math.max(10_000, (retentionMs ?? 0) / 20))
     return Effect.gen(this, function* () {
       if (this.isOvertaken(shard)) yield* shard.trim(shard.local.startOffset())
+      const nowMs = this.now()
+      const passedMs = nowMs - postponedMs()
       const cut = cutOf(shard.runs, { retentionMs, retentionBytes, nowMs }) ?? shard.startOffset()
       const isAllOld = cut >= shard.tieredEndOffset() && retentionMs !== undefined
-      const to = isAllOld ? Math.max(cut, yield* shard.local.offsetForTimestamp(nowMs - retentionMs)) : cut
+      const to = isAllOld ? Math.max(cut, yield* shard.local.offsetForTimestamp(passedMs - retentionMs)) : cut
       if (to > shard.startOffset()) yield* shard.trim(to)
     })
   }

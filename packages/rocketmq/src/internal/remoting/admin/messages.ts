@@ -3,6 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { recordOf } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"
@@ -117,7 +118,7 @@ const rangeOf = (request: Request, place: Place) =>
     const [beginMs, endMs] = [request.integer("beginTimestamp", 0), request.integer("endTimestamp", Number.MAX_SAFE_INTEGER)]
     const { endOffset, startOffset } = yield* consumers.Read({ ...place, ...endsOnly })
     const from = beginMs <= 0 ? startOffset : yield* consumers.OffsetAt({ ...place, timeMs: beginMs })
-    const to = endMs >= Date.now() ? endOffset : yield* consumers.OffsetAt({ ...place, timeMs: Math.max(0, endMs + 1) })
+    const to = endMs >= agreedNowMs() ? endOffset : yield* consumers.OffsetAt({ ...place, timeMs: Math.max(0, endMs + 1) })
     return { place, from, to, windowRecords: firstWindowRecords }
   })
 
@@ -161,6 +162,6 @@ export const findMessages: Handler = (request) =>
       ? messageAt(request, topic, partition, offset)
       : broker.inSearchTurn(searchBackwards(request, topic, key, isId))
     if (found.length === 0) return { code: responseCode.notFound, remark: "no message has this key" }
-    const fields = { indexLastUpdateTimestamp: String(Date.now()), indexLastUpdatePhyoffset: "0" }
+    const fields = { indexLastUpdateTimestamp: String(agreedNowMs()), indexLastUpdatePhyoffset: "0" }
     return { ...success, fields, body: Buffer.concat(found) }
   })
