@@ -6,7 +6,8 @@
 import { isDeepStrictEqual } from "node:util"
 import { checkLinearizability } from "@effectmq/testing/Linearizability"
 import { registerModel } from "@effectmq/testing/RegisterModel"
-import { afterEach, describe, expect, it } from "vitest"
+import { afterEach, describe, expect, it, onTestFinished } from "vitest"
+import { BrokerProcess } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { FalseClock } from "../support/FalseClock.js"
 import { until } from "../support/Until.js"
@@ -107,5 +108,69 @@ describe.runIf(FalseClock.isPossible("chaos of clocks"))("a cluster of three who
     await nodes.holdTheSame()
     const { writes, reads, stale, failed } = history
     console.info(`${writes} writes and ${reads} reads confirmed, ${stale} reads said they may be old, ${failed} failed`)
+  })
+})
+
+describe.runIf(FalseClock.isPossible("records under a wrong clock"))("a clock that is wrong by more than the retention", () => {
+  const ownClock = () => {
+    const clock = FalseClock.make({ isCached: true })
+    onTestFinished(() => clock.remove())
+    return clock
+  }
+  const call = async (node: BrokerProcess, method: string, path: string, body?: unknown) => {
+    const headers = { ...node.adminHeaders, "content-type": "application/json" }
+    const response = await fetch(`${node.adminUrl}/api/v1/${path}`, { method, headers, body: JSON.stringify(body) })
+    return { isOk: response.ok, text: await response.text() }
+  }
+  const succeeds = (...request: Parameters<typeof call>) =>
+    until(async () => (await call(...request)).isOk, `${request[1]} ${request[2]}`, 60_000)
+  const raisesAlarm = (node: BrokerProcess, words: string) =>
+    until(() => node.output.includes("clock-wrong") && node.output.includes(words), `the alarm "${words}"`, 60_000)
+  const keys = Array.from({ length: 12 }, (_, index) => `key ${index}`)
+  const produce = async (node: BrokerProcess, topic: string) => {
+    for (const key of keys) await succeeds(node, "POST", `records/${topic}`, { key, payload: "value" })
+  }
+  const missingKeys = async (node: BrokerProcess, topic: string) => {
+    let answer = { isOk: false, text: "" }
+    await until(async () => (answer = await call(node, "GET", `records/${topic}?limit=100`)).isOk, "the records", 60_000)
+    return keys.filter((key) => !answer.text.includes(`"${key}"`))
+  }
+  /** A new retention is applied at once. When the topic `brief` has lost its records, the node has also checked `orders`. */
+  const applyRetention = async (node: BrokerProcess) => {
+    await succeeds(node, "PATCH", "topics/orders", { retentionMs: 6 * daySeconds * 1000 })
+    await succeeds(node, "PATCH", "topics/brief", { retentionMs: 1 })
+    await until(async () => (await missingKeys(node, "brief")).length === keys.length, "retention", 90_000)
+  }
+  const createTopics = async (node: BrokerProcess) => {
+    for (const topic of ["orders", "brief"]) await succeeds(node, "PUT", `topics/${topic}`, { partitions: 3 })
+  }
+
+  it("deletes nothing in a cluster, whether it is behind or ahead", { timeout: 240_000 }, async () => {
+    const clock = ownClock()
+    clock.aheadBy(-8 * daySeconds)
+    const cluster = await ClusterProcesses.start({ nodes: 3, environmentOf: (nodeId) => (nodeId === 2 ? clock.environment : {}) })
+    onTestFinished(() => cluster.remove())
+    const wrong = cluster.node(2)
+    await raisesAlarm(wrong, "8 days behind")
+    await createTopics(wrong)
+    for (const topic of ["orders", "brief"]) await produce(wrong, topic)
+    clock.aheadBy(8 * daySeconds)
+    await until(async () => (await call(wrong, "GET", "alarms")).text.includes("8 days ahead"), "the jump", 60_000)
+    await applyRetention(wrong)
+    expect(await missingKeys(cluster.node(1), "orders")).toEqual([])
+  })
+
+  it("deletes nothing on a single node, where it has jumped during a stop", { timeout: 240_000 }, async () => {
+    const clock = ownClock()
+    const node = await BrokerProcess.start({ environment: clock.environment })
+    onTestFinished(() => node.remove())
+    await createTopics(node)
+    for (const topic of ["orders", "brief"]) await produce(node, topic)
+    await node.stop()
+    clock.aheadBy(8 * daySeconds)
+    await node.start()
+    await raisesAlarm(node, "8 days ahead")
+    await applyRetention(node)
+    expect(await missingKeys(node, "orders")).toEqual([])
   })
 })

@@ -7,6 +7,7 @@ import { join } from "node:path"
 import { setTimeout as lasts } from "node:timers/promises"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it, onTestFinished } from "vitest"
+import { FalseClock } from "../support/FalseClock.js"
 import { isFull, sized } from "../support/Full.js"
 import { SmallDisk } from "../support/SmallDisk.js"
 import { until } from "../support/Until.js"
@@ -45,7 +46,13 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
   onTestFinished(() => disk?.unmount())
   const directoryOf = (nodeId: number) => (nodeId === 3 ? disk?.folder : undefined)
   const settings = { "storage.scrub.intervalSeconds": 2, "storage.scrub.bytesPerSecond": 32 * 1024 * 1024 }
-  const { cluster, load, settled, untilAll, well, without } = await underLoad({ nodes: 3, directoryOf, settings })
+  const hasClocks = FalseClock.isPossible("a wrong clock among other faults")
+  const clocks = hasClocks ? [1, 2, 3].map(() => FalseClock.make({ isCached: true })) : []
+  onTestFinished(() => {
+    for (const clock of clocks) clock.remove()
+  })
+  const environmentOf = (nodeId: number) => clocks[nodeId - 1]?.environment ?? {}
+  const { cluster, load, settled, untilAll, well, without } = await underLoad({ nodes: 3, directoryOf, environmentOf, settings })
   await untilAll(({ replicas, sharesHost }) => replicas.length === 3 && sharesHost)
   const { links, nodeIds } = cluster
   const node = (nodeId: number) => cluster.node(nodeId)
@@ -145,6 +152,21 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
     expect(offsets?.map(({ high }) => high)).toEqual(Array(6).fill("0"))
   }
 
+  /** The node takes over groups of `absent` with its wrong clock, and applies retention to them at once. */
+  const setClock = async (victim: number, absent: number, days: number) => {
+    const clock = clocks[victim - 1]
+    if (clock === undefined) return
+    clock.aheadBy(days * 86_400)
+    const alarms = async () => JSON.stringify(await cluster.call(victim, "GET", "alarms"))
+    await until(async () => (await alarms()).includes("clock-wrong"), "the alarm", 60_000)
+    await without(
+      absent,
+      () => node(absent).kill9(),
+      () => node(absent).start()
+    )
+    clock.aheadBy(0)
+  }
+
   for (let round = 0; round < rounds; round++) {
     const victim = round < 3 ? round + 1 : random.int(1, 3)
     const others = nodeIds.filter((other) => other !== victim)
@@ -200,6 +222,7 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
           (nodeId) => node(nodeId).kill9(),
           (nodeId) => node(nodeId).start()
         ),
+      "a clock is wrong while a node is down": () => setClock(victim, second, random.pick([8, -8])),
       "a disk is full": async () => {
         // The write-ahead log has reserved its space: the disk is full for the node once that is used.
         await load.bulk(100, () => {

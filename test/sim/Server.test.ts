@@ -26,6 +26,7 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
   if (isFull)
     for (const name of ["at promised", "at copied", "replace", "drain", "reassignments", "damageFile", "loseQuorum", "recreate"])
       expect(sum(name), name).toBeGreaterThan(0)
+  if (isFull) expect(sum("wrongClock")).toBeGreaterThan(0)
 })
 
 it.runIf(isFull)("a seed runs the same way again", async () => {

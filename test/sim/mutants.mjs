@@ -449,6 +449,13 @@ export const mutants = {
     replace: "return false",
     seed: 1
   },
+  "a node believes its own clock": {
+    suite: "server",
+    path: "schemas/src/time/Agreement.ts",
+    find: "Math.abs(leftMs - rightMs) <= toleranceMs",
+    replace: "Number.isFinite(leftMs - rightMs)",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/internal/LocalGroup.ts",

@@ -25,22 +25,23 @@ export class FalseClock {
   /** Of the process whose clock it is. */
   readonly environment: Readonly<Record<string, string>>
 
-  private constructor(library: string) {
+  private constructor(library: string, isCached: boolean) {
     this.environment = {
       LD_PRELOAD: library,
       FAKETIME_TIMESTAMP_FILE: this.path,
-      // Read again for every look at the clock.
-      FAKETIME_NO_CACHE: "1",
+      // Without the cache, the file is read again for every look at the clock.
+      ...(isCached ? { FAKETIME_CACHE_DURATION: "1" } : { FAKETIME_NO_CACHE: "1" }),
       FAKETIME_DONT_FAKE_MONOTONIC: "1",
       NO_FAKE_STAT: "1"
     }
     this.aheadBy(0)
   }
 
-  static make(): FalseClock {
+  /** `isCached`: a change takes effect within a second, and the process is not slowed down. */
+  static make({ isCached = false } = {}): FalseClock {
     const library = findLibrary()
     if (library === undefined) throw new Error(`${tool} is there, and its library is not`)
-    return new FalseClock(library)
+    return new FalseClock(library, isCached)
   }
 
   /** Whether a process can be told another time here; says so where the suite did not run for it. */

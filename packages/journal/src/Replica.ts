@@ -20,7 +20,7 @@ import { smallEntryBytes } from "./core/limits.js"
 import { asStorageError, type Run } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
 import { Rounds } from "./internal/Rounds.js"
-import { type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
+import { type Cleaning, type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
 
 export { journalTopic } from "./internal/JournalStore.js"
 
@@ -39,6 +39,8 @@ export interface ReplicaOptions {
 
 export interface ReplicaWriter {
   readonly epoch: number
+  /** The writer is another node, and reports what it has cleaned. This replica then deletes nothing else. */
+  readonly reportsCleaning?: boolean
   /** More is synced or applied, or the fault has changed. */
   progressed(): void
   evicted(): void
@@ -75,6 +77,7 @@ export class Replica {
   private writer: ReplicaWriter | undefined
   /** It has applied what its writer has committed, so its options are those in force. */
   private isCurrent = false
+  private followsCleaning = false
   private readonly compactionHolds = new Set<object>()
   private isLoaded = false
   private turns: Promise<unknown> = Promise.resolve()
@@ -83,7 +86,7 @@ export class Replica {
   constructor(readonly options: ReplicaOptions) {
     this.shards = new ShardSet(options.engines, options.logEngine.name, options.run)
     this.volatile = new ShardSet(options.volatileEngines, "", options.run)
-    const steps = [() => this.writeRound(), () => this.applyRound(), () => this.saveRound()]
+    const steps = [() => this.writeRound(), () => this.applyRound(), () => this.saveRound(), () => this.trimRound()]
     this.rounds = new Rounds(steps, () => this.writer?.progressed(), options.warn)
   }
 
@@ -114,6 +117,8 @@ export class Replica {
     this.promised = writer.epoch
     this.evict()
     this.writer = writer
+    this.followsCleaning = writer.reportsCleaning === true
+    this.shards.primary.clear()
     this.firstCommit = undefined
     await this.exclusively(writer, async () => {
       this.tail.cutAfter(this.synced)
@@ -403,8 +408,18 @@ export class Replica {
     })
   }
 
+  private get cleaning(): Cleaning {
+    if (!this.isCurrent) return "none"
+    if (this.compactionHolds.size > 0) return this.followsCleaning ? "none" : "retention"
+    return this.followsCleaning ? "following" : "all"
+  }
+
+  private trimRound(): Promise<void> | undefined {
+    return this.shards.primary.trim(this.applied)
+  }
+
   private applyRound(): Promise<void> | undefined {
-    const changing = this.shards.allow(this.isCurrent ? (this.compactionHolds.size > 0 ? "retention" : "all") : "none")
+    const changing = this.shards.allow(this.cleaning)
     if (changing !== undefined) return changing
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)

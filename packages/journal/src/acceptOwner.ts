@@ -45,6 +45,10 @@ class RemoteOwner implements ReplicaWriter {
     private readonly hello: Extract<OwnerMessage, { is: "hello" }>
   ) {}
 
+  get reportsCleaning(): boolean {
+    return this.hello.knowsCleaned === true
+  }
+
   progressed(): void {
     if (!this.isFollowing) return
     const { fault, isWhole, synced: index } = this.replica
@@ -93,6 +97,9 @@ class RemoteOwner implements ReplicaWriter {
         else await replica.endCopy(this, message.after, message.wholeAt, this.copyBeganMs)
         this.isFollowing = true
         return this.progressed()
+      case "cleaned":
+        // The next commit, which is repeated every second, starts the trims.
+        return replica.shards.primary.note(message.shards)
       case "volatile":
         return link.send({ is: "have", ends: await replica.beginVolatileCopy(this, this.epoch, message.shards) })
       default:
@@ -114,7 +121,14 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
     if (replica === undefined || link.isClosed) return link.close("this node is not a replica in that epoch")
     owner = new RemoteOwner(hello.epoch, replica, link, () => host.canOwn(hello.groupId), hello)
     await replica.admit(owner)
-    link.send({ is: "position", position: replica.position, repeatsCommits: true, readsCompact: true, answersPings: true })
+    link.send({
+      is: "position",
+      position: replica.position,
+      knowsCleaned: true,
+      repeatsCommits: true,
+      readsCompact: true,
+      answersPings: true
+    })
   }
   const failed = (cause: unknown): void => {
     const { message } = asStorageError(cause)

@@ -36,6 +36,10 @@ export class ForwardingShard implements Shard {
     return this.shard.tieredEndOffset?.() ?? 0
   }
 
+  compactedOffset(): number {
+    return this.shard.compactedOffset?.() ?? this.shard.committedOffset()
+  }
+
   snapshotSlot(): SnapshotSlot | undefined {
     return this.shard.snapshotSlot?.()
   }

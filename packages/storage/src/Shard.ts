@@ -59,6 +59,8 @@ export interface ShardOptions {
   readonly compactionLagMs?: number | undefined
   /** A record that is older than this triggers compaction, regardless of `dirtyRatioMin` and `segmentMs`. */
   readonly compactionLagMaxMs?: number | undefined
+  /** Compaction stops at the offset that this returns. A replica sets it, so that it does not get ahead of its primary. */
+  readonly compactionEndMax?: (() => number) | undefined
   /** Compaction starts when more than this share of the bytes was appended since the last compaction. Default: one third. */
   readonly dirtyRatioMin?: number | undefined
   /** Whether this shard uses the engine's tier, and how much tiered data also stays on the local disk. Default: the engine's settings. */
@@ -114,6 +116,8 @@ export interface Shard {
   tieredEndOffset?(): number
   /** The greatest timestamp of the records that only the tier has; absent or -1: there are none. It is known while the tier is unreachable. */
   tieredTimestampMsMax?(): number
+  /** The offset up to which the local records have been compacted. */
+  compactedOffset?(): number
   /** Present in a store from which another node can take the shard over without the rest of its shard group. */
   snapshotSlot?(): SnapshotSlot | undefined
   /** The approximate size of the stored batches. */

@@ -2,6 +2,8 @@
  * The port `Time` of messaging, as the test says: time stands still until it is moved, and ticks end when they are ended. The calendar
  * can be set; timers go by how much time has passed.
  */
+import { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
+import { processClock } from "@effectmq/schemas/time/NodeClock"
 
 interface Timer {
   readonly dueMs: number
@@ -12,6 +14,7 @@ export class ManualTime {
   private tasks: Array<() => void> = []
   private timers: Array<Timer> = []
   private setByMs = 0
+  private guarded: AgreedClock | undefined
 
   constructor(private now = 1_700_000_000_000) {}
 
@@ -27,6 +30,20 @@ export class ManualTime {
   /** Somebody sets the calendar's clock, by so much; no time passes. */
   setClock(byMs: number): void {
     this.setByMs += byMs
+    this.guarded?.review()
+  }
+
+  /** Makes this the clock of the process, which distrusts its jumps as a single node does. Returns a function that ends that. */
+  distrustJumps(): () => void {
+    const clock = new AgreedClock({ wallMs: () => this.nowMs(), uptimeMs: () => this.uptimeMs() })
+    const { current } = processClock
+    clock.use()
+    clock.followHost()
+    this.guarded = clock
+    processClock.current = () => clock
+    return () => {
+      processClock.current = current
+    }
   }
 
   afterTick(task: () => void): void {

@@ -26,7 +26,8 @@ export const faultKinds = [
   "starve",
   "hangDisk",
   "damageFile",
-  "recreate"
+  "recreate",
+  "wrongClock"
 ] as const
 
 /** Each is the arrival of a message between nodes. */
@@ -94,7 +95,7 @@ const clusters: ReadonlyArray<readonly [weight: number, Scenario["nodes"]]> = [
 export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenario => {
   const random = new SeededRandom(seed, 10)
   const nodes = givenNodes ?? random.weighted(clusters)
-  const possible = nodes.length === 1 ? alone : faultKinds
+  const possible = nodes.length === 1 ? alone : faultKinds.filter((kind) => kind !== "wrongClock")
   const kinds = [random.pick(possible), ...possible.filter(() => random.chance(0.4))]
   const faults = Array.from({ length: random.int(4, 14) }, (): Fault => {
     const fault = {
@@ -109,7 +110,11 @@ export const scenarioOf = (seed: number, givenNodes?: Scenario["nodes"]): Scenar
   const candidates = faults.filter(({ kind }) => !neverLong.includes(kind))
   const long = candidates.length > 0 && random.chance(0.5) ? random.pick(candidates) : undefined
   const withLong = faults.map((fault) => (fault === long ? { ...fault, durationMs: random.weighted(longDurationsMs) } : fault))
-  return { seed, nodes, faults: withLong }
+  if (!random.chance(0.25)) return { seed, nodes, faults: withLong }
+  // The longer duration outlasts the interval of retention.
+  const [durationMs, node] = [random.pick([3_000, 35_000]), random.int(0, nodes.length - 1)]
+  const wrongClock: Fault = { kind: "wrongClock", afterMs: 2_500, durationMs, node }
+  return { seed, nodes, faults: withLong.toSpliced(random.int(0, faults.length), 0, wrongClock) }
 }
 
 /** A scenario that fails shrinks to fewer faults. */

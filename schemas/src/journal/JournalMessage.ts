@@ -38,6 +38,13 @@ const ShardState = Schema.Struct({
 })
 export type ShardState<Options = OpenOptions> = Omit<typeof ShardState.Type, "options"> & { readonly options: Options }
 
+/** The primary has no records before `start`, and has compacted those before `compacted`. */
+const CleanedShard = Schema.Struct({ key: Schema.String, born: Schema.Number, start: Schema.Number, compacted: Schema.Number })
+export type CleanedShard = typeof CleanedShard.Type
+
+/** The sender knows the message `cleaned`. Before 0.7.1, each replica applies retention and compaction by itself. */
+const knowsCleaned = Schema.optional(Schema.Boolean)
+
 /** The sender can read a `CompactMessage`. Release 0.6.0 cannot. */
 const readsCompact = Schema.optional(Schema.Boolean)
 
@@ -46,10 +53,18 @@ export const OwnerMessage = orLaterKinds(
     /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
     /** From now on the replica refuses older epochs. `readsRoom`: the owner knows the message `room`, which release 0.7.0 does not. */
-    kind("hello", { groupId: Schema.Number, epoch: Schema.Number, readsCompact, readsRoom: Schema.optional(Schema.Boolean) }),
+    kind("hello", {
+      groupId: Schema.Number,
+      epoch: Schema.Number,
+      knowsCleaned,
+      readsCompact,
+      readsRoom: Schema.optional(Schema.Boolean)
+    }),
     kind("copy", { lineage: Schema.Number, shards: Schema.Array(ShardState) }),
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
     kind("follow", { after: LogEnd, wholeAt: Schema.optional(Schema.Number) }),
+    /** The shards that the primary has cleaned further. It is not answered. */
+    kind("cleaned", { shards: Schema.Array(CleanedShard) }),
     /** The shards of engine memory, for the next owner. Continued as `copy` is. */
     kind("volatile", { shards: Schema.Array(ShardState) }),
     /** Asks whether the replica still follows this epoch. It is sent only to a replica that has announced `answersPings`. */
@@ -66,6 +81,7 @@ export const ReplicaMessage = orLaterKinds(
     /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
     kind("position", {
       position: Position,
+      knowsCleaned,
       repeatsCommits: Schema.optional(Schema.Boolean),
       readsCompact,
       answersPings: Schema.optional(Schema.Boolean)

@@ -62,6 +62,27 @@ it.effect("does not replace a confirmed backup by one of a node without a quorum
   })
 )
 
+it.effect("keeps a recent backup to which a wrong clock has given an old name", () =>
+  Effect.gen(function* () {
+    const { backups } = yield* setUp
+    const clock = yield* Effect.clock
+    const upload = (wrongByMs: number) =>
+      Effect.gen(function* () {
+        yield* TestClock.adjust("400 days")
+        const currentTimeMillis = Effect.map(clock.currentTimeMillis, (nowMs) => nowMs + wrongByMs)
+        const wrong = Object.assign(Object.create(clock) as typeof clock, { currentTimeMillis })
+        return (yield* Effect.withClock(backups.upload([archiveOf(1)]), wrong)).name
+      })
+    const oldest = yield* upload(0)
+    yield* upload(0)
+    yield* upload(0)
+    const misnamed = yield* upload(-1000 * 86_400_000)
+    const deleted = yield* backups.prune(2, yield* upload(0))
+    expect(deleted).toContain(oldest)
+    expect(deleted).not.toContain(misnamed)
+  })
+)
+
 it.effect("leaves nothing of a backup whose node stopped sending, or was read twice", () =>
   Effect.gen(function* () {
     const { backups, keys } = yield* setUp

@@ -11,6 +11,7 @@ import type { Replica } from "../Replica.js"
 import { asStorageError } from "./calls.js"
 import { copyPieces } from "./copyPieces.js"
 import { MessageLink } from "./MessageLink.js"
+import { CleaningReports } from "./PrimaryCleaning.js"
 import type { PingedReplica } from "./ReadBarriers.js"
 import { ShardDamaged, type ShardSet } from "./ShardSet.js"
 
@@ -37,6 +38,7 @@ const awayMsMax = 1_500
 const lagMsMax = 3_000
 /** A replica of 0.6.0 does its periodic work only when it gets a commit, so it gets an unchanged one after so many ticks. */
 const repeatCommitTicks = 4
+const reportCleaningTicks = 8
 /** The group is not served during a handover, so the owner waits only so many ticks for a successor that sends nothing. */
 const handoverSilentTicksMax = 20
 const contradiction =
@@ -76,6 +78,8 @@ export class Follower implements PingedReplica {
   private repeatsCommits = false
   private readsCompact = false
   private ticks = 0
+  /** Absent for a replica that cleans by itself. */
+  private cleaning: CleaningReports | undefined
   /** Ticks since its last message; undefined unless the volatile shards are being sent. */
   private handoverSilentTicks: number | undefined
   private mark = { index: 0, atMs: performance.now() }
@@ -99,7 +103,8 @@ export class Follower implements PingedReplica {
   tick(): void {
     if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
       this.link?.close("the replica does not answer during a handover")
-    const isRepeatDue = !this.repeatsCommits && ++this.ticks % repeatCommitTicks === 0
+    if (++this.ticks % reportCleaningTicks === 0) this.reportCleaning()
+    const isRepeatDue = !this.repeatsCommits && this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
     if (isRepeatDue || !this.canOwn) this.commit = undefined
     if (this.link !== undefined) this.linkedAtMs = performance.now()
@@ -159,6 +164,11 @@ export class Follower implements PingedReplica {
     this.link?.close("the owner needs the link no more")
   }
 
+  private reportCleaning(): void {
+    const shards = this.sent === undefined ? [] : (this.cleaning?.next(this.parts.replica.shards.held) ?? [])
+    if (shards.length > 0) this.link?.send({ is: "cleaned", shards })
+  }
+
   private dial(): void {
     let made: Link | undefined
     const accept: NodeLinkAcceptor = (link) =>
@@ -194,10 +204,12 @@ export class Follower implements PingedReplica {
     const { epoch, groupId, opened, progressed } = this.parts
     this.link = link
     try {
-      const hello = { is: "hello", groupId, epoch, readsCompact: true, readsRoom: true } as const
-      const { answersPings, position, readsCompact = false, repeatsCommits = false } = await this.ask(link, hello, "position")
+      const hello = { is: "hello", groupId, epoch, knowsCleaned: true, readsCompact: true, readsRoom: true } as const
+      const answer = await this.ask(link, hello, "position")
+      const { answersPings, knowsCleaned, position, readsCompact = false, repeatsCommits = false } = answer
       this.canPing = answersPings === true && !link.isClosed
       this.position = position
+      this.cleaning = knowsCleaned === true ? new CleaningReports() : undefined
       this.repeatsCommits = repeatsCommits
       this.readsCompact = readsCompact
       progressed()

@@ -19,6 +19,7 @@ import { withoutCompaction } from "@effectmq/storage/TopicShard"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
+import { isCleaned, PrimaryCleaning } from "./PrimaryCleaning.js"
 
 export interface HeldShard extends Catalogued {
   readonly shard: Shard
@@ -29,8 +30,8 @@ export type IsRemovedLater = (key: string, at: { readonly born: number; readonly
 
 type AppliedEntry = Pick<TailEntry, "bytes"> & Partial<Pick<TailEntry, "logged" | "isOwn">>
 
-/** What the engines may remove by themselves. */
-export type Cleaning = "none" | "retention" | "all"
+/** What the engines may remove by themselves. With `following`, they only compact what the primary has compacted. */
+export type Cleaning = "none" | "following" | "retention" | "all"
 
 export class ShardDamaged extends Error {
   constructor(readonly key: string) {
@@ -50,6 +51,7 @@ export class ShardSet {
   /** Absent for shards that end with the process. */
   store: JournalStore | undefined
 
+  readonly primary: PrimaryCleaning
   private cleaning: Cleaning = "none"
 
   constructor(
@@ -57,7 +59,9 @@ export class ShardSet {
     /** The name of the engine that has the store. */
     private readonly storeEngine: string,
     private readonly run: Run
-  ) {}
+  ) {
+    this.primary = new PrimaryCleaning(this.held, run)
+  }
 
   /** Compacted ones first: their compaction waits until they are copied. */
   states(): ReadonlyArray<ShardState> {
@@ -116,10 +120,7 @@ export class ShardSet {
   allow(cleaning: Cleaning): Promise<void> | undefined {
     if (cleaning === this.cleaning) return undefined
     this.cleaning = cleaning
-    const cleaned = [...this.held].filter(
-      ([, { options }]) => compacts(options.cleanup) || (options.retentionMs ?? options.retentionBytes) !== undefined
-    )
-    return this.load(new Map(cleaned))
+    return this.load(new Map([...this.held].filter(([, { options }]) => isCleaned(options))))
   }
 
   async clear(): Promise<void> {
@@ -239,6 +240,7 @@ export class ShardSet {
     for (const key of keys) this.store?.catalogue(writes, key, undefined)
     await writes.settled()
     for (const key of keys) {
+      this.primary.forget(key)
       this.held.delete(key)
       writes.add(this.run(this.engineOf(key).remove(placeOf(key).id)))
     }
@@ -252,7 +254,8 @@ export class ShardSet {
       this.engineOf(key).open(id, {
         ...options,
         ...(this.cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
-        ...(this.cleaning === "all" ? {} : withoutCompaction),
+        ...(this.cleaning === "following" ? this.primary.optionsOf(key, options) : {}),
+        ...(this.cleaning === "all" || this.cleaning === "following" ? {} : withoutCompaction),
         durability: engine === this.storeEngine ? "os" : "fsync"
       })
     )

@@ -18,6 +18,7 @@ import { headerName } from "@effectmq/schemas/record/Headers"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { delayedExchangeTopic } from "@effectmq/schemas/ReservedTopics"
+import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../core/DueQueue.js"
@@ -79,6 +80,8 @@ export class Delayed {
   private readonly retried = new Set<string>()
   private retriedBytes = 0
   private readonly queue = new DueQueue<string>()
+  /** Messages that are due only by a clock that is in doubt. */
+  private readonly postponed = new DueQueue<string>()
   private readonly table: StateTable<DelayedEntry>
   private stopTimer: (() => void) | undefined
   /** What was given an id in an earlier life and is known today has moved the shard's end. */
@@ -261,16 +264,22 @@ export class Delayed {
   private arm(): void {
     this.stopTimer?.()
     this.stopTimer = undefined
-    const nextMs = this.queue.nextMs()
+    const dueMs = this.queue.nextMs()
+    const recheckMs = this.postponed.size === 0 ? undefined : this.time.nowMs() + recheckPostponedMs
+    const nextMs = recheckMs === undefined ? dueMs : Math.min(recheckMs, dueMs ?? recheckMs)
     if ((this.publish ?? this.publishToExchange) === undefined || nextMs === undefined) return
     this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
   }
 
   private fire(): void {
     const nowMs = this.time.nowMs()
-    for (let id = this.queue.pop(nowMs); id !== undefined; id = this.queue.pop(nowMs)) {
+    const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
+    for (let id = pop(); id !== undefined; id = pop()) {
       const entry = this.entriesById.get(id)
-      if (entry !== undefined) this.publishDue(entry, this.catchUp === undefined)
+      if (entry === undefined) continue
+      const waitMs = postponedMs(entry.scheduling?.receivedAtMs)
+      if (waitMs > 0 && entry.dueMs > nowMs - waitMs) this.postponed.push(entry.dueMs, id)
+      else this.publishDue(entry, this.catchUp === undefined)
     }
     this.resolveDoubts()
     this.arm()

@@ -48,6 +48,10 @@ export class MemoryShard extends BaseShard implements Shard {
     super(id, options, host.batchBytesMax)
   }
 
+  compactedOffset(): number {
+    return this.cleanEnd
+  }
+
   sizeBytes(): number {
     return this.#tail.sizeBytes
   }

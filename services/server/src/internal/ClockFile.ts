@@ -34,7 +34,7 @@ const StoredClock = Schema.Struct({
 const usualStopMsMax = 24 * 3_600_000
 /** NTP corrects such a clock within minutes. */
 const longStopGraceMs = 3_600_000
-const checkMs = 1_000
+const checkMs = 500
 const saveMs = 600_000
 /** A disk that hangs must not keep the node from stopping. */
 const lastSaveMsMax = 2_000

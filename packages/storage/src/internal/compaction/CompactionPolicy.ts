@@ -54,9 +54,11 @@ export const dueCompactionEnd = async (
   let end: number | undefined
   let bytes = 0
   let dirtyBytes = 0
+  const endMax = options.compactionEndMax?.() ?? Number.POSITIVE_INFINITY
   const passedMs = nowMs - postponedMs()
   for (const { endOffset, maxTimestampMs, sizeBytes } of runs) {
     if (endOffset > cleanEnd) {
+      if (endOffset > endMax) break
       if (compactionLagMs > 0 && maxTimestampMs > passedMs - compactionLagMs) break
       dirtyBytes += sizeBytes
     }

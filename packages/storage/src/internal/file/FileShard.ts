@@ -94,6 +94,10 @@ export class FileShard extends BaseShard implements Shard {
     return this.segments.findLast(({ clean }) => clean)?.endOffset ?? 0
   }
 
+  compactedOffset(): number {
+    return this.cleanEnd
+  }
+
   sizeBytes(): number {
     let bytes = this.tail.sizeBytes
     for (const segment of this.segments) bytes += segment.sizeBytes

@@ -65,6 +65,10 @@ export class RocksShard extends BaseShard implements Shard {
     super(id, options, host.batchBytesMax)
   }
 
+  compactedOffset(): number {
+    return this.cleanEnd
+  }
+
   sizeBytes(): number {
     return this.bytes
   }

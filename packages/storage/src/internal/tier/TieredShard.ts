@@ -51,6 +51,10 @@ export class TieredShard implements Shard {
   }
 
   /** One past the last offset that the tier has; 0: it has nothing. */
+  compactedOffset(): number {
+    return this.local.compactedOffset?.() ?? this.local.committedOffset()
+  }
+
   tieredEndOffset(): number {
     return this.runs[this.runs.length - 1]?.endOffset ?? 0
   }

@@ -160,6 +160,8 @@ export class Nemesis {
         await lasts()
         node.isFull = false
         return
+      case "wrongClock":
+        return this.wrongClock(node, lasts)
       case "loseShards":
         return down(() => (this.takeDiskLoss(node) ? node.loseShards() : node.kill("lost")))
       case "replace":
@@ -175,6 +177,19 @@ export class Nemesis {
         return void command(run, Effect.zipRight(back, GroupControl.balance(false)))
       }
     }
+  }
+
+  /** The clock is wrong by more than the default retention, in a running process or from its start. One clock is wrong at a time. */
+  private async wrongClock(node: ClusterNode, lasts: () => Promise<void>): Promise<void> {
+    const { random } = this.run
+    if ([...this.troubled.values()].filter((kind) => kind === "wrongClock").length > 1) return
+    const byMs = random.pick([8, 8, 400, -8]) * 86_400_000
+    // A single node can distrust its clock only if it has run with a sound one before.
+    if (random.chance(0.4) && node.services !== undefined) await node.stop()
+    node.process.jumpClock(byMs)
+    node.start()
+    await lasts()
+    node.process.jumpClock(-byMs)
   }
 
   private takeDiskLoss({ roles }: ClusterNode): boolean {

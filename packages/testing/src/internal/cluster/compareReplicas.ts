@@ -14,6 +14,7 @@ import type { ClusterNode } from "./ClusterNode.js"
 import type { Run } from "./Run.js"
 
 interface Copy {
+  readonly start: number
   readonly end: number
   /** Trimming and compaction may have removed some. */
   readonly records: ReadonlyMap<number, string>
@@ -21,6 +22,8 @@ interface Copy {
 
 const catchUpMs = 2_000
 const looksMax = 15
+/** Nobody trims the topics of the Kafka workloads, and no run lasts as long as their retention. */
+const untrimmedShards = /^\d+\/default\/(orders|audit|payments)\/\d+$/
 
 /** By `<group>/<tenant>/<topic>/<partition>`. A journal's own log differs between replicas. */
 const copiesOn = (nodeId: number) =>
@@ -35,7 +38,11 @@ const copiesOn = (nodeId: number) =>
         forEachRecord(batch, ({ key, offset, value }) => void records.set(offset, `${key}=${value}`))
       )
       const [tenant, groupId = nodeId] = id.tenant.split("~")
-      copies.set(`${groupId}/${tenant}/${id.topic}/${id.partition}`, { end: shard.committedOffset(), records })
+      copies.set(`${groupId}/${tenant}/${id.topic}/${id.partition}`, {
+        start: shard.startOffset(),
+        end: shard.committedOffset(),
+        records
+      })
     }
     return { copies, groups: groupsOf((yield* Metadata).image()) }
   })
@@ -64,6 +71,10 @@ const compare = (run: Run, earlier: Stored, later: Stored): ReadonlyArray<string
 
 export const compareReplicas = async (run: Run): Promise<void> => {
   const before = await Promise.all(run.nodes.map(read))
+  for (const { copies, nodeId } of before) {
+    for (const [name, { start }] of copies)
+      if (start > 0 && untrimmedShards.test(name)) run.violation(`node ${nodeId} has deleted ${name} up to offset ${start}`)
+  }
   for (let look = 1; ; look++) {
     await run.world.sleep(catchUpMs)
     const now = await Promise.all(run.nodes.map(read))

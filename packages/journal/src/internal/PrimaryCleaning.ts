@@ -1,0 +1,107 @@
+/**
+ * Keeps a follower from deleting what its primary still has. Replicas cut their segments at different offsets and clean them at different
+ * times, so they would not come to the same result by themselves. The primary therefore reports how far it has cleaned each shard. A follower
+ * trims to the same start, and compacts no further than the primary has.
+ *
+ * The reports are not entries of the journal, because a replica must be able to free space when its disk takes no entries.
+ */
+import type { CleanedShard } from "@effectmq/schemas/journal/JournalMessage"
+import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
+import type { Run } from "./calls.js"
+import type { HeldShard } from "./ShardSet.js"
+
+type Held = ReadonlyMap<string, HeldShard>
+
+/** Whether the engines remove records of such a shard by themselves. */
+export const isCleaned = ({ cleanup, retentionBytes, retentionMs }: ShardOptions): boolean =>
+  compacts(cleanup) || (retentionMs ?? retentionBytes) !== undefined
+
+/** The primary's side, for one link to a follower. */
+export class CleaningReports {
+  private readonly reported = new WeakMap<HeldShard["shard"], CleanedShard>()
+
+  /** The shards that were cleaned further since the last call. */
+  next(held: Held): ReadonlyArray<CleanedShard> {
+    const changed: Array<CleanedShard> = []
+    for (const [key, { born, options, shard }] of held) {
+      const start = shard.startOffset()
+      const compacted = compacts(options.cleanup) ? (shard.compactedOffset?.() ?? shard.committedOffset()) : 0
+      const before = this.reported.get(shard)
+      if (start === (before?.start ?? 0) && compacted === (before?.compacted ?? 0)) continue
+      const cleaned = { key, born, start, compacted }
+      this.reported.set(shard, cleaned)
+      changed.push(cleaned)
+    }
+    return changed
+  }
+}
+
+/** A follower's side. */
+export class PrimaryCleaning {
+  private readonly cleanedByKey = new Map<string, CleanedShard>()
+  /** The keys of shards that may still begin before the primary's start. */
+  private readonly untrimmed = new Set<string>()
+
+  constructor(
+    private readonly held: Held,
+    private readonly run: Run
+  ) {}
+
+  note(shards: ReadonlyArray<CleanedShard>): void {
+    for (const cleaned of shards) {
+      this.cleanedByKey.set(cleaned.key, cleaned)
+      this.untrimmed.add(cleaned.key)
+    }
+  }
+
+  /** The reports of a former primary no longer count. */
+  clear(): void {
+    this.cleanedByKey.clear()
+    this.untrimmed.clear()
+  }
+
+  /** Forgets the report about a shard that is being removed, unless it is about a later shard of that name. */
+  forget(key: string): void {
+    if (this.of(key) !== undefined) this.cleanedByKey.delete(key)
+  }
+
+  /** What replaces the primary's options in a follower's copy. */
+  optionsOf(key: string, { retentionMs, segmentMs }: ShardOptions): Partial<ShardOptions> {
+    return {
+      retentionMs: undefined,
+      retentionBytes: undefined,
+      // Space is freed in whole segments, so one that grows slowly must end as early as it would with retention.
+      segmentMs: retentionMs === undefined ? segmentMs : Math.min(segmentMs ?? Number.POSITIVE_INFINITY, retentionMs / 4),
+      compactionEndMax: () => this.of(key)?.compacted ?? 0
+    }
+  }
+
+  /** Starts the trims that are possible now, if there are any. `applied` is the index of the last entry that the shards have. */
+  trim(applied: number): Promise<void> | undefined {
+    if (this.untrimmed.size === 0) return undefined
+    const trims: Array<Promise<void>> = []
+    for (const key of this.untrimmed) {
+      const [cleaned, shard] = [this.of(key), this.held.get(key)?.shard]
+      if (cleaned === undefined || shard === undefined) {
+        // A follower that lags may not have created the shard yet.
+        if ((this.cleanedByKey.get(key)?.born ?? 0) <= applied) this.untrimmed.delete(key)
+      } else if (shard.startOffset() >= cleaned.start) this.untrimmed.delete(key)
+      else if (shard.startOffset() < shard.committedOffset()) {
+        if (shard.committedOffset() >= cleaned.start) this.untrimmed.delete(key)
+        trims.push(this.run(shard.trim(cleaned.start)).catch((error) => this.retry(key, error)))
+      }
+    }
+    return trims.length === 0 ? undefined : Promise.all(trims).then(() => undefined)
+  }
+
+  private retry(key: string, error: unknown): never {
+    this.untrimmed.add(key)
+    throw error
+  }
+
+  /** The report about the shard that has this name here. */
+  private of(key: string): CleanedShard | undefined {
+    const cleaned = this.cleanedByKey.get(key)
+    return cleaned?.born === this.held.get(key)?.born ? cleaned : undefined
+  }
+}
