@@ -27,7 +27,7 @@ export class TestBroker extends Context.Tag("@effectmq/server/TestBroker")<TestB
 /** The broker, a `Client` that is connected to it, and the services that `TypedTopic` and `SchemaRegistry` need. */
 export type TestBrokerServices = TestBroker | Client.Client | BrokerPublisher | Metadata | Controller | ShardEngines
 
-/** In practice only a `port` that is taken makes it fail. */
+/** In practice only a port that is taken makes it fail. */
 export type TestBrokerError = ListenError | StorageError | InvalidRewriteRule
 
 /** It serves Kafka and AMQP unless the options turn them off. The `Client` logs in as the first of `users`. */

@@ -11,6 +11,10 @@ export interface TestBrokerOptions {
   readonly kafka?: boolean
   /** Whether AMQP 0.9.1 clients are served too. */
   readonly amqp?: boolean
+  /** The Kafka port on 127.0.0.1. Setting it serves Kafka, unless `kafka` is false. */
+  readonly kafkaPort?: number
+  /** The AMQP port on 127.0.0.1. Setting it serves AMQP, unless `amqp` is false. */
+  readonly amqpPort?: number
 }
 
 export interface PublishedMessage {
@@ -35,8 +39,13 @@ export interface TestBrokerService {
    * kept.
    */
   published(filter?: string): ReadonlyArray<PublishedMessage>
-  /** Resolves as soon as the given number of matching messages have been published. */
-  waitFor(filter: string, count?: number): Promise<ReadonlyArray<PublishedMessage>>
+  /** Resolves as soon as the given number of matching messages have been published. With `timeoutMs`, it rejects after that time. */
+  waitFor(filter: string, count?: number, options?: { readonly timeoutMs?: number }): Promise<ReadonlyArray<PublishedMessage>>
+  /**
+   * Stops the broker, and starts it again on the same ports with the same data. The ports are closed while `whileStopped` runs. Resolves once
+   * clients can connect.
+   */
+  restart(whileStopped?: () => unknown): Promise<void>
   /** Moves the broker's clock: expiry, delayed messages, ends of sessions and wills that fall due happen at once. */
   advance(milliseconds: number): Promise<void>
 }

@@ -1,5 +1,5 @@
 /**
- * Builds the broker of `TestBroker` and `startTestBroker`: in memory, on free ports of the loopback address.
+ * Builds the broker of `TestBroker` and `startTestBroker`: in memory, on the loopback address.
  */
 import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
@@ -8,6 +8,7 @@ import { defaultKafkaOptions, type KafkaOptions } from "@effectmq/kafka/KafkaOpt
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import type { Message } from "@effectmq/messaging/Message"
+import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Subscriber } from "@effectmq/messaging/Subscriber"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -24,13 +25,18 @@ import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as ExecutionStrategy from "effect/ExecutionStrategy"
+import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
+import * as Scope from "effect/Scope"
 import type { PublishedMessage, TestBrokerOptions, TestBrokerService } from "../TestBrokerService.js"
 import { TestTime } from "../TestTime.js"
 import { withPublisher } from "./withPublisher.js"
 
 const keptMax = 100_000
+const timerMsMax = 2 ** 31 - 1
 
 /** A subscriber without a connection that records every published message. */
 class Recorder implements Subscriber {
@@ -55,12 +61,22 @@ class Recorder implements Subscriber {
     return filter === undefined ? kept : kept.filter(({ topic }) => matchesFilter(filter, topic))
   }
 
-  waitFor(filter: string, count: number): Promise<ReadonlyArray<PublishedMessage>> {
-    return new Promise((resolve) => {
+  waitFor(filter: string, count: number, timeoutMs: number | undefined): Promise<ReadonlyArray<PublishedMessage>> {
+    return new Promise((resolve, reject) => {
+      if (timeoutMs !== undefined && !(timeoutMs >= 0 && timeoutMs <= timerMsMax))
+        throw new RangeError(`timeoutMs must be between 0 and ${timerMsMax}, not ${timeoutMs}`)
+      const giveUp = () => {
+        this.waiting.delete(look)
+        const newest = [...new Set(this.messages.slice(-100).map(({ topic }) => topic))].slice(-5).join(", ")
+        const found = `${this.matching(filter).length} of ${count} messages for "${filter}" were published within ${timeoutMs} ms`
+        reject(new Error(newest === "" ? found : `${found}; the latest topics are ${newest}`))
+      }
+      const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, timeoutMs)
       const look = () => {
         const found = this.matching(filter)
         if (found.length < count) return
         this.waiting.delete(look)
+        clearTimeout(timer)
         resolve(found)
       }
       this.waiting.add(look)
@@ -82,25 +98,26 @@ const authenticator = ({ users }: TestBrokerOptions) =>
     open: () => users === undefined
   })
 
-const free = { kind: "tcp", host: "127.0.0.1", port: 0 } as const
+const listenersOn = (port = 0) => [{ kind: "tcp", host: "127.0.0.1", port }] as const
 
 type GroupOptions = Partial<KafkaOptions["groups"]>
 
-const kafkaServer = (groups: GroupOptions) =>
+const kafkaServer = (port: number | undefined, groups: GroupOptions) =>
   KafkaServer.layerStrict({
-    listeners: [free],
+    listeners: listenersOn(port),
     kafka: { engine: "memory", groups: { ...defaultKafkaOptions.groups, ...groups } }
   })
 
-const amqpServer = AmqpServer.layerStrict({ listeners: [free] }).pipe(
-  Layer.provide(Layer.merge(MetadataDefinitions.layer, Queues.layer({ engine: "memory" })))
-)
+const amqpServer = (port: number | undefined) =>
+  AmqpServer.layerStrict({ listeners: listenersOn(port) }).pipe(
+    Layer.provide(Layer.merge(MetadataDefinitions.layer, Queues.layer({ engine: "memory" })))
+  )
 
 const protocols = (options: TestBrokerOptions, groups: GroupOptions, time: TestTime) =>
   Layer.mergeAll(
-    MqttServer.layerStrict({ listeners: [{ ...free, port: options.port ?? 0 }], time }),
-    options.kafka === true ? kafkaServer(groups) : Layer.empty,
-    options.amqp === true ? amqpServer : Layer.empty
+    MqttServer.layerStrict({ listeners: listenersOn(options.port), time }),
+    (options.kafka ?? options.kafkaPort !== undefined) ? kafkaServer(options.kafkaPort, groups) : Layer.empty,
+    (options.amqp ?? options.amqpPort !== undefined) ? amqpServer(options.amqpPort) : Layer.empty
   ).pipe(Layer.provide(SessionStore.layer({ engine: "memory" }, time)))
 
 const parts = (options: TestBrokerOptions, groups: GroupOptions, time: TestTime) =>
@@ -115,9 +132,34 @@ const parts = (options: TestBrokerOptions, groups: GroupOptions, time: TestTime)
         Network.layer
       )
     ),
-    Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
+    Layer.provideMerge(ConnectionLimits.layer()),
     Layer.provide(PrometheusMeters.layer())
   )
+
+/** These parts outlive a restart, as a disk would. */
+const data = () => Layer.provide(Layer.merge(ShardEngines.layer({}), MetadataStore.layerMemory()), PrometheusMeters.layer())
+
+const subscription = {
+  filter: "#",
+  group: undefined,
+  qos: 0,
+  noLocal: false,
+  retainAsPublished: true,
+  subscriptionId: undefined,
+  since: undefined
+} as const
+
+const portOf = (server: Option.Option<{ readonly listeners: ReadonlyArray<{ readonly port: number }> }>) =>
+  Option.getOrUndefined(server)?.listeners[0]?.port
+
+/** An object whose members are those of the current target. */
+const forwardingTo = <A extends object>(current: () => A): A =>
+  new Proxy({} as A, {
+    get: (_, key) => {
+      const member: unknown = Reflect.get(current(), key)
+      return typeof member === "function" ? member.bind(current()) : member
+    }
+  })
 
 /** So many rounds of the event loop, in each of which sockets are looked at. */
 const turns = async (count: number) => {
@@ -127,29 +169,55 @@ const turns = async (count: number) => {
 export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions = {}) =>
   Effect.gen(function* () {
     const time = new TestTime()
-    const context = yield* Layer.build(parts(options, groups, time))
-    const [listener] = Context.get(context, MqttServer.MqttServer).listeners
-    const port = listener?.port ?? 0
-    const at = (server: Option.Option<{ readonly listeners: ReadonlyArray<{ readonly port: number }> }>, scheme: string) =>
-      Option.match(server, { onNone: () => "", onSome: ({ listeners }) => `${scheme}127.0.0.1:${listeners[0]?.port}` })
-    const space = yield* Context.get(context, Messaging.Messaging).space("default")
     const recorder = new Recorder()
-    const subscription = {
-      group: undefined,
-      qos: 0,
-      noLocal: false,
-      retainAsPublished: true,
-      subscriptionId: undefined,
-      since: undefined
-    } as const
-    space.subscribe(recorder, { ...subscription, filter: "#" })
+    const stored = yield* Layer.build(data())
+    const scope = yield* Effect.scope
+    const start = (settings: TestBrokerOptions) =>
+      Effect.gen(function* () {
+        const own = yield* Scope.fork(scope, ExecutionStrategy.sequential)
+        const context = yield* Layer.buildWithScope(parts(settings, groups, time), own).pipe(
+          Effect.provide(stored),
+          Effect.onError((cause) => Scope.close(own, Exit.failCause(cause)))
+        )
+        const space = yield* Context.get(context, Messaging.Messaging).space("default")
+        space.subscribe(recorder, subscription)
+        return { context, stop: Scope.close(own, Exit.void) }
+      })
+    let running = yield* start(options)
+    const port = portOf(Context.getOption(running.context, MqttServer.MqttServer)) ?? 0
+    const kafkaPort = portOf(Context.getOption(running.context, KafkaServer.KafkaServer))
+    const amqpPort = portOf(Context.getOption(running.context, AmqpServer.AmqpServer))
+    const samePorts = { ...options, port, ...(kafkaPort && { kafkaPort }), ...(amqpPort && { amqpPort }) }
+
+    const run = Runtime.runPromise(yield* Effect.runtime<never>())
+    let isStopped = false
+    yield* Effect.addFinalizer(() => Effect.sync(() => (isStopped = true)))
+    const restart = async (whileStopped?: () => unknown) => {
+      if (isStopped) throw new Error("the test broker has been stopped")
+      await run(running.stop)
+      try {
+        await whileStopped?.()
+      } finally {
+        if (!isStopped) running = await run(start(samePorts))
+      }
+    }
+    let restarts: Promise<unknown> = Promise.resolve()
+
+    // A typed topic keeps its publisher across a restart.
+    const publisher = forwardingTo(() => Context.get(running.context, BrokerPublisher))
+    const context = Context.add(Context.merge(stored, running.context), BrokerPublisher, publisher)
     const service: TestBrokerService = {
       port,
       url: `mqtt://127.0.0.1:${port}`,
-      kafka: at(Context.getOption(context, KafkaServer.KafkaServer), ""),
-      amqpUrl: at(Context.getOption(context, AmqpServer.AmqpServer), "amqp://"),
+      kafka: kafkaPort === undefined ? "" : `127.0.0.1:${kafkaPort}`,
+      amqpUrl: amqpPort === undefined ? "" : `amqp://127.0.0.1:${amqpPort}`,
       published: (filter) => recorder.matching(filter),
-      waitFor: (filter, count = 1) => recorder.waitFor(filter, count),
+      waitFor: (filter, count = 1, { timeoutMs } = {}) => recorder.waitFor(filter, count, timeoutMs),
+      restart: (whileStopped) => {
+        const done = restarts.then(() => restart(whileStopped))
+        restarts = done.catch(() => {})
+        return done
+      },
       advance: async (milliseconds) => {
         // Clients of this process that have just gone are noticed first, and what falls due is on its way after.
         await turns(3)
