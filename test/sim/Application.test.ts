@@ -15,7 +15,7 @@ import amqp from "amqplib"
 import * as Effect from "effect/Effect"
 import { Kafka, logLevel, Partitioners } from "kafkajs"
 import mqtt from "mqtt"
-import { describe, expect, it, onTestFinished } from "vitest"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { realClients } from "./realClients.js"
 
 const oneNode = (processFaults: ReadonlyArray<ProcessFault>, seed = 1): ApplicationScenario => ({
@@ -206,14 +206,19 @@ it("a failure shrinks to one fault, can be replayed, and has a timeline", async 
   const harmless = { kind: "pause", afterMs: 100, durationMs: 20 } as const
   const scenario = (seed: number) =>
     oneNode([harmless, { kind: "kill", at: "writing", afterMs: 100, durationMs: 20 }, harmless], seed)
+  const onProgress = vi.fn()
   const failure = async (replay = "") => {
-    const error = await checkApplication(Presets.simulated(), counting("ack first"), { directory, replay, scenario }).catch(
-      (one) => one
-    )
+    const error = await checkApplication(Presets.simulated(), counting("ack first"), {
+      directory,
+      onProgress,
+      replay,
+      scenario
+    }).catch((one) => one)
     expect(error).toBeInstanceOf(ApplicationCheckFailed)
     return error as ApplicationCheckFailed
   }
   const first = await failure()
+  expect(onProgress).toHaveBeenLastCalledWith({ passed: 0, runs: 20, shrinking: 1 })
   expect(first.scenario.processFaults).toMatchObject([{ kind: "kill" }])
   expect(first.message).toContain(
     "EFFECTMQ_REPLAY=1:n:p1:single npx vitest run test/sim/Application.test.ts -t 'a failure shrinks to one fault, can be replayed, and has a timeline$'"

@@ -94,5 +94,6 @@ export const longest = [
   "test/sim/HangingDisk.test.ts",
   "test/sim/Mutants.test.ts",
   "test/sim/NodeMutants.test.ts",
+  "test/sim/Postgres.test.ts",
   "test/sim/Starvation.test.ts"
 ]

@@ -27,6 +27,19 @@ export interface Table<A> {
   readonly rows: ReadonlyMap<string, A>
 }
 
+/** The class `PGlite` of the package `@electric-sql/pglite`, which you install yourself. */
+export interface PGliteClass {
+  create(options: never): Promise<unknown>
+}
+
+/** A PostgreSQL server that starts empty in each run and survives every fault. It runs one transaction at a time. */
+export interface Postgres {
+  /** `postgres://postgres@localhost:5432/postgres`. Any user, password and name of a database reach the same database. */
+  readonly url: string
+  /** The committed rows of a `SELECT`, for invariants and goals. Values are converted as by PostgreSQL's `to_json`. */
+  query<Row = Record<string, unknown>>(sql: string): Array<Row>
+}
+
 /** What one run gives to the application. */
 export interface Environment {
   /** `mqtt://localhost:1883`. In a simulation, `localhost` is a load balancer in front of the brokers. */
@@ -39,6 +52,8 @@ export interface Environment {
   readonly registryUrl: string
   /** The table of that name, which starts empty. */
   table<A>(name: string): Table<A>
+  /** Adds PostgreSQL to the run. Call it before the application returns its parts. `options` are those of PGlite, such as `extensions`. */
+  postgres(pglite: PGliteClass, options?: object): Postgres
   /** False until the last fault is over. A workload that runs until then meets every fault. */
   faultsHaveEnded(): boolean
   /** Runs an `import()`, which takes real time. The simulation stands still meanwhile. */

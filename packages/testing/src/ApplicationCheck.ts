@@ -26,6 +26,15 @@ export interface CheckOptions {
   readonly directory?: string
   /** Runs only the scenario that a failure has printed. Default: the environment variable `EFFECTMQ_REPLAY`. */
   readonly replay?: string
+  /** Called after each run. By default, a line is written to the standard error at most every five seconds. */
+  readonly onProgress?: (progress: CheckProgress) => void
+}
+
+export interface CheckProgress {
+  readonly passed: number
+  readonly runs: number
+  /** The seed that has failed, while its scenario is being shrunk. */
+  readonly shrinking: number | undefined
 }
 
 export interface CheckSummary {
@@ -36,6 +45,18 @@ export interface CheckSummary {
 }
 
 const faultLinesMax = 12
+const progressIntervalMs = 5_000
+
+/** Test runners hold back the console's output until a test ends, but not that of the stream. */
+const progressPrinter = () => {
+  let printedAtMs = performance.now()
+  return ({ passed, runs, shrinking }: CheckProgress): void => {
+    if (performance.now() - printedAtMs < progressIntervalMs) return
+    printedAtMs = performance.now()
+    const failure = shrinking === undefined ? "" : `; seed ${shrinking} has failed and is being shrunk`
+    process.stderr.write(`checkApplication: ${passed} of ${runs} scenarios have passed${failure}\n`)
+  }
+}
 
 export class ApplicationCheckFailed extends Error {
   override readonly name = "ApplicationCheckFailed"
@@ -85,7 +106,13 @@ export const checkApplication = async (
   application: Application,
   options: CheckOptions = {}
 ): Promise<CheckSummary> => {
-  const { runs = 20, scenario: scenarioOf = applicationScenarioOf, seed = 1, shrinkRuns = 25 } = options
+  const {
+    runs = 20,
+    scenario: scenarioOf = applicationScenarioOf,
+    seed = 1,
+    shrinkRuns = 25,
+    onProgress = progressPrinter()
+  } = options
   const { directory = join("node_modules", ".cache", "effectmq"), replay: given = process.env["EFFECTMQ_REPLAY"] } = options
   demandInteger("runs", runs, 1)
   demandInteger("seed", seed, 0)
@@ -94,14 +121,19 @@ export const checkApplication = async (
   const simulate = (replay: Replay) => simulateCluster(composition, scenarioFor(replay), { application })
   const only = given === undefined || given === "" ? undefined : parseReplay(given)
   const summary = { runs: 0, simulatedMs: 0, counts: {} as Record<string, number> }
-  while (summary.runs < (only === undefined ? runs : 1)) {
+  const total = only === undefined ? runs : 1
+  const simulateSmaller = (replay: Replay) => {
+    onProgress({ passed: summary.runs, runs: total, shrinking: replay.seed })
+    return simulate(replay)
+  }
+  while (summary.runs < total) {
     const replay = only ?? replayOf(seed + summary.runs, scenarioOf(seed + summary.runs))
     const outcome = await simulate(replay)
     if (outcome.violations.length > 0) {
-      const smallest = await shrink({ replay, outcome }, simulate, only === undefined ? shrinkRuns : 0)
+      const smallest = await shrink({ replay, outcome }, simulateSmaller, only === undefined ? shrinkRuns : 0)
       throw report(smallest.replay, scenarioFor(smallest.replay), smallest.outcome, directory)
     }
-    summary.runs++
+    onProgress({ passed: ++summary.runs, runs: total, shrinking: undefined })
     summary.simulatedMs += outcome.simulatedMs
     for (const [name, count] of Object.entries(outcome.counts)) summary.counts[name] = (summary.counts[name] ?? 0) + count
   }

@@ -11,7 +11,7 @@ export const processFaultKinds = [...suddenKinds, "terminate"] as const
 
 /**
  * `sent`: the process has sent a message, an acknowledgement or a commit, and has no answer yet. `received`: a message has just reached it.
- * `writing`: a write to a table is about to take effect. `written`: the write has taken effect, and the process does not know it yet.
+ * `writing`: a write to a table or to PostgreSQL is about to take effect. `written`: the write or its commit has taken effect, and the process does not know it yet.
  */
 export const processMoments = ["sent", "received", "writing", "written"] as const
 

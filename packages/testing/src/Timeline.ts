@@ -66,7 +66,7 @@ const table = (entries: ReadonlyArray<Entry>): string => {
   return `<table><thead>${head}<tbody>\n${rows.join("\n")}\n</table>`
 }
 
-const filters = { message: "messages", table: "tables", log: "logs of the application", broker: "logs of the cluster" }
+const filters = { message: "messages", table: "tables and SQL", log: "logs of the application", broker: "logs of the cluster" }
 
 const style = `
 :root{color-scheme:light dark;font:14px/1.4 system-ui,sans-serif}body{margin:1.5rem}h1{font-size:1.3rem}label{margin-right:1rem}

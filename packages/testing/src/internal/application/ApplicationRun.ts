@@ -7,16 +7,18 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Network } from "@effectmq/network/Network"
-import type { Application, ApplicationParts, Environment, Main, Table } from "../../Application.js"
+import type { Application, ApplicationParts, Environment, Main, PGliteClass, Table } from "../../Application.js"
 import { type ProcessFault, processFaultKinds, processMoments } from "../../ProcessFault.js"
 import { SeededRandom } from "../../SeededRandom.js"
 import type { Composition } from "../../SimulatedMachine.js"
 import { goodLink, SimulatedNetwork } from "../../SimulatedNetwork.js"
+import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { Run } from "../cluster/Run.js"
 import { Addresses, hostOf } from "./Addresses.js"
 import { ApplicationProcess } from "./ApplicationProcess.js"
 import { failureOf } from "./failureOf.js"
 import { ProcessNemesis } from "./ProcessNemesis.js"
+import { type PostgresSurroundings, SimulatedPostgres } from "./postgres/SimulatedPostgres.js"
 import { Sandbox } from "./Sandbox.js"
 import { SimulatedTable } from "./SimulatedTable.js"
 
@@ -69,6 +71,8 @@ export class ApplicationRun {
   private readonly processes: Array<ApplicationProcess> = []
   private readonly tablesByName = new Map<string, Table<unknown>>()
   private parts: ApplicationParts = { goals: {} }
+  private database: SimulatedPostgres | undefined
+  private isDefined = false
   private haveFaultsEnded = false
 
   constructor(
@@ -99,6 +103,8 @@ export class ApplicationRun {
     const { processes = {}, setup, workload = {} } = parts
     const problem = problemOf(parts, this.faults)
     if (problem !== undefined) return this.stop(`the application is invalid: ${problem}`)
+    this.isDefined = true
+    await this.database?.start()
     if (Object.keys(workload).length === 0 && this.unmetGoal() === undefined)
       return this.stop(
         "the application is invalid: its goals are met before anything has run. Add a workload, or a goal that needs work"
@@ -130,11 +136,9 @@ export class ApplicationRun {
     await this.until(this.parts.goalTimeoutMs ?? 60_000, () => {
       const unfinished = this.processes.find(({ isDone, isJob }) => isJob && !isDone)
       if (unfinished !== undefined) return `the workload "${unfinished.name}" has not finished`
-      return (
-        this.unmetGoal() ?? (this.isWorkloadIdle ? "no job has sent or received a message, or written to a table" : undefined)
-      )
+      const idleness = this.isWorkloadIdle ? "no job has sent or received a message, or written to a table" : undefined
+      return this.unmetGoal() ?? idleness ?? this.checkInvariants()
     })
-    this.checkInvariants()
     const { unservedCall } = this.addresses
     if (unservedCall !== undefined) await this.stop(`real I/O in a simulation: ${unservedCall}`)
   }
@@ -151,12 +155,7 @@ export class ApplicationRun {
   private get environment(): Environment {
     const { random, run, tablesByName } = this
     const { world } = run
-    const onWrite = (moment: "writing" | "written") => {
-      const writer = this.processes.find(({ process }) => process === world.current)
-      if (writer === undefined) return
-      writer.hasWorked = true
-      this.nemesis.onMoment(moment, writer)
-    }
+    const onWrite = (moment: "writing" | "written") => this.onWrite(moment, world.current)
     return {
       mqttUrl: "mqtt://localhost:1883",
       amqpUrl: "amqp://localhost:5672",
@@ -166,9 +165,35 @@ export class ApplicationRun {
         if (!tablesByName.has(name)) tablesByName.set(name, new SimulatedTable(name, { world, random, onWrite }))
         return tablesByName.get(name) as Table<A>
       },
+      postgres: (pglite, options = {}) => (this.database ??= this.createDatabase(pglite, options)),
       faultsHaveEnded: () => this.haveFaultsEnded,
       load: (module) => world.outside(module)
     }
+  }
+
+  private onWrite(moment: "writing" | "written", writing: VirtualProcess): void {
+    const writer = this.processes.find(({ process }) => process === writing)
+    if (writer === undefined || !writing.alive) return
+    writer.hasWorked = true
+    this.nemesis.onMoment(moment, writer)
+  }
+
+  private createDatabase(pglite: PGliteClass, options: object): SimulatedPostgres {
+    if (this.isDefined) throw new Error("postgres must be called before the application returns its parts")
+    if (typeof pglite?.create !== "function") throw new TypeError('postgres takes the class PGlite of "@electric-sql/pglite"')
+    const around: PostgresSurroundings = {
+      world: this.run.world,
+      violation: (text) => this.violation(text),
+      onWrite: (moment, { process }) => this.onWrite(moment, process),
+      onIdle: () => {
+        this.checkInvariants()
+        // The database keeps the results, so the goals can be judged even if a transaction is open whenever they are polled.
+        if (this.haveFaultsEnded) this.unmetGoal()
+      }
+    }
+    const database = new SimulatedPostgres(around, pglite, options)
+    this.addresses.database = database
+    return database
   }
 
   private spawn(name: string, main: Main, isJob: boolean): ApplicationProcess {
@@ -199,11 +224,18 @@ export class ApplicationRun {
     return this.run.world.sleep(pollMs)
   }
 
-  private checkInvariants(): void {
+  /** An invariant whose query the database cannot answer yet is not broken. Returns the reason for the first of these. */
+  private checkInvariants(): string | undefined {
+    const { database } = this
+    let unchecked: string | undefined
     for (const [name, condition] of Object.entries(this.parts.invariants ?? {})) {
+      const unansweredBefore = database?.unansweredQueries
       const failure = failureOf(name, condition)
-      if (failure !== undefined) this.violation(`the invariant "${name}" is broken: ${failure}`)
+      if (failure === undefined) continue
+      if (database?.unansweredQueries === unansweredBefore) this.violation(`the invariant "${name}" is broken: ${failure}`)
+      else unchecked ??= `the invariant "${name}" cannot be checked: ${failure}`
     }
+    return unchecked
   }
 
   private unmetGoal(): string | undefined {
@@ -220,7 +252,7 @@ export class ApplicationRun {
     for (let left = obstacle(); left !== undefined; left = obstacle()) {
       if (world.nowMs >= untilMs) {
         const exits = suspects.flatMap(({ exitReport }) => exitReport ?? [])
-        const notes = [...exits, this.addresses.unservedCall].filter((note) => note !== undefined)
+        const notes = [...exits, this.addresses.unservedCall, this.database?.blockage].filter((note) => note !== undefined)
         return this.stop([`after ${waitMs / 1000} simulated seconds, ${left}`, ...notes].join("\n  Note: "))
       }
       await world.sleep(pollMs)

@@ -50,19 +50,25 @@ export const parseReplay = (text: string): Replay => {
 
 const quoted = (word: string): string => (/^[\w./:=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
 
-interface VitestExpect {
+interface RunnerExpect {
   getState(): { readonly testPath?: string; readonly currentTestName?: string }
 }
 
-/** The command that runs the current test of vitest, or else the current program. */
+/** The command that runs the current test of vitest or jest, or else the current program, which may be a file of `node:test`. */
 const ownCommand = (): ReadonlyArray<string> => {
-  const expect: VitestExpect | undefined = Reflect.get(globalThis, Symbol.for("expect-global"))
-  const { currentTestName, testPath } = expect?.getState() ?? {}
+  const isJest = process.env["JEST_WORKER_ID"] !== undefined
+  const jestState: ReturnType<RunnerExpect["getState"]> | undefined = Reflect.get(
+    globalThis,
+    Symbol.for("$$jest-matchers-object")
+  )?.state
+  const expect: RunnerExpect | undefined = Reflect.get(globalThis, Symbol.for("expect-global"))
+  const { currentTestName, testPath } = (isJest ? jestState : expect?.getState()) ?? {}
   const [, script, ...rest] = process.argv
   if (testPath === undefined) return ["node", ...process.execArgv, ...(script ? [relative(".", script)] : []), ...rest]
   // Vitest reports the names of suites joined by " > ", and matches a regular expression against them joined by spaces.
   const pattern = currentTestName?.replace(/[.*+?^${}()|[\]\\]/g, "\\$&").replaceAll(" > ", " (> )?")
-  return ["npx", "vitest", "run", relative(".", testPath), ...(pattern === undefined ? [] : ["-t", `${pattern}$`])]
+  const runner = isJest ? ["node", "--experimental-vm-modules", "node_modules/jest/bin/jest.js"] : ["npx", "vitest", "run"]
+  return [...runner, relative(".", testPath), ...(pattern === undefined ? [] : ["-t", `${pattern}$`])]
 }
 
 export const replayCommand = (replay: Replay): string =>

@@ -1,0 +1,83 @@
+/**
+ * The one backend of a PGlite instance, which answers messages synchronously in a simulated process.
+ *
+ * PGlite reads `Date.now` and `node:crypto`, so its clock and its randomness are those of that process.
+ */
+import hostProcess from "node:process"
+import type { PGliteClass } from "../../../Application.js"
+import type { VirtualProcess } from "../../../VirtualProcess.js"
+import type { VirtualWorld } from "../../../VirtualWorld.js"
+import { decode, encode, type Message, message, text } from "./messages.js"
+
+/** The members of PGlite that are used here. */
+interface Instance {
+  execProtocolRawStream(bytes: Uint8Array, options: { syncToFs: false; onRawData(bytes: Uint8Array): void }): Promise<void>
+  dumpDataDir(compression: "none"): Promise<Blob>
+  close(): Promise<void>
+}
+
+/** `initdb` takes seconds, so it runs once, and each run starts from a copy of its files. */
+const emptyDatabases = new WeakMap<PGliteClass, Blob>()
+
+const create = (pglite: PGliteClass, options: object) => pglite.create(options as never) as Promise<Instance>
+
+const emptyDatabase = async (pglite: PGliteClass): Promise<Blob> => {
+  let files = emptyDatabases.get(pglite)
+  if (files === undefined) {
+    const instance = await create(pglite, {})
+    files = await instance.dumpDataDir("none")
+    await instance.close()
+    emptyDatabases.set(pglite, files)
+  }
+  return files
+}
+
+export class Backend {
+  private constructor(
+    private readonly world: VirtualWorld,
+    private readonly process: VirtualProcess,
+    private readonly instance: Instance
+  ) {}
+
+  /** Called by the driver. No simulated time passes. */
+  static async start(world: VirtualWorld, process: VirtualProcess, pglite: PGliteClass, options: object): Promise<Backend> {
+    const inProcess = <A>(work: () => Promise<A>) =>
+      new Promise<A>((resolve) =>
+        process.post(() => {
+          const outcome = world.outside(work)
+          const done = () => world.root.post(() => resolve(outcome))
+          outcome.then(done, done)
+        })
+      )
+    // PGlite sets the exit code of the real process when a program inside it ends.
+    const { exitCode } = hostProcess
+    try {
+      const loadDataDir = await inProcess(() => emptyDatabase(pglite))
+      // The timers and the random numbers of the run must not depend on whether it had to run initdb.
+      process.kill()
+      process.revive()
+      const instance = await inProcess(() => create(pglite, { ...options, loadDataDir }))
+      if (typeof instance.execProtocolRawStream !== "function") throw new TypeError("this version of PGlite is too old")
+      return new Backend(world, process, instance)
+    } finally {
+      hostProcess.exitCode = exitCode
+    }
+  }
+
+  exchange(messages: ReadonlyArray<Message>): ReadonlyArray<Message> {
+    const { instance, process, world } = this
+    const chunks: Array<Buffer> = []
+    const onRawData = (bytes: Uint8Array) => void chunks.push(Buffer.from(bytes))
+    // A condition is evaluated after the task of another process.
+    const { current } = world
+    world.current = process
+    // The method returns a promise only because it can also write the files to a disk.
+    instance.execProtocolRawStream(encode(messages), { syncToFs: false, onRawData }).catch((error) => world.fail(error))
+    world.current = current
+    return decode(Buffer.concat(chunks)).messages
+  }
+
+  query(sql: string): ReadonlyArray<Message> {
+    return this.exchange([message("Q", text(sql))])
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * One connection to the simulated PostgreSQL. It answers the login itself, and groups the client's messages into batches for the backend.
+ *
+ * All sessions share one backend, so a session keeps what a backend of its own would keep: the names of its prepared statements, its
+ * settings and the channels on which it listens.
+ */
+import { int32 } from "../../cluster/wire.js"
+import type { SimulatedWire } from "../../SimulatedWire.js"
+import { shortened } from "../Described.js"
+import { finished, type SocketOwner } from "../SimulatedSocket.js"
+import { decode, encode, type Message, message, text, textAt, valuesOf } from "./messages.js"
+
+export interface Statement {
+  readonly sql: string
+  /** With its parameters, for the trace. */
+  readonly description: string
+}
+
+/** The messages up to a `Query`, a `Sync` or a `Flush`. */
+export interface Batch {
+  readonly messages: Array<Message>
+  readonly statements: Array<Statement>
+}
+
+const protocolVersion3 = 3
+/** `SSLRequest` and `GSSENCRequest`. */
+const encryptionRequests = [80877103, 80877104]
+const sqlCharactersMax = 400
+const settingsMax = 1_000
+
+const setsSession = /^\s*(set\s+(?!local\b|transaction\b|constraints\b)|reset\s)[^;]*;?\s*$/i
+const listens = /(?:^|;)\s*(un)?listen\s+(?:"((?:[^"]|"")+)"|([^\s;]+))/gi
+
+const describe = (sql: string, values: ReadonlyArray<string | null> = []): Statement => {
+  const parameters = values.length === 0 ? "" : ` with ${shortened(values.map((value) => value ?? "NULL").join(", "))}`
+  return { sql, description: shortened(sql.trim().replace(/\s+/g, " "), sqlCharactersMax) + parameters }
+}
+
+export class Session {
+  /** The `SET` and `RESET` statements that it has run, oldest first. */
+  readonly settings = new Set<string>()
+  readonly channels = new Set<string>()
+  private readonly preparedByName = new Map<string, { readonly alias: string; sql: string }>()
+  private readonly incarnation: number
+  private unread: Buffer = Buffer.alloc(0)
+  private batch: Batch = { messages: [], statements: [] }
+  private phase: "login" | "open" | "ended" = "login"
+
+  constructor(
+    private readonly id: number,
+    readonly client: SocketOwner,
+    private readonly toClient: SimulatedWire,
+    /** The end of the session is submitted as undefined. */
+    private readonly submit: (batch: Batch | undefined) => void,
+    private readonly serverParameters: Readonly<Record<string, string>>
+  ) {
+    this.incarnation = client.process.incarnation
+  }
+
+  get isClientAlive(): boolean {
+    return this.client.process.incarnation === this.incarnation
+  }
+
+  /** The messages that remove its prepared statements from the backend. */
+  get cleanup(): ReadonlyArray<Message> {
+    return [...this.preparedByName.values()].map(({ alias }) => message("C", text(`S${alias}`)))
+  }
+
+  receive(bytes: Uint8Array): void {
+    this.unread = Buffer.concat([this.unread, bytes])
+    try {
+      if (this.phase === "login") this.logIn()
+      if (this.phase !== "open") return
+      const { messages, rest } = decode(this.unread)
+      this.unread = rest
+      for (const one of messages) if (this.phase === "open") this.take(one)
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      this.send([message("E", ["SFATAL", "C08P01", `Minvalid message: ${error.message}`, ""].map(text))])
+      this.end()
+    }
+  }
+
+  send(messages: ReadonlyArray<Message>): void {
+    if (messages.length > 0) this.toClient.send({ frame: encode(messages) })
+  }
+
+  end(): void {
+    if (this.phase === "ended") return
+    this.phase = "ended"
+    this.submit(undefined)
+  }
+
+  /** Called once the backend has run everything that came before the end. */
+  disconnect(): void {
+    this.toClient.send(finished)
+  }
+
+  /** Called for each statement that has succeeded. */
+  remember({ sql }: Statement): void {
+    if (setsSession.test(sql)) {
+      this.settings.delete(sql)
+      this.settings.add(sql)
+      if (this.settings.size > settingsMax) this.settings.delete([...this.settings][0])
+    }
+    for (const [, isUnlisten, quoted, plain] of sql.matchAll(listens)) {
+      const channel = quoted?.replaceAll('""', '"') ?? plain.toLowerCase()
+      if (!isUnlisten) this.channels.add(channel)
+      else if (plain === "*") this.channels.clear()
+      else this.channels.delete(channel)
+    }
+  }
+
+  /** Every user and every name of a database is accepted. */
+  private logIn(): void {
+    const { unread } = this
+    if (unread.length < 8 || unread.length < unread.readUInt32BE(0)) return
+    this.unread = unread.subarray(unread.readUInt32BE(0))
+    if (encryptionRequests.includes(unread.readUInt32BE(4))) return this.toClient.send({ frame: Buffer.from("N") })
+    // The remaining kind is a request to cancel a statement, and no statement takes time.
+    if (unread.readUInt16BE(4) !== protocolVersion3) return this.end()
+    const options = /\0options\0([^\0]*)/.exec(unread.toString("utf8", 7, unread.readUInt32BE(0)))?.[1] ?? ""
+    for (const [, name, value] of options.matchAll(/(?:-c\s*|--)([\w.]+)=([^\s']+)/g))
+      this.settings.add(`select set_config('${name}', '${value}', false)`)
+    const parameters = Object.entries(this.serverParameters).map((entry) => message("S", entry.map(text)))
+    this.send([message("R", int32(0)), ...parameters, message("K", int32(this.id), int32(0)), message("Z", Buffer.from("I"))])
+    this.phase = "open"
+  }
+
+  private take(one: Message): void {
+    if (one.type === "X") return this.end()
+    const { batch } = this
+    batch.messages.push(this.translate(one))
+    if (!"QSH".includes(one.type)) return
+    this.batch = { messages: [], statements: [] }
+    this.submit(batch)
+  }
+
+  /** Gives prepared statements names that no other session uses, and collects the statements of the batch. */
+  private translate(one: Message): Message {
+    const { body, type } = one
+    if (type === "Q") this.batch.statements.push(describe(textAt(body)[0]))
+    if (type === "P") {
+      const [name, rest] = textAt(body)
+      const prepared = this.prepared(name)
+      prepared.sql = textAt(rest)[0]
+      return message(type, text(prepared.alias), rest)
+    }
+    if (type === "B") {
+      const [portal, afterPortal] = textAt(body)
+      const [name, rest] = textAt(afterPortal)
+      const { alias, sql } = this.prepared(name)
+      this.batch.statements.push(describe(sql, valuesOf(rest.subarray(2 + 2 * rest.readUInt16BE(0)))))
+      return message(type, text(portal), text(alias), rest)
+    }
+    const namesStatement = (type === "D" || type === "C") && body.toString("latin1", 0, 1) === "S"
+    return namesStatement ? message(type, text(`S${this.prepared(textAt(body, 1)[0]).alias}`)) : one
+  }
+
+  private prepared(name: string) {
+    const { preparedByName } = this
+    const prepared = preparedByName.get(name) ?? { alias: `session${this.id}_${preparedByName.size}`, sql: "" }
+    // The unnamed statement is replaced by each Parse, which a named one is not.
+    preparedByName.set(name, name === "" ? { ...prepared, alias: "" } : prepared)
+    return preparedByName.get(name) as typeof prepared
+  }
+}
