@@ -1,20 +1,34 @@
 /**
  * Every suite of the repository. Run all with `vitest run --config vitest.workspace.ts`, those of one workspace or one ring of `test/` with
  * `--project <name>`. Imports between packages resolve to their TypeScript sources (the condition `source`), so unit tests need no build; the
- * suites that start the real process do.
+ * suites that start the real process do. `npm test` builds first and sets TEST_COMPILED. Node then loads the compiled files itself, which
+ * saves transforming two thousand sources for each project. The exports of a compiled module cannot be replaced, so tests spy on objects.
  *
  * Vitest runs one project after the other, each in new processes that import `effect` anew. So without `--project` the suites are joined
  * into a few projects. Files of a project share processes and modules: a test leaves no global, variable of the environment, server or timer.
  */
 import { existsSync, readdirSync } from "node:fs"
-import { basename } from "node:path"
+import { basename, dirname, relative, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import { defineConfig } from "vitest/config"
-import { isFull, isSafetyRun, longest, safety } from "./test/support/Full.js"
+import { defineConfig, type Plugin } from "vitest/config"
+import { isExtendedRun, isExtendedSuite, isFull, isQuickSuite, isSafetyRun, safety } from "./test/support/Full.js"
 
 const root = fileURLToPath(new URL(".", import.meta.url))
-const conditions = ["source", "module", "node", "development|production"]
+const isCompiled = process.env.TEST_COMPILED === "1"
+const conditions = [...(isCompiled ? [] : ["source"]), "module", "node", "development|production"]
+
+/** Resolves a test's relative import of a source file to the compiled file, so that each module is loaded once. */
+const compiledFiles: Plugin = {
+  name: "compiled-files",
+  enforce: "pre",
+  resolveId: (specifier, importer) => {
+    if (importer === undefined || !specifier.startsWith(".")) return undefined
+    const path = relative(root, resolve(dirname(importer), specifier))
+    const compiled = path.replace(/^(schemas|(?:packages|services)\/[^/]+)\/src\/(.*\.js)$/, "$1/dist/$2")
+    return compiled === path ? undefined : `${root}${compiled}`
+  }
+}
 
 interface Group {
   readonly name: string
@@ -33,14 +47,12 @@ const workspaces = ["schemas", ...below("packages"), ...below("services")]
 
 /**
  * At full size, the tests of installation and scale need the whole machine. Simulations run side by side, because their results depend only
- * on virtual time.
+ * on virtual time. Their time limit only ends a hang, and allows for the low priority that they have in `.ci/run`.
  */
-const load: ReadonlyArray<Group> = isFull
-  ? [
-      { name: "sim", folders: ["test/sim"], testMs: 300_000 },
-      { name: "load", folders: ["test/install", "test/scale"], testMs: 300_000, alone: true }
-    ]
-  : [{ name: "load", folders: ["test/sim", "test/install", "test/scale"], testMs: 300_000 }]
+const load: ReadonlyArray<Group> = [
+  { name: "sim", folders: ["test/sim"], testMs: 900_000 },
+  { name: "load", folders: ["test/install", "test/scale"], testMs: 300_000, alone: isFull }
+]
 
 const groups: ReadonlyArray<Group> = [
   { name: "behaviour", folders: [...workspaces, "test/tidy", "test/conformance", "test/clients"], testMs: 60_000 },
@@ -54,17 +66,31 @@ const peers: Group = { name: "peers", folders: ["test/peers"], testMs: 300_000, 
 const isChosen = process.argv.some((word) => word.startsWith("--project"))
 const apart = (group: Group) => group.folders.map((folder) => ({ ...group, name: basename(folder), folders: [folder] }))
 
+const suitesBelow = (folder: string): ReadonlyArray<string> =>
+  readdirSync(`${root}${folder}`, { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`
+    if (entry.isDirectory()) return ["node_modules", "dist"].includes(entry.name) ? [] : suitesBelow(path)
+    return path.endsWith(".test.ts") ? [path] : []
+  })
+
+/** A project or a test file that the command line names is run whatever its tier. */
+const isNamed = isChosen || process.argv.some((word) => word.endsWith(".test.ts"))
+
+const isInTier = (path: string): boolean => {
+  if (isSafetyRun) return safety.includes(path)
+  return isExtendedRun ? isExtendedSuite(path) : isFull || isNamed || isQuickSuite(path)
+}
+
 const project = ({ name, folders, testMs, alone = false }: Group) => ({
+  plugins: isCompiled ? [compiledFiles] : [],
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: ["node"] } },
   test: {
     name,
     root,
-    include: folders.flatMap((folder) =>
-      isSafetyRun ? safety.filter((path) => path.startsWith(`${folder}/`)) : `${folder}/**/*.test.ts`
-    ),
-    exclude: ["**/node_modules/**", "**/dist/**", ...(isFull || isSafetyRun || isChosen ? [] : longest)],
-    setupFiles: ["test/support/seedProperties.ts"],
+    include: folders.map((folder) => `${folder}/**/*.test.ts`),
+    exclude: ["**/node_modules/**", "**/dist/**", ...folders.flatMap(suitesBelow).filter((path) => !isInTier(path))],
+    setupFiles: ["test/support/measureFile.ts", "test/support/seedProperties.ts"],
     environment: "node" as const,
     pool: "forks" as const,
     poolOptions: { forks: { singleFork: alone, isolate: false } },
@@ -73,18 +99,21 @@ const project = ({ name, folders, testMs, alone = false }: Group) => ({
     // The default of one second is too short for a busy machine.
     expect: { poll: { timeout: 30_000 } },
     teardownTimeout: 20_000,
-    server: { deps: { inline: [/^@effectmq\//, /^effectmq/] } }
+    server: { deps: isCompiled ? { external: [/\/dist\/.*\.js$/] } : { inline: [/^@effectmq\//, /^effectmq/] } }
   }
 })
 
 export default defineConfig({
   test: {
     passWithNoTests: true,
-    reporters: ["default", `${root}.ci/RingTimes.mjs`],
+    reporters: ["default", `${root}.ci/FileTimes.mjs`],
     pool: "forks",
     // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
     // where it ends an idle process while it replaces all of them.
-    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false } },
+    // A larger young generation lets most of Effect's short-lived objects die before a collection copies them.
+    poolOptions: {
+      forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"] }
+    },
     projects: (isChosen ? [...groups, peers].flatMap(apart) : groups).map(project)
   }
 })

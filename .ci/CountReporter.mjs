@@ -4,8 +4,7 @@
  */
 import { writeFileSync } from "node:fs"
 import { relative } from "node:path"
-
-const causeOf = (errors) => (errors?.[0]?.message ?? "a hook failed").replace(/\s+/g, " ").slice(0, 300)
+import { failuresOf } from "../test/support/runSuites.mjs"
 
 export default class CountReporter {
   passed = 0
@@ -13,15 +12,9 @@ export default class CountReporter {
   failures = []
 
   onTestModuleEnd(module) {
-    const failuresBefore = this.failures.length
     const file = relative(process.cwd(), module.moduleId)
-    for (const test of module.children.allTests()) {
-      const { errors, state } = test.result()
-      if (state === "passed") this.passed++
-      else if (state === "failed") this.failures.push(`${file} > ${test.fullName}: ${causeOf(errors)}`)
-    }
-    // A file that could not be loaded, or whose hooks failed, has no test that could fail: it counts as one.
-    if (this.failures.length === failuresBefore && !module.ok()) this.failures.push(`${file}: ${causeOf(module.errors())}`)
+    this.passed += [...module.children.allTests("passed")].length
+    this.failures.push(...failuresOf(module).map((failure) => `${file} > ${failure}`))
     const path = process.env.CHECKS_COUNTS
     if (path !== undefined) writeFileSync(path, JSON.stringify({ passed: this.passed, failures: this.failures }))
   }

@@ -46,6 +46,19 @@ const loadsFromOwnFile = {
     }))
 }
 
+/** `@effect/cli` loads three parsers at every start, for a kind of option that the command line does not have. */
+const withoutOptionParsers = {
+  name: "without-option-parsers",
+  setup: (build) => {
+    build.onResolve({ filter: /^(ini|toml|yaml)$/ }, ({ importer, path }) =>
+      importer.includes("/@effect/cli/") ? { path, namespace: "option-parser" } : undefined
+    )
+    build.onLoad({ filter: /./, namespace: "option-parser" }, ({ path }) => ({
+      contents: `export const parse = () => { throw new Error("the bundle has no ${path} parser for options") }`
+    }))
+  }
+}
+
 const bundleSchemaLibraries = (build) => {
   const names = Array.from(readFileSync(join(root, schemaLibraries), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
@@ -115,8 +128,10 @@ export const bundle = async () => {
   if (isFresh()) return utimesSync(inputsPath, startedAt, startedAt)
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
+  const options = commonOptions()
   const { metafile } = await build({
-    ...commonOptions(),
+    ...options,
+    plugins: [...options.plugins, withoutOptionParsers],
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },
@@ -133,7 +148,7 @@ export const bundle = async () => {
   const made = new Set(Object.keys(metafile.outputs).map((path) => join(root, path)))
   for (const name of readdirSync(folder)) if (!made.has(join(folder, name))) rmSync(join(folder, name))
   await bundleSchemaLibraries(build)
-  writeFileSync(inputsPath, JSON.stringify(Object.keys(metafile.inputs)))
+  writeFileSync(inputsPath, JSON.stringify(Object.keys(metafile.inputs).filter((path) => !path.startsWith("option-parser:"))))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)
 }

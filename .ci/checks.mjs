@@ -1,36 +1,69 @@
 /**
- * Runs what must hold before a change is taken: set up, the tests (README's command), the safety suites, types, lint and the tidy rules.
+ * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
+ *
+ * The chaos suites have deadlines in real time, so they run one at a time, and they wait a lot. The simulations, types and lint have no
+ * such deadlines, and use the processor time that the chaos suites leave.
  *
  * The last line is `N passed, N failed`: every test counts, and each other check counts as one. Exits 1 when anything
  * failed or a test file could not run. Each step has a time limit; the limits end a run that hangs, and leave room for a busy machine.
  */
 import { spawn } from "node:child_process"
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const reports = mkdtempSync(join(tmpdir(), "effectmq-checks-"))
-const countsPath = join(reports, "counts.json")
+const countsPathOf = (title) => join(reports, `${title}.json`)
 
-/** Runs one command in a process group of its own and ends the group when its time is up; resolves with success. */
-const step = (title, command, args, minutesMax) =>
+/** Each step is a session, and Linux may share the processor among sessions first. So both the session and the process get a low priority. */
+const atLowPriority = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
+
+const groupIds = new Set()
+const endGroup = (groupId) => {
+  try {
+    process.kill(-groupId, "SIGKILL")
+  } catch {
+    // The group has no process left.
+  }
+}
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+  process.on(signal, () => {
+    for (const groupId of groupIds) endGroup(groupId)
+    rmSync(reports, { recursive: true, force: true })
+    process.exit(130)
+  })
+}
+
+/**
+ * Runs one command in a process group of its own, until the given minute of this run at most; resolves with success.
+ * A step in the background has a low priority, and its output is printed when it ends.
+ */
+const step = (title, words, { untilMinute, isBackground = false }) =>
   new Promise((resolve) => {
     const startedAt = Date.now()
-    process.stdout.write(`\n== ${title}: ${command} ${args.join(" ")}\n`)
+    const minutesMax = Math.max(1, untilMinute - Math.ceil(performance.now() / 60_000))
+    const outputPath = join(reports, `${title}.log`)
+    const output = isBackground ? openSync(outputPath, "w") : "inherit"
+    process.stdout.write(`\n== ${title}${isBackground ? ", in the background" : ""}: ${words.join(" ")}\n`)
+    const [command, ...args] = isBackground ? [...atLowPriority, ...words] : words
     const child = spawn(command, args, {
       cwd: root,
-      stdio: ["ignore", "inherit", "inherit"],
-      env: { ...process.env, CI: "true", CHECKS_COUNTS: countsPath },
+      stdio: ["ignore", output, output],
+      env: { ...process.env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
       detached: true
     })
+    if (isBackground) closeSync(output)
+    groupIds.add(child.pid)
     const timer = setTimeout(() => {
       process.stdout.write(`== ${title}: not done after ${minutesMax} minutes, ended\n`)
-      process.kill(-child.pid, "SIGKILL")
+      endGroup(child.pid)
     }, minutesMax * 60_000)
     const done = (ok) => {
       clearTimeout(timer)
+      groupIds.delete(child.pid)
+      if (isBackground) process.stdout.write(`\n== output of ${title}\n${readFileSync(outputPath, "utf8")}`)
       const seconds = Math.round((Date.now() - startedAt) / 1000)
       process.stdout.write(`== ${title}: ${ok ? "passed" : "FAILED"} after ${seconds} s\n`)
       resolve(ok)
@@ -43,33 +76,39 @@ let passed = 0
 /** What failed. The list is printed at the end, because the output of a step is long and often cut. */
 const failures = []
 
-if (!(await step("set up", "node", [".ci/setup.mjs", "--test-tools"], 7))) failures.push("set up")
-
-/** Runs a script of tests until the given minute of this run at most, and counts its tests. */
-const runTests = async (title, script, untilMinute) => {
-  rmSync(countsPath, { force: true })
-  const reporters = ["default", "./.ci/CountReporter.mjs", "./.ci/RingTimes.mjs"].map((name) => `--reporter=${name}`)
-  const minutesMax = Math.max(1, untilMinute - Math.ceil(performance.now() / 60_000))
-  const isOk = await step(title, "npm", ["run", script, "--", ...reporters], minutesMax)
-  const counts = existsSync(countsPath) ? JSON.parse(readFileSync(countsPath, "utf8")) : { passed: 0, failures: [] }
+/** Runs a script of tests, without repeating the set-up, and counts its tests. */
+const runTests = async (title, [script, ...parts], options) => {
+  const reporters = ["default", "./.ci/CountReporter.mjs", "./.ci/FileTimes.mjs"].map((name) => `--reporter=${name}`)
+  const isOk = await step(title, ["npm", "run", "--ignore-scripts", script, "--", ...parts, ...reporters], options)
+  const path = countsPathOf(title)
+  const counts = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : { passed: 0, failures: [] }
   passed += counts.passed
   failures.push(...counts.failures)
   if (counts.failures.length === 0 && !(isOk && counts.passed > 0)) failures.push(`${title}: the step failed outside any test`)
 }
 
-await runTests("tests", "test", 30)
-await runTests("safety", "test:safety", 42)
-
-for (const [title, script, minutesMax] of [
-  ["types", "check", 2],
-  ["lint", "lint", 1],
-  ["tidy", "tidy", 1]
-]) {
-  if (await step(title, "npm", ["run", "--silent", script], minutesMax)) passed += 1
+const runCheck = async (title, script, options) => {
+  if (await step(title, ["npm", "run", "--silent", script], options)) passed += 1
   else failures.push(title)
 }
 
+const [chaos, simulations] = ["test/chaos/", "test/sim/"]
+const rings = readdirSync(join(root, "test"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
+const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name }) => `test/${name}/`)].filter(
+  (folder) => folder !== chaos && folder !== simulations
+)
+
+if (!(await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMinute: 13 }))) failures.push("set up")
+await runTests("tests", ["test"], { untilMinute: 28 })
+await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 52 })
+
+const background = async () => {
+  await runCheck("lint", "lint", { untilMinute: 60, isBackground: true })
+  await runCheck("types", "check", { untilMinute: 70, isBackground: true })
+  await runTests("simulations", ["test:extended", simulations], { untilMinute: 85, isBackground: true })
+}
+await Promise.all([runTests("chaos", ["test:extended", chaos], { untilMinute: 80 }), background()])
+
 rmSync(reports, { recursive: true, force: true })
 for (const failure of failures) process.stdout.write(`FAILED ${failure}\n`)
-process.stdout.write(`\n${passed} passed, ${failures.length} failed\n`)
-process.exit(failures.length === 0 ? 0 : 1)
+process.stdout.write(`\n${passed} passed, ${failures.length} failed\n`, () => process.exit(failures.length === 0 ? 0 : 1))

@@ -19,7 +19,7 @@ const simulate = (application: Application) =>
     { application }
   )
 
-it("separates the two busy groups of one node by a single move, and keeps their records", { timeout: 300_000 }, async () => {
+it("separates the two busy groups of one node by a single move, and keeps their records", async () => {
   const { trace, violations } = await simulate(({ kafkaBrokers }) => {
     const topic = "orders"
     let outcome: { readonly leaders: number; readonly stored: ReadonlyArray<number>; readonly sent: number } | undefined
@@ -53,7 +53,7 @@ it("separates the two busy groups of one node by a single move, and keeps their 
   expect(trace.filter((line) => line.includes("moving a shard group to balance the traffic"))).toHaveLength(1)
 })
 
-it("refers clients without a persistent session to the nodes that have no connections", { timeout: 300_000 }, async () => {
+it("refers clients without a persistent session to the nodes that have no connections", async () => {
   const redirected: Array<string> = []
   const { violations } = await simulate(() => {
     const serversByClient = new Map<string, string>()

@@ -10,7 +10,7 @@ const seeds = sized({ test: 20, full: 600 })
 
 describe("a Raft group", () => {
   it("keeps what it promises under faults, and goes on when they stop", {
-    timeout: sized({ test: 300_000, full: 1_800_000 })
+    timeout: sized({ test: 900_000, full: 1_800_000 })
   }, async () => {
     const { sum } = await expectSeedsToPass("cluster", seeds)
     for (const name of ["operations", "unknown", "committed", "elections", "starts"]) expect(sum(name)).toBeGreaterThan(seeds)

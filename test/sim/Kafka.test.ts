@@ -26,7 +26,7 @@ it("no record that a Kafka client wrote is lost, there twice or out of order, an
   }
 })
 
-it("transactions hold in a cluster", { timeout: sized({ test: 300_000, full: 1_800_000 }) }, async () => {
+it("transactions hold in a cluster", { timeout: sized({ test: 900_000, full: 1_800_000 }) }, async () => {
   const { ran } = await expectSeedsToPass("transactions", sized({ test: 1, full: 30 }))
   for (const { seed, stats } of ran) expect(Object.keys(stats), `seed ${seed}`).toContain("transactions committed")
 })

@@ -11,7 +11,7 @@ const seeds = sized({ test: 3, full: 60 })
 
 describe("the metadata of a cluster", () => {
   it("keep what they promise under faults, and go on when they stop", {
-    timeout: sized({ test: 300_000, full: 1_800_000 })
+    timeout: sized({ test: 900_000, full: 1_800_000 })
   }, async () => {
     const { sum } = await expectSeedsToPass("metadata", seeds)
     for (const name of ["operations", "refused", "committed", "elections", "starts"])

@@ -17,7 +17,7 @@ interface Mutant {
 
 const searchSeedsMax = 60
 /** Most are found by their seed within seconds. A change of the product can change what a seed does: then there is a search. */
-const timeout = 180_000
+const timeout = 900_000
 
 describe("a bug put in on purpose", () => {
   let bundle: string

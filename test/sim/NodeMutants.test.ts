@@ -8,7 +8,7 @@ import { simulate } from "./Simulation.js"
 /** Seeds that are tried for one bug. */
 const seedsMax = 40
 
-it.each(nodeMutants)("catches it where $bug", { timeout: 120_000 }, async ({ options, saidOf, from }) => {
+it.each(nodeMutants)("catches it where $bug", async ({ options, saidOf, from }) => {
   const said: Array<string> = []
   for (let seed = from; seed < from + seedsMax; seed++) {
     const { faults } = await simulate(seed, options)

@@ -8,7 +8,7 @@ import { expectSeedsToPass, runSimulation } from "./runSimulation.js"
 const seeds = sized({ test: 2, full: 100 })
 
 it("nothing that was acknowledged is lost, clients get on after the faults, and the replicas agree", {
-  timeout: sized({ test: 600_000, full: 3_600_000 })
+  timeout: sized({ test: 900_000, full: 3_600_000 })
 }, async () => {
   const { sum } = await expectSeedsToPass("server", seeds)
   const counted = [

@@ -2,7 +2,7 @@
  * Bundles `Main.ts` (or another entry) with all of this repository's sources that it needs; what is installed stays outside. The bundle lies below
  * `node_modules/.cache`, so that it finds what is installed.
  */
-import { renameSync, rmSync } from "node:fs"
+import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { build } from "esbuild"
@@ -18,12 +18,29 @@ const installedOutside = {
   }
 }
 
-/** Answers the URL of the bundle. `plugins` may change what goes in; `name` keeps their bundles apart. */
+/** Whether no input has been written or replaced since the bundle was made. */
+const isFresh = (outfile) => {
+  try {
+    const { startedAtMs, inputs } = JSON.parse(readFileSync(`${outfile}.inputs`, "utf8"))
+    return existsSync(outfile) && inputs.every((path) => statSync(join(root, path)).ctimeMs < startedAtMs)
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Answers the URL of the bundle. `plugins` may change what goes in; `name` keeps their bundles apart.
+ * A bundle without plugins is reused until one of its inputs changes.
+ */
 export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts", plugins = []) => {
   const outfile = join(root, "node_modules", ".cache", "effectmq-simulation", `${name}.mjs`)
+  const isReusable = plugins.length === 0
+  if (isReusable && isFresh(outfile)) return pathToFileURL(outfile).href
+  // The clock of the file system may lag behind this one by a tick.
+  const startedAtMs = Date.now() - 1000
   // Another run may be reading the bundle.
   const fresh = `${outfile}.${process.pid}`
-  await build({
+  const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [entry],
     outfile: fresh,
@@ -33,10 +50,13 @@ export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts"
     target: "node20",
     conditions: ["source"],
     sourcemap: "inline",
+    metafile: true,
     logLevel: "warning",
     plugins: [...plugins, installedOutside]
   })
   renameSync(fresh, outfile)
+  const inputs = ["test/sim/bundle.mjs", ...Object.keys(metafile.inputs)]
+  if (isReusable) writeFileSync(`${outfile}.inputs`, JSON.stringify({ startedAtMs, inputs }))
   return pathToFileURL(outfile).href
 }
 

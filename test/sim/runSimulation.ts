@@ -1,5 +1,5 @@
 /**
- * Runs `npm run sim` for a test: from a bundle, over all cores.
+ * Runs `npm run sim` for a test: from a bundle, and at full size over all cores.
  */
 import { execFile } from "node:child_process"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -8,6 +8,7 @@ import { join } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { expect } from "vitest"
+import { isFull } from "../support/Full.js"
 import type { Ran, SuiteName } from "./Suites.js"
 
 const main = fileURLToPath(new URL("main.mjs", import.meta.url))
@@ -20,7 +21,7 @@ export const runSimulation = async (
   const json = join(folder, "ran.json")
   try {
     const output = await new Promise<string>((resolve) => {
-      const words = ["--enable-source-maps", main, ...args, "--json", json, "--results", folder]
+      const words = [main, ...args, "--json", json, "--results", folder]
       execFile(process.execPath, words, { maxBuffer: 1 << 26 }, (_, stdout, stderr) => resolve(stdout + stderr))
     })
     if (!existsSync(json)) throw new Error(`npm run sim -- ${args.join(" ")} ended without results:\n${output}`)
@@ -32,7 +33,9 @@ export const runSimulation = async (
 
 /** Runs the seeds from 1 to `count` and expects all of them to pass. `sum` adds up one statistic over the seeds. */
 export const expectSeedsToPass = async (suite: SuiteName, count: number) => {
-  const { output, ran } = await runSimulation("--suite", suite, "--seeds", String(count))
+  // Each process runs its first seeds slowly, so a few seeds cost least in one process.
+  const jobs = isFull ? [] : ["--jobs", "1"]
+  const { output, ran } = await runSimulation("--suite", suite, "--seeds", String(count), ...jobs)
   expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
   expect(ran.length).toBe(count)
   return { ran, sum: (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0) }

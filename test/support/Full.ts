@@ -1,6 +1,6 @@
 /**
- * Two sizes of the tests: what `npm test` runs in minutes, and `npm run test:full`, which sets EFFECTMQ_TEST_FULL and takes as long as it
- * needs.
+ * The sizes and tiers of the tests. `npm test` and `npm run test:extended` share out the suites at the small size, and `.ci/run` runs both.
+ * `npm run test:full` sets EFFECTMQ_TEST_FULL, runs all suites at full size, and takes as long as it needs.
  */
 import process from "node:process"
 
@@ -11,7 +11,64 @@ export const sized = ({ test, full }: { readonly test: number; readonly full: nu
 
 export const isSafetyRun = process.env.EFFECTMQ_TEST_SAFETY === "1"
 
-/** Those of the long suites that guard acknowledged data. `npm run test:safety`, which is part of `.ci/run`, runs only them, at the small size. */
+export const isExtendedRun = process.env.TEST_EXTENDED === "1"
+
+/** Files and folders that `npm test` leaves to `npm run test:extended`, so that it ends within five minutes on two cores. */
+export const extended = [
+  "packages/storage/test/Encryption.test.ts",
+  "packages/storage/test/ObjectEngine.test.ts",
+  "packages/storage/test/StagedBatches.test.ts",
+  "packages/storage/test/TieredEngine.test.ts",
+  "services/cli/test/Backup.test.ts",
+  "services/cli/test/Broker.test.ts",
+  "services/cli/test/Tenant.test.ts",
+  "test/chaos/",
+  "test/clients/bridge.test.ts",
+  "test/clients/commandLine.test.ts",
+  "test/clients/dashboard.test.ts",
+  "test/clients/dataPath.test.ts",
+  "test/clients/firstApplication.test.ts",
+  "test/clients/logins/",
+  "test/clients/mqttjs.test.ts",
+  "test/clients/rocketmq/admin.test.ts",
+  "test/clients/rocketmq/remoting.test.ts",
+  "test/clients/rules.test.ts",
+  "test/clients/typed/network.test.ts",
+  "test/conformance/admission/",
+  "test/conformance/amqp/budgets.test.ts",
+  "test/conformance/amqp/clients.test.ts",
+  "test/conformance/amqp/cluster.test.ts",
+  "test/conformance/amqp/fuzz.test.ts",
+  "test/conformance/amqp/management.test.ts",
+  "test/conformance/amqp/rabbitOperators.test.ts",
+  "test/conformance/debugging.test.ts",
+  "test/conformance/fuzz/",
+  "test/conformance/kafka/administration.test.ts",
+  "test/conformance/kafka/clients.test.ts",
+  "test/conformance/kafka/cluster.test.ts",
+  "test/conformance/kafka/fuzz.test.ts",
+  "test/conformance/kafka/transactions.test.ts",
+  "test/conformance/tracing.test.ts",
+  "test/install/",
+  "test/scale/",
+  "test/sim/"
+]
+
+/**
+ * Files that stay in `npm test`, even if their folder is listed under `extended`. They start the real command, use a real client of every
+ * protocol, kill a node of a real cluster, and run a simulation.
+ */
+export const essential = [
+  "services/cli/test/PubSub.test.ts",
+  "test/clients/cluster.test.ts",
+  "test/clients/mosquitto.test.ts",
+  "test/clients/rocketmq/grpc.test.ts",
+  "test/conformance/amqp10/clients.test.ts",
+  "test/conformance/betweenProtocols.test.ts",
+  "test/sim/Queue.test.ts"
+]
+
+/** Long suites that guard acknowledged data. `npm run test:extended` includes them, and `npm run test:safety` runs only them. */
 export const safety = [
   "packages/raft/test/StoreFaultSweep.test.ts",
   "packages/storage/test/FaultSweep.test.ts",
@@ -24,7 +81,7 @@ export const safety = [
   "test/sim/NodeMutants.test.ts"
 ]
 
-/** Suites that take long at any size. `npm test` leaves them to `npm run test:full`; `--project` runs them too. */
+/** Suites that take long at any size. Only `npm run test:full` runs them, unless they are also listed under `safety`. */
 export const longest = [
   "packages/metadata/test/large.test.ts",
   "packages/raft/test/StoreFaultSweep.test.ts",
@@ -97,3 +154,9 @@ export const longest = [
   "test/sim/Postgres.test.ts",
   "test/sim/Starvation.test.ts"
 ]
+
+export const isExtendedSuite = (path: string): boolean =>
+  safety.includes(path) ||
+  (!longest.includes(path) && !essential.includes(path) && extended.some((entry) => path.startsWith(entry)))
+
+export const isQuickSuite = (path: string): boolean => !isExtendedSuite(path) && !longest.includes(path)

@@ -114,14 +114,14 @@ describe("files", () => {
     // Written in pieces, so that this file does not find itself.
     const words = new RegExp(`\\b(${["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"].join("|")})\\b`)
     const leftOut = /\b(it|test|describe|suite)(\.\w+)*\.(only|skip|todo|fails)\b|(?<![.\w$])x(it|describe)\s*\(/
-    const wrong = sources.flatMap((source) =>
-      read(source.path)
+    const wrong = sources.flatMap((source) => {
+      const codeLines = source.code.split("\n")
+      return read(source.path)
         .split("\n")
-        .flatMap((line, index) => {
-          const code = source.code.split("\n", index + 1)[index] ?? ""
-          return words.test(line) || leftOut.test(code) ? [`${source.path}:${index + 1}: ${line.trim()}`] : []
-        })
-    )
+        .flatMap((line, index) =>
+          words.test(line) || leftOut.test(codeLines[index] ?? "") ? [`${source.path}:${index + 1}: ${line.trim()}`] : []
+        )
+    })
     expect(wrong).toEqual([])
   })
 })

@@ -10,9 +10,9 @@ import { fileURLToPath } from "node:url"
 
 export const bin = fileURLToPath(new URL("../bin/effectmq.js", import.meta.url))
 
-/** What the process inherits: nothing of ours. */
+/** What the process inherits: nothing of ours, and no extra root certificates, which slow every start of Node 20. */
 const cleanEnvironment = (): NodeJS.ProcessEnv =>
-  Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("EFFECTMQ_") && !name.startsWith("VITEST")))
+  Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(EFFECTMQ_|VITEST|NODE_EXTRA_CA_CERTS$)/.test(name)))
 
 export interface Outcome {
   readonly code: number | null
