@@ -103,7 +103,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
             await loadShards(log)
             return log
           } catch (error) {
-            await log.close()
+            await log.close({ isRefused: true })
             throw error
           }
         },

@@ -94,6 +94,7 @@ it("has a scrub that finds a damaged block", async () => {
   const at = bytes.indexOf("record 50 ")
   writeFileSync(path, bytes.fill("X", at, at + 1), { flag: "r+" })
   expect(await run(Effect.flip(pass))).toMatchObject({ reason: "corrupt", message: expect.stringContaining(directory) })
+  expect(await run(Effect.flip((await running.open("a")).read(50, { bytesMax: 1024 })))).toMatchObject({ reason: "corrupt" })
 })
 
 it("does not keep a run for each compaction that there ever was", async () => {
@@ -147,7 +148,8 @@ it("refuses to start on a truncated log, or without its directory, if it has a w
   await running.close()
   const log = join(copy, readdirSync(copy).findLast((name) => name.endsWith(".log")) as string)
   truncateSync(log, readFileSync(log).indexOf("third"))
-  for (const path of [copy, join(folder, "deleted")])
+  // A refused start must leave the evidence for the next one.
+  for (const path of [copy, copy, copy, join(folder, "deleted"), join(folder, "deleted")])
     await expect(start(layerOf(path))).rejects.toMatchObject({ reason: "corrupt", message: expect.stringContaining(path) })
   running = await start(layerOf(directory))
   expect((await readAll(await running.open("a"))).length).toBe(3)

@@ -430,10 +430,10 @@ export class RocksLog implements RocksHost {
     for (const each of told) guard(() => each(error))
   }
 
-  /** Writes what is gathered, then closes the database. */
-  async close(): Promise<void> {
+  /** Writes what is gathered, then closes the database. One that was refused is not written, or the next start would take it for complete. */
+  async close({ isRefused = false } = {}): Promise<void> {
     clearTimeout(this.#syncTimer)
-    if (this.error === undefined) await this.settled().catch(() => undefined)
+    if (this.error === undefined && !isRefused) await this.settled().catch(() => undefined)
     this.#end(new StorageError({ reason: "closed", message: "the storage engine was closed" }), { entries: [], told: [] })
     await this.#writing
     await this.writer.close()

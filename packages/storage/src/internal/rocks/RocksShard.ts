@@ -14,6 +14,7 @@ import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardO
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
+import { isDamageText } from "./RocksDatabase.js"
 import type { Run } from "./RocksKeys.js"
 
 /** A batch on its way into the database, and then in the tail. */
@@ -43,10 +44,15 @@ export interface RocksHost {
   offsetForTimestamp(shard: RocksShard, timestampMs: number): Promise<number>
 }
 
-const toReadError = (cause: unknown): StorageError | OffsetOutOfRange =>
-  cause instanceof OffsetOutOfRange || cause instanceof StorageError
-    ? cause
-    : new StorageError({ reason: "io", message: `reading from RocksDB: ${(cause as Error).message}`, cause })
+const toReadError = (cause: unknown): StorageError | OffsetOutOfRange => {
+  if (cause instanceof OffsetOutOfRange || cause instanceof StorageError) return cause
+  const { message } = cause as Error
+  return new StorageError({
+    reason: isDamageText(message) ? "corrupt" : "io",
+    message: `reading from RocksDB: ${message}`,
+    cause
+  })
+}
 
 export class RocksShard extends BaseShard implements Shard {
   readonly tail = new BatchTail()
