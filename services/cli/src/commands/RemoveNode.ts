@@ -59,7 +59,7 @@ export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
     while: ({ message }) => message.includes(repeatRemovalAdvice)
   })
   if (isLossExpected || !losesData(loss)) return removed
-  const progress = follow(target, ({ replicas }) => replicas.includes(nodeId))
+  const progress = follow(target, ({ replicas }) => replicas.every((id) => id === nodeId))
   return Effect.raceFirst(removed, Effect.zipRight(Effect.ignore(progress), Effect.never))
 }
 
