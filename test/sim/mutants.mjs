@@ -440,7 +440,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/GroupOwnership.ts",
     find: "nowMs < this.leaseEndMs || !this.host.doubt.isActive(nowMs)",
     replace: "true",
-    seed: 1
+    seed: 3
   },
   "a node without a quorum keeps its clients": {
     suite: "owners",
