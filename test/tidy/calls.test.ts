@@ -64,6 +64,11 @@ describe("calls", () => {
     expect(wrong).toEqual([])
   })
 
+  it("no timeouts of Effect, which delay an interruption", () => {
+    const among = product.filter((source) => source.path !== "schemas/src/limits/Timeouts.ts")
+    expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/schemas/limits/Timeouts")).toEqual([])
+  })
+
   it("no timeouts by setConfig, which works only in the first test file of a process", () => {
     expect(callsOf(sources, /\bvi\.setConfig\(/g, "give the timeout to describe, it or the hook")).toEqual([])
   })

@@ -19,6 +19,7 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { currentRequester } from "@effectmq/schemas/limits/FairQueue"
 import { requesterOf } from "@effectmq/security/core/Address"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -158,7 +159,7 @@ const bound = ({ host, port, setting, timeouts, title = "the admin API" }: Bound
       }).pipe(
         // A connection that says nothing is not idle for `close`, which would wait for it. What ends a scope is not interrupted by itself.
         Effect.interruptible,
-        Effect.timeoutOption(closeMs),
+        Timeouts.timeoutOption(closeMs),
         Effect.zipRight(Effect.sync(() => server.closeAllConnections()))
       )
   )

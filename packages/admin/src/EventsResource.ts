@@ -5,6 +5,7 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { sameData } from "@effectmq/schemas/config/Live"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
@@ -104,7 +105,7 @@ const events = Effect.gen(function* () {
     stops.push(ends)
   }
   const next = Effect.gen(function* () {
-    yield* Effect.timeoutOption(Queue.take(wake), heartbeat)
+    yield* Timeouts.timeoutOption(Queue.take(wake), heartbeat)
     if (isOver || !holds()) return yield* Effect.fail(Option.none())
     const lines = Array.from(waiting, ([path, answer]) => toLines(path, answer)).join("")
     waiting.clear()

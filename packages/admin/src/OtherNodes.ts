@@ -29,6 +29,7 @@ import type * as HttpApp from "@effect/platform/HttpApp"
 import type { RouteNotFound } from "@effect/platform/HttpServerError"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Scope } from "effect/Scope"
@@ -149,7 +150,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
     })
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
       Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent })).pipe(
-        Effect.timeoutOption(waitMsMax),
+        Timeouts.timeoutOption(waitMsMax),
         Effect.map(Option.getOrUndefined)
       )
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)

@@ -11,6 +11,7 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { filterError, hasWildcard, isNodeFigure } from "@effectmq/messaging/core/TopicFilter"
 import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "./ServerSettings.js"
 import { AdminError, audited, badRequest, done, notFound, ok, pathPart, query, spaceOf, tenant } from "./AdminRequest.js"
@@ -39,7 +40,7 @@ export const messageContent = ({ payload, properties = {} }: Message) => {
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
-const inTime = Effect.timeoutFail({
+const inTime = Timeouts.timeoutFail({
   duration: "10 seconds",
   onTimeout: () => unavailable("a shard group that owns retained messages does not answer")
 })

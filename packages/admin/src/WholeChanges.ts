@@ -6,6 +6,7 @@ import type { AdminError } from "./AdminRequest.js"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import type * as HttpApp from "@effect/platform/HttpApp"
 import type { RouteNotFound } from "@effect/platform/HttpServerError"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
@@ -18,7 +19,7 @@ type Whole = <R>(app: HttpApp.Default<AdminError | RouteNotFound, R>) => HttpApp
 
 export const make: Effect.Effect<Whole, never, Scope> = Effect.gen(function* () {
   const changes = yield* FiberSet.make<unknown, unknown>()
-  yield* Effect.addFinalizer(() => FiberSet.awaitEmpty(changes).pipe(Effect.interruptible, Effect.timeoutOption(endWait)))
+  yield* Effect.addFinalizer(() => FiberSet.awaitEmpty(changes).pipe(Effect.interruptible, Timeouts.timeoutOption(endWait)))
   const whole: Whole = (app) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ method }) =>
       method === "GET" ? app : Effect.flatMap(FiberSet.run(changes, app), Fiber.join)

@@ -25,6 +25,7 @@ import { groupLinkChannel, sharedLinksChannel } from "@effectmq/schemas/rpc/Grou
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -273,7 +274,7 @@ const make = (options: MovingGroupsOptions) =>
     const stop = Effect.suspend(() => {
       phase = "stopping"
       follow(metadata.image())
-      const handedOver = Effect.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), settleMsMax)
+      const handedOver = Timeouts.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), settleMsMax)
       return Effect.zipRight(handedOver, FiberSet.clear(running))
     })
 

@@ -8,6 +8,7 @@ import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -153,7 +154,7 @@ export const make = (
         const first = leaders.now()?.member
         const rest = members().filter((member) => member.nodeId !== first?.nodeId)
         const tries = [...(first === undefined ? [] : [first]), ...rest].map((member) =>
-          Effect.mapError(Effect.timeout(ask(peers.at(member)), msMax), () => noMajority)
+          Effect.mapError(Timeouts.timeout(ask(peers.at(member)), msMax), () => noMajority)
         )
         return tries.reduceRight(
           (later, one) => Effect.orElse(one, () => later),
@@ -165,7 +166,7 @@ export const make = (
     const barrier = Effect.flatMap(
       askAny((peer) => peer.readBarrier),
       ({ version }) => view.whenShown(version)
-    ).pipe(Effect.timeoutFail({ duration: waitMsMax, onTimeout: () => noMajority }))
+    ).pipe(Timeouts.timeoutFail({ duration: waitMsMax, onTimeout: () => noMajority }))
     const metadata: MetadataService = {
       image: () => view.image(),
       sync: Effect.map(
@@ -206,7 +207,7 @@ export const make = (
       })
     })
     // A member that hangs itself is passed over as soon as for any other call.
-    const statusAt = (peer: MetadataPeer) => Effect.zipRight(Effect.timeout(peer.report, askMsMax), peer.status)
+    const statusAt = (peer: MetadataPeer) => Effect.zipRight(Timeouts.timeout(peer.report, askMsMax), peer.status)
     const status = askAny(statusAt, askMsMax + statusMsMax).pipe(
       Effect.map((status) => ({ ...status, askedNodeId: nodeId })),
       Effect.orElse(() =>

@@ -9,6 +9,7 @@ import { sameData } from "@effectmq/schemas/config/Live"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberId from "effect/FiberId"
@@ -191,7 +192,7 @@ export class TenantTable {
     )
   ).pipe(
     Effect.interruptible,
-    Effect.timeoutOption(willsTimeout),
+    Timeouts.timeoutOption(willsTimeout),
     Effect.flatMap((done) => (done._tag === "None" ? Effect.logWarning("wills could not be published in time") : Effect.void))
   )
 
@@ -209,7 +210,7 @@ export class TenantTable {
   ).pipe(
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
-    Effect.timeoutOption(saveTimeout),
+    Timeouts.timeoutOption(saveTimeout),
     Effect.flatMap((saved) => (saved._tag === "None" ? Effect.logWarning("sessions could not be saved in time") : Effect.void))
   )
 

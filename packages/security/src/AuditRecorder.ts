@@ -7,6 +7,7 @@ import { Controller, type ControllerService } from "@effectmq/metadata/Controlle
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -64,7 +65,7 @@ const makeTrail = ({ nodeId, summaryMs = 10_000 }: AuditRecorderOptions) =>
           const { queue } = chains[name]
           const end = queue.firstSequence + queue.size
           while (queue.firstSequence < end) yield* Effect.sleep(2)
-        }).pipe(Effect.interruptible, Effect.timeoutOption(storedWaitMsMax), Effect.asVoid),
+        }).pipe(Effect.interruptible, Timeouts.timeoutOption(storedWaitMsMax), Effect.asVoid),
       drain: (name, store) =>
         Effect.gen(function* () {
           const chain = chains[name]

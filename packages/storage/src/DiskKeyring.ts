@@ -9,6 +9,7 @@
 import assert from "node:assert"
 import { randomBytes } from "node:crypto"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -131,7 +132,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
       decrypt,
       share: (store) =>
         Effect.gen(function* () {
-          const found = yield* Effect.option(Effect.timeout(store.list, sharedWaitMsMax))
+          const found = yield* Effect.option(Timeouts.timeout(store.list, sharedWaitMsMax))
           yield* Effect.forEach(
             Option.getOrElse(found, () => []),
             loadShared

@@ -4,6 +4,7 @@
  */
 import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -81,7 +82,7 @@ export const make = (given: Options<KeyRotationOptions>) =>
       if (rotated._tag === "Left") yield* warn(problem, rotated.left.message)
       problem = rotated._tag === "Left" ? rotated.left.message : undefined
       for (const store of keyring.stores()) yield* rewrite(store, keyring.current().generation)
-      yield* Effect.timeoutOption(Queue.take(changes), live.current.intervalMs ?? 5000)
+      yield* Timeouts.timeoutOption(Queue.take(changes), live.current.intervalMs ?? 5000)
     })
 
     yield* Effect.forkScoped(Effect.forever(round))

@@ -5,6 +5,7 @@ import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import { readFile } from "node:fs/promises"
 import { setTimeout as delay } from "node:timers/promises"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Agent, type Dispatcher, request } from "undici"
@@ -104,7 +105,7 @@ export const make = (options: VaultMasterKeyOptions): MasterKeyService => {
     return Effect.tryPromise({
       try: (signal) => post(action, body, field, signal),
       catch: (cause) => failure((cause as Error).message || String((cause as NodeJS.ErrnoException).code))
-    }).pipe(Effect.timeoutFail({ duration: timeoutMs, onTimeout: () => failure(`no answer in ${timeoutMs} ms`) }))
+    }).pipe(Timeouts.timeoutFail({ duration: timeoutMs, onTimeout: () => failure(`no answer in ${timeoutMs} ms`) }))
   }
 
   const recognizes = (wrapped: string) => wrapped.startsWith("vault:")

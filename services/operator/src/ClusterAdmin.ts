@@ -4,6 +4,7 @@
 import { HttpClient } from "@effect/platform/HttpClient"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { tokenOfPod } from "./core/AdminTokens.js"
@@ -51,7 +52,7 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
         Effect.flatMap((response) => response.json),
         withAnswerLimit,
         Effect.flatMap(Schema.decodeUnknown(Health)),
-        Effect.timeout(healthTimeoutMs),
+        Timeouts.timeout(healthTimeoutMs),
         Effect.match({
           onFailure: () => false,
           onSuccess: ({ degraded, fault, status }) => status === "serving" && (fault === undefined || degraded !== undefined)

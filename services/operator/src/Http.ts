@@ -4,6 +4,7 @@
 import type { HttpClient } from "@effect/platform/HttpClient"
 import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
 import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -50,7 +51,7 @@ export const requestJson = (
     Effect.flatMap((response) => Effect.map(response.text, (text) => ({ status: response.status, answer: parsed(text) }))),
     withAnswerLimit,
     Effect.mapError((error) => failed(0, error.cause instanceof Error ? error.cause.message : error.message)),
-    Effect.timeoutFail({ duration: timeoutMs, onTimeout: () => failed(0, `no answer within ${timeoutMs} ms`) }),
+    Timeouts.timeoutFail({ duration: timeoutMs, onTimeout: () => failed(0, `no answer within ${timeoutMs} ms`) }),
     Effect.flatMap(({ answer, status }) =>
       status < 300
         ? Effect.succeed(answer)

@@ -1,6 +1,7 @@
 /**
  * Leader election: runs an effect while this operator holds the namespace's Lease, and interrupts it before another may take that.
  */
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Clock from "effect/Clock"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
@@ -51,7 +52,7 @@ export const whileLeading = <R>(
         }
       })
 
-    const renew = Effect.timeoutTo(
+    const renew = Timeouts.timeoutTo(
       attemptUntil((isHeld) => isHeld !== undefined),
       { duration: renewDeadlineMs, onSuccess: (isHeld) => isHeld, onTimeout: () => false }
     )

@@ -9,6 +9,7 @@
 import { decodedSizeOf, shardOf, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { type BrowsedRecord, type DecodedValue, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { finds, nextTurn } from "../NamePages.js"
 import type { RecordCodecs } from "../Protocol.js"
@@ -195,7 +196,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
           size = Math.max(1, Math.floor(Math.min(4 * size, fitting)))
         }
       }).pipe(
-        Effect.timeoutFail({ duration: partitionMsMax, onTimeout: () => ({ message: "it did not answer in time" }) }),
+        Timeouts.timeoutFail({ duration: partitionMsMax, onTimeout: () => ({ message: "it did not answer in time" }) }),
         Effect.catchAll(({ message }) =>
           Effect.sync(() => void unavailable.push({ partition, reason: message || "its oldest records were just deleted" }))
         )

@@ -9,6 +9,7 @@ import { type AuthenticationFailed, Authenticator, type Credentials, type Princi
 import { Bans } from "@effectmq/security/Bans"
 import { findBan } from "@effectmq/security/Rights"
 import { managementTagOf, tenantRoleOf } from "@effectmq/security/Roles"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { mayAs } from "../AdminCaller.js"
@@ -73,7 +74,7 @@ export const principalCallers = Effect.gen(function* () {
         }
       }),
       Effect.forkDaemon,
-      Effect.flatMap((asking) => Effect.timeoutOption(Effect.interruptible(asking.await), refreshWaitMsMax)),
+      Effect.flatMap((asking) => Timeouts.timeoutOption(Effect.interruptible(asking.await), refreshWaitMsMax)),
       Effect.asVoid
     )
     return { caller, endsAtMs, refresh }

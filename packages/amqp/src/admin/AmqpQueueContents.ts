@@ -9,6 +9,7 @@ import type { PeekedMessage } from "@effectmq/queues/Queue"
 import { AmqpSendBackBody } from "@effectmq/schemas/admin/AmqpDetails"
 import { shownBytesMax } from "@effectmq/schemas/admin/Records"
 import { mayUseName } from "@effectmq/security/Authorizer"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { nameRights } from "../NameRights.js"
 import { sendBack } from "../internal/sendBack.js"
@@ -36,7 +37,7 @@ const peek = Effect.gen(function* () {
   const { queue } = yield* readableQueue(yield* knownTenant(wished.tenant))
   const peeked = yield* asked<ReadonlyArray<PeekedMessage> | undefined>((done) =>
     queue.peek?.(wished.limit, (messages) => done(undefined, messages))
-  ).pipe(Effect.timeoutTo({ duration: peekMsMax, onSuccess: (messages) => messages, onTimeout: () => undefined }))
+  ).pipe(Timeouts.timeoutTo({ duration: peekMsMax, onSuccess: (messages) => messages, onTimeout: () => undefined }))
   if (peeked === undefined) return yield* unavailable(`the queue ${queue.name} does not answer: try again later`)
   const { ready } = queue.counts()
   return ok(

@@ -6,6 +6,7 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { Durability } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { type StreamTopics, streamTopicOf } from "../StreamTopics.js"
 import { MemoryBudget } from "./MemoryBudget.js"
@@ -73,7 +74,7 @@ export class NodeQueues {
 
   /** To be run once no client is connected. Without it all stored messages count as redelivered at the next start. */
   get close(): Effect.Effect<void> {
-    const stored = this.stored.close.pipe(Effect.interruptible, Effect.timeout(closeMsMax), Effect.ignoreLogged)
+    const stored = this.stored.close.pipe(Effect.interruptible, Timeouts.timeout(closeMsMax), Effect.ignoreLogged)
     return Effect.zipRight(this.opener.close, stored)
   }
 

@@ -15,6 +15,7 @@ import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
 import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Scope } from "effect/Scope"
@@ -349,7 +350,7 @@ export class Tenure {
 
   private barrier(owner: Owner): Effect.Effect<boolean> {
     return Effect.orElseSucceed(
-      Effect.timeout(
+      Timeouts.timeout(
         Effect.promise(() => owner.barrier()),
         barrierMsMax
       ),

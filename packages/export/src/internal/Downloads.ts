@@ -6,6 +6,7 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { addressOf, disconnect } from "@effectmq/admin/AdminGuard"
 import { AdminError } from "@effectmq/admin/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as Stream from "effect/Stream"
@@ -58,7 +59,7 @@ export class Downloads {
       const turn = Effect.interruptible(this.queue.hold({ ...(yield* FiberRef.get(currentRequester)), tenant }))
       yield* Effect.acquireUseRelease(
         add(this.waitingByTenant, tenant, 1),
-        () => Effect.timeoutFail(turn, { duration: waitMsMax, onTimeout: busy }),
+        () => Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: busy }),
         () => add(this.waitingByTenant, tenant, -1)
       )
       yield* Effect.acquireRelease(add(this.runningByTenant, tenant, 1), () => add(this.runningByTenant, tenant, -1))

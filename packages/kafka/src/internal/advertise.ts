@@ -9,6 +9,7 @@ import { kafkaListener } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { Broker } from "../Broker.js"
 import type { AdvertisedAddress } from "../KafkaOptions.js"
@@ -61,7 +62,7 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
       if (node === undefined) return Effect.void
       return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node }))
     }).pipe(Effect.ignoreLogged, Effect.interruptible)
-    if ((yield* ClusterContext).transport !== undefined) yield* Effect.timeoutOption(tell, firstTryMsMax)
+    if ((yield* ClusterContext).transport !== undefined) yield* Timeouts.timeoutOption(tell, firstTryMsMax)
     const untilChanged = sleepUntilDue(againMs, () => newRegistration() !== undefined)
     yield* Effect.forkScoped(Effect.zipRight(whenShared(metadata), Effect.forever(Effect.zipRight(untilChanged, tell))))
   })

@@ -11,6 +11,7 @@ import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import { type ProducerLimits, ProducerSequences } from "../producers/ProducerSequences.js"
@@ -112,7 +113,7 @@ const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, 
     const transactions = restoreIndex(recovery, from)
     const read: Shard["read"] = (offset, options) =>
       offset < localStartOf(shard)
-        ? Effect.timeoutFail(shard.read(offset, options), { duration: tierReadMsMax, onTimeout: () => slowTier })
+        ? Timeouts.timeoutFail(shard.read(offset, options), { duration: tierReadMsMax, onTimeout: () => slowTier })
         : shard.read(offset, options)
     let endOffset = from
     let hasGaps = false

@@ -7,6 +7,7 @@ import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/error
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { Member } from "@effectmq/schemas/raft/Membership"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterControlService } from "../ClusterControl.js"
@@ -89,7 +90,7 @@ export const make = (parts: ControlParts): Control => {
         if (leader !== undefined) {
           const leftMs = untilMs - (yield* uptimeMs)
           const outrun = Effect.zipRight(leaders.after(leader), Effect.fail(lost))
-          const called = Effect.timeoutFail(call(peerOf(leader.member), leftMs), { duration: leftMs, onTimeout: () => lost })
+          const called = Timeouts.timeoutFail(call(peerOf(leader.member), leftMs), { duration: leftMs, onTimeout: () => lost })
           const answer = yield* Effect.either(Effect.raceFirst(called, outrun))
           if (answer._tag === "Right") return answer.right
           const error = answer.left
@@ -116,7 +117,7 @@ export const make = (parts: ControlParts): Control => {
           const asked = Effect.flatMap(peer.report, ({ role, term }) =>
             role === "leader" ? peer.submit({ term, commands, waitMsMax: otherMsMax }) : Effect.succeed([])
           )
-          const outcomes = yield* Effect.option(Effect.timeout(asked, otherMsMax))
+          const outcomes = yield* Effect.option(Timeouts.timeout(asked, otherMsMax))
           const tag = outcomes._tag === "Some" ? outcomes.value[0]?._tag : undefined
           if (tag === "Done" || tag === "Refused") return
         }
@@ -135,7 +136,7 @@ export const make = (parts: ControlParts): Control => {
         const { nodesById, version } = metadata.image()
         const address = nodesById.get(String(nodeId))?.rpcAddress
         if (nodeId === own || address === undefined) return Effect.succeed(nodeId === own ? version : undefined)
-        return Effect.match(Effect.timeout(peers.at({ nodeId, address }).report, reportMsMax), {
+        return Effect.match(Timeouts.timeout(peers.at({ nodeId, address }).report, reportMsMax), {
           onSuccess: ({ imageVersion }) => imageVersion,
           onFailure: () => undefined
         })

@@ -3,6 +3,7 @@
  * stands itself. One item at a time, so that a slow follower costs no memory but the image it is being sent.
  */
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { hashOfHex, hashToHex, sameHash } from "../core/EntryChain.js"
@@ -92,7 +93,7 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
         isFirst = false
         return Effect.sync(position)
       }
-      const more = Effect.timeoutOption(view.whenShown(replica.image.version + 1), positionMs)
+      const more = Timeouts.timeoutOption(view.whenShown(replica.image.version + 1), positionMs)
       return Effect.matchEffect(more, {
         onFailure: (stopped) => refused("fenced", stopped.message),
         onSuccess: (shown) => (shown._tag === "Some" ? next : Effect.sync(position))

@@ -7,6 +7,7 @@
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { ClusterPeersService } from "../ClusterPeers.js"
@@ -165,7 +166,7 @@ export class Forwarder {
       const call = this.peers
         .at(leader.member)
         .submit(request)
-        .pipe(Effect.timeoutOption(waitMsMax + returnMs))
+        .pipe(Timeouts.timeoutOption(waitMsMax + returnMs))
       const outrun = Effect.as(this.leaders.after(leader), undefined)
       const answer = yield* Effect.either(Effect.raceFirst(call, outrun))
       if (answer._tag === "Left") {

@@ -16,6 +16,7 @@ import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import type { RaftStoreError, StoredRaft } from "@effectmq/raft/RaftStore"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type * as Rpc from "@effect/rpc/Rpc"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import { KeyCheck } from "../KeyCheck.js"
@@ -88,7 +89,7 @@ const ask = (parts: IntroductionParts, other: Member): Effect.Effect<Answer, Int
     .at(other)
     .identify({ nodeId: parts.nodeId })
     .pipe(
-      Effect.timeoutOption(askMsMax),
+      Timeouts.timeoutOption(askMsMax),
       Effect.matchEffect({
         onFailure: () => Effect.succeed<Answer>("silent"),
         onSuccess: (found) => (found._tag === "None" ? Effect.succeed<Answer>("silent") : judged(parts, other, found.value))

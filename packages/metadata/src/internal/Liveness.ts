@@ -8,6 +8,7 @@ import { sleepUntilTick } from "@effectmq/schemas/Ticks"
 import type { Leadership } from "../Controller.js"
 import type { Heartbeat } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -60,7 +61,7 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
       .at(leader.member)
       .heartbeat(request)
       .pipe(
-        Effect.timeoutOption(Math.max(options.heartbeatMs, answerMsMin)),
+        Timeouts.timeoutOption(Math.max(options.heartbeatMs, answerMsMin)),
         Effect.matchEffect({
           onFailure: () => Effect.sync(() => leaders.silent(leader)),
           onSuccess: (found) => {
@@ -84,7 +85,8 @@ const answered = (
     if (answer.hash !== undefined && answer.hash !== own.hash) {
       parts.diverged(
         `what it applied up to entry ${own.index} is not what the leader, node ${askedNodeId}, applied (${own.hash} and ` +
-          `${answer.hash}): remove this node and add it again with an empty data directory`
+          `${answer.hash}). If the cluster was just restored, its nodes got different metadata: do not remove this node, but repeat ` +
+          "the restore with the same metadata.snapshot on every node. Otherwise, remove this node and add it again with an empty data directory"
       )
       return Effect.void
     }
@@ -134,7 +136,7 @@ const look = (
       const isGone =
         isRefused !== undefined && !isFenced && node.rpcAddress !== undefined && silentMs > options.heartbeatMs * 2
           ? yield* Effect.map(
-              Effect.timeoutOption(isRefused(node.nodeId, node.rpcAddress), refusalMsMax),
+              Timeouts.timeoutOption(isRefused(node.nodeId, node.rpcAddress), refusalMsMax),
               Option.getOrElse(() => false)
             )
           : false

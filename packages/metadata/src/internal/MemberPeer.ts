@@ -8,6 +8,7 @@ import { InvalidField, InvalidMembership, MetadataUnavailable } from "@effectmq/
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
@@ -256,7 +257,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
       }),
 
     identify: ({ nodeId }) =>
-      Effect.map(Effect.option(Effect.timeout(raft.readBarrier, confirmMsMax)), (confirmed) => {
+      Effect.map(Effect.option(Timeouts.timeout(raft.readBarrier, confirmMsMax)), (confirmed) => {
         const status = raft.status()
         const { cluster, nodesById } = view.image()
         const knownStoreId = nodesById.get(String(nodeId))?.storeId
@@ -309,7 +310,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
           error._tag === "InvalidMembership" && "next" in planChange(raft.status().membership, change) ? late : error
         )
         return Effect.zipRight(
-          Effect.timeoutFail(caughtUp(nodeId), { duration: Math.min(waitMsMost, waitMsMax), onTimeout: () => late }),
+          Timeouts.timeoutFail(caughtUp(nodeId), { duration: Math.min(waitMsMost, waitMsMax), onTimeout: () => late }),
           promoted
         )
       }),

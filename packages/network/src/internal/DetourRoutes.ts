@@ -7,6 +7,7 @@
  * - A detour ends only after the direct path has worked for several probes in a row, so an unstable link does not make connections flap.
  */
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -120,13 +121,13 @@ export class DetourRoutes {
       // The direct probe stays open meanwhile: a node that stalls between the probes answers that one first.
       const answered = Effect.orElse(direct.connect(target, detourChannel, probe), () => Effect.never)
       return yield* Effect.raceFirst(Effect.as(answered, undefined), Effect.as(confirmed, found.value)).pipe(
-        Effect.timeout(2 * waitMs),
+        Timeouts.timeout(2 * waitMs),
         Effect.orElseSucceed(() => undefined)
       )
     })
   }
 
   private answersDirectly(target: NodeTarget, waitMs: number): Effect.Effect<boolean> {
-    return Effect.isSuccess(Effect.timeout(this.parts.direct.connect(target, detourChannel, probe), waitMs))
+    return Effect.isSuccess(Timeouts.timeout(this.parts.direct.connect(target, detourChannel, probe), waitMs))
   }
 }

@@ -24,6 +24,7 @@ import {
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { fetchLimits, fetchWaitMsMax, topicPartitions } from "@effectmq/topics/TopicPartitions"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -222,7 +223,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const image = metadata.image()
         const ids = sharesPartitions(image) ? generalGroupsOf(image).map(({ groupId }) => groupId) : [0]
         const asked = ids.map((shardGroupId) =>
-          Effect.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
+          Timeouts.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
         )
         return Effect.map(Effect.allSuccesses(asked, { concurrency: "unbounded" }), (found) => found.flat())
       },

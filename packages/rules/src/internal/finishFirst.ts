@@ -2,6 +2,7 @@
  * Lets a send that is under way finish when its reader is stopped. The target may already have the records, and would otherwise get them again
  * from the reader's successor.
  */
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 
@@ -16,6 +17,6 @@ export const finishFirst = <A, E>(send: Effect.Effect<A, E>, isPointless: () => 
   Effect.acquireUseRelease(Effect.forkDaemon(Effect.interruptible(send)), Fiber.join, (sending) => {
     if (sending.unsafePoll() !== null) return Effect.void
     if (isPointless()) return Fiber.interrupt(sending)
-    const wait = Effect.interruptible(Effect.timeoutOption(Fiber.await(sending), finishMsMax))
+    const wait = Effect.interruptible(Timeouts.timeoutOption(Fiber.await(sending), finishMsMax))
     return Effect.zipRight(Effect.flatMap(Effect.forkDaemon(wait), Fiber.await), Fiber.interrupt(sending))
   })

@@ -4,6 +4,7 @@
 import process from "node:process"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -148,7 +149,7 @@ export const sub = Command.make(
       yield* Option.match(options.timeout, {
         onNone: () => all,
         onSome: (seconds) =>
-          Effect.flatMap(Effect.timeoutOption(all, seconds * 1000), (outcome) =>
+          Effect.flatMap(Timeouts.timeoutOption(all, seconds * 1000), (outcome) =>
             Option.isNone(outcome) && Option.isSome(options.count)
               ? Effect.fail(failed(`fewer than ${wanted} messages arrived within ${seconds} s`))
               : Effect.void

@@ -11,6 +11,7 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { type BackupFindings, BackupRefused, BackupRpcs, backupChannel } from "@effectmq/schemas/rpc/BackupRpcs"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -123,13 +124,9 @@ const make = Effect.gen(function* () {
         Effect.suspend(() => ((current ??= request) === request ? Effect.void : Effect.fail(busy))),
         () => Effect.sync(() => void (current = undefined))
       )
-      const expiry = Effect.delay(
-        Effect.fail(unavailable(`the backup was not captured within ${captureMsMax / 1000} s`)),
-        captureMsMax
-      )
+      const onTimeout = () => unavailable(`the backup was not captured within ${captureMsMax / 1000} s`)
       const captured = Effect.gen(function* () {
-        // `Effect.timeout` would delay an interruption until the time is up.
-        const findings = yield* Effect.raceFirst(Deferred.await(request.findings), expiry)
+        const findings = yield* Timeouts.timeoutFail(Deferred.await(request.findings), { duration: captureMsMax, onTimeout })
         if (request.collect === undefined) return yield* Effect.fail(notRequested)
         return { ...(yield* Effect.mapError(request.collect, refused)), findings }
       })

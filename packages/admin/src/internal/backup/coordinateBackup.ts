@@ -12,6 +12,7 @@ import type { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { BackupRefused, BackupRpcs, backupChannel } from "@effectmq/schemas/rpc/BackupRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { BackupParticipant, captureMsMax, pauseMsMax, unavailable } from "./BackupParticipant.js"
 import { checkCapture } from "./checkCapture.js"
@@ -58,7 +59,7 @@ const connect = (ownNodeId: number) =>
         const ask = (nodeId: number) =>
           call(nodeId, send).pipe(
             Effect.interruptible,
-            Effect.timeout(pauseMsMax),
+            Timeouts.timeout(pauseMsMax),
             Effect.map((reply) => [nodeId, reply] as const)
           )
         return Effect.map(Effect.allSuccesses(nodeIds.map(ask), concurrently), (replies) => new Map(replies))
@@ -91,7 +92,7 @@ const attemptCapture = (
     return yield* Effect.gen(function* () {
       const pausedByNode = yield* poll(pausingIds, (calls) => calls.PauseCommits({ pauseId, nodeIds }))
       yield* callAll(nodeIds, (calls) => calls.CaptureBackup({ backupId, pauseId }))
-      const isSynced = !metadata.isStale() && (yield* Effect.isSuccess(Effect.timeout(metadata.sync, pauseMsMax)))
+      const isSynced = !metadata.isStale() && (yield* Effect.isSuccess(Timeouts.timeout(metadata.sync, pauseMsMax)))
       const after = metadata.image()
       // An election does not count as the loss of the quorum, so that the capture is repeated after it.
       const hasQuorum = msWithoutQuorum(metadata) === undefined

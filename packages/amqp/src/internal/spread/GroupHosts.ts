@@ -8,6 +8,7 @@ import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -120,7 +121,7 @@ export class GroupHosts extends VirtualHosts {
           )
         )
       }
-      yield* Effect.timeoutOption(Deferred.await(mirroring), mirrorMsMax)
+      yield* Timeouts.timeoutOption(Deferred.await(mirroring), mirrorMsMax)
     })
   }
 

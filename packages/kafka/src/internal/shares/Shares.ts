@@ -7,6 +7,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { type LoadShareCall, ShareRpcs, type StoreShareCall, shareChannel } from "@effectmq/schemas/rpc/ShareRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -35,7 +36,7 @@ const callTimeoutMs = 20_000
 const orUnavailable = <A, E>(call: Effect.Effect<A, E> | undefined): Effect.Effect<A | "unavailable"> =>
   call === undefined
     ? Effect.succeed("unavailable")
-    : Effect.orElseSucceed(Effect.timeout(call, callTimeoutMs), () => "unavailable" as const)
+    : Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
 
 const make = Effect.gen(function* () {
   const metadata = yield* Metadata

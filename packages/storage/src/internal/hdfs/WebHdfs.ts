@@ -7,6 +7,7 @@
 import * as HttpBody from "@effect/platform/HttpBody"
 import type * as HttpClient from "@effect/platform/HttpClient"
 import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { ObjectStoreError, type ObjectStoreErrorReason } from "../../ObjectStore.js"
@@ -120,7 +121,10 @@ export class WebHdfs {
         }))
       ),
       Effect.mapError((cause) => failed("unreachable", `${what}: ${cause.message}`, cause)),
-      Effect.timeoutFail({ duration: timeoutMs, onTimeout: () => failed("unreachable", `${what}: no answer in ${timeoutMs} ms`) })
+      Timeouts.timeoutFail({
+        duration: timeoutMs,
+        onTimeout: () => failed("unreachable", `${what}: no answer in ${timeoutMs} ms`)
+      })
     )
   }
 

@@ -11,6 +11,7 @@ import type { EngineName } from "@effectmq/schemas/Ids"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { isMarker, markerOf } from "../../MoveMarker.js"
@@ -311,7 +312,7 @@ export class ShardMoves {
     })
     return Effect.suspend(() => {
       shard.holdAppends()
-      return Effect.onExit(Effect.timeoutFail(copyRest, { duration: "20 seconds", onTimeout: tooSlow }), () =>
+      return Effect.onExit(Timeouts.timeoutFail(copyRest, { duration: "20 seconds", onTimeout: tooSlow }), () =>
         Effect.sync(() => {
           if (place.home !== to) shard.releaseTo(source)
         })

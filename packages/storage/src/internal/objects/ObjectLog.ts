@@ -7,6 +7,7 @@
  * - An object is removed only after what is stored says that nobody needs it.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { keyProblem, type ObjectVersion, type PutCondition } from "../../ObjectStore.js"
 import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
@@ -483,7 +484,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       await this.checkpoint()
       await putSeal(this.calls, writer.log, writer.committedEnd, writer.log)
     })
-    await Effect.runPromise(Effect.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))
+    await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))
     this.calls.stop()
     // An object whose put was not answered may be in the store, where the next owner finds it.
     for (const { done } of writer.giveBack()) guard(() => done(withUnknownOutcome(closedError()), -1))

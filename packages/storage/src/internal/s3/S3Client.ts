@@ -5,6 +5,7 @@
  */
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import type { Agent, Dispatcher } from "undici"
 import { ObjectStoreError } from "../../ObjectStore.js"
@@ -137,7 +138,7 @@ export class S3Client {
     const bytes = (request.body?.length ?? 0) + (request.expectedBytes ?? 0)
     const limitMs = this.options.timeoutMs + bytes / bytesPerMsMin
     return Effect.tryPromise({ try: (signal) => this.once(request, signal), catch: (cause) => cause }).pipe(
-      Effect.timeoutFail({ duration: limitMs, onTimeout: () => new Error(`no answer within ${Math.round(limitMs)} ms`) })
+      Timeouts.timeoutFail({ duration: limitMs, onTimeout: () => new Error(`no answer within ${Math.round(limitMs)} ms`) })
     )
   }
 

@@ -10,6 +10,7 @@ import * as AmqpProtocol from "@effectmq/amqp/AmqpProtocol"
 import * as KafkaProtocol from "@effectmq/kafka/KafkaProtocol"
 import * as MqttProtocol from "@effectmq/mqtt/MqttProtocol"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -87,7 +88,7 @@ export const warmUp = (
   )
   if (chosen.length === 0 || !settings["node.roles"].includes("broker")) return Effect.void
   return sendMessages(chosen, reservedPorts).pipe(
-    Effect.timeout("10 seconds"),
+    Timeouts.timeout("10 seconds"),
     Effect.flatMap((counts) => Effect.annotateLogs(Effect.logDebug("the message paths are warmed up"), counts)),
     Effect.catchAllCause((cause) => Effect.logWarning("the message paths could not be warmed up", cause))
   )

@@ -1,0 +1,57 @@
+/**
+ * Effect's timeouts, but interruptible. In Effect 3.22, a fiber that waits in `Effect.timeout` ignores an interruption until the effect has
+ * ended or the time is up. A stop, a lost race or a shorter timeout around it is then delayed by that much.
+ *
+ * The signatures and all other behaviour are Effect's. In particular, the effect has ended, with its finalizers, when the timeout returns.
+ */
+import { TimeoutException } from "effect/Cause"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { dual } from "effect/Function"
+import * as Option from "effect/Option"
+
+type Limit = Duration.DurationInput
+
+const within = <A, E, R, B, F>(
+  effect: Effect.Effect<A, E, R>,
+  limit: Limit,
+  onTimeout: () => Effect.Effect<B, F>
+): Effect.Effect<A | B, E | F, R> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.flatMap(Effect.fork(restore(effect)), (worker) =>
+      Effect.flatMap(Effect.fork(Effect.interruptible(Effect.sleep(limit))), (timer) => {
+        // Only the first call of `resume` counts.
+        const isInTime = Effect.async<boolean>((resume) => {
+          worker.addObserver(() => resume(Effect.succeed(true)))
+          timer.addObserver(() => resume(Effect.succeed(false)))
+        })
+        return restore(isInTime).pipe(
+          Effect.ensuring(Fiber.interruptAll([timer, worker])),
+          Effect.flatMap((hasEnded): Effect.Effect<A | B, E | F> => (hasEnded ? Fiber.join(worker) : onTimeout()))
+        )
+      })
+    )
+  )
+
+export const timeout: typeof Effect.timeout = dual(2, <A, E, R>(effect: Effect.Effect<A, E, R>, limit: Limit) =>
+  within(effect, limit, () => Effect.fail(new TimeoutException(`Operation timed out after '${Duration.format(limit)}'`)))
+)
+
+export const timeoutOption: typeof Effect.timeoutOption = dual(2, <A, E, R>(effect: Effect.Effect<A, E, R>, limit: Limit) =>
+  within(Effect.map(effect, Option.some), limit, () => Effect.succeedNone)
+)
+
+export const timeoutFail: typeof Effect.timeoutFail = dual(
+  2,
+  <A, E, R, F>(effect: Effect.Effect<A, E, R>, options: { readonly duration: Limit; readonly onTimeout: () => F }) =>
+    within(effect, options.duration, () => Effect.failSync(options.onTimeout))
+)
+
+export const timeoutTo: typeof Effect.timeoutTo = dual(
+  2,
+  <A, E, R, B, C>(
+    effect: Effect.Effect<A, E, R>,
+    options: { readonly duration: Limit; readonly onSuccess: (value: A) => B; readonly onTimeout: () => C }
+  ) => within(Effect.map(effect, options.onSuccess), options.duration, () => Effect.sync(options.onTimeout))
+)
