@@ -73,3 +73,9 @@ export const repeatOnTicks = (periodMs: number, task: () => void): Effect.Effect
   }
   return Effect.asVoid(Effect.forkScoped(Effect.interruptible(sleepUntilDue(periodMs, runTask))))
 }
+
+/** Lets the event loop turn, so that sockets and timers are served between the steps of long work. `Effect.yieldNow` lets only other fibers run. */
+export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
+  const turn = setImmediate(() => resume(Effect.void))
+  return Effect.sync(() => clearImmediate(turn))
+})

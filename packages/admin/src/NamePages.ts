@@ -2,6 +2,7 @@
  * Pages of lists that may be long: a million clients, a hundred thousand topics. However many there are, one turn of the event loop looks at
  * a few thousand of them, and no more are kept than the page has.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
 export interface PageWanted {
@@ -20,10 +21,7 @@ export interface Page<A> {
 /** Looked at in one turn: about a millisecond. */
 const turnMax = 4000
 
-export const nextTurn = Effect.async<void>((resume) => {
-  const turn = setImmediate(() => resume(Effect.void))
-  return Effect.sync(() => clearImmediate(turn))
-})
+export { nextTurn }
 
 /** Whether a page in the order of names is asked for, and not the list as it has always been. */
 export const isPaged = ({ after, contains }: PageWanted): boolean => after !== undefined || contains !== undefined

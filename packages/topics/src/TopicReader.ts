@@ -1,6 +1,7 @@
 /**
  * Reads the records of one partition of a stored topic, on whichever node it is, as a `read_committed` consumer sees them.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
@@ -83,8 +84,6 @@ const recordOf = (partition: number, cursor: RecordCursor): TopicRecord => {
     }
   }
 }
-
-const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 /** undefined for a partition that nothing was stored in yet: looking must not make it. The ends of a remote one are those of this call. */
 export const shardOf = (given: Topic, partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> =>

@@ -48,3 +48,33 @@ it.scopedLive("is that of the other partitions in the metrics too", () =>
     yield* Effect.promise(() => vi.waitFor(() => expect(read()).toEqual([{ labels, value: 14 }]), 30_000))
   })
 )
+
+it.scopedLive("of many groups looks at each partition once, and lets the event loop turn", () =>
+  Effect.gen(function* () {
+    const many = Array.from({ length: 1000 }, (_, at) => {
+      const own = new GroupOffsets()
+      for (let partition = 0; partition < 50; partition++)
+        own.set("orders", partition, { offset: at, leaderEpoch: -1, metadata: "", committedMs: 1 })
+      return { offsets: own, classic: { groupId: `group-${at}` } }
+    }).reverse()
+    let [looks, groupsInTurn, groupsInTurnMax] = [0, 0, 0]
+    const counted = {
+      get: () => {
+        if (groupsInTurn++ === 0) setImmediate(() => (groupsInTurn = 0))
+        groupsInTurnMax = Math.max(groupsInTurnMax, groupsInTurn)
+        return { topicId: 1, partitions: 50 }
+      },
+      look: () => Effect.sync(() => looks++).pipe(Effect.as({ startOffset: () => 0, committedOffset: () => 1000 }))
+    } as unknown as TenantTopics
+    let read = (): ReadonlyArray<{ readonly value: number }> => []
+    const gauges = (_name: string, _help: string, given: typeof read) => {
+      read = given
+    }
+    const operations = new GroupOperations({ groups: () => many } as unknown as GroupCoordinator, counted)
+    yield* Effect.forkScoped(tellLag({ gauges } as never, Effect.succeed([["default", operations] as const])))
+    yield* Effect.promise(() => vi.waitFor(() => expect(read()).toHaveLength(100), 30_000))
+    expect(read().map(({ value }) => value)).toEqual(Array.from({ length: 100 }, (_, at) => 50 * (1000 - at)))
+    expect(looks).toBe(50)
+    expect(groupsInTurnMax).toBeLessThan(300)
+  })
+)

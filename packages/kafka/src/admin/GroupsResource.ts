@@ -48,7 +48,7 @@ const groupsOf = (tenantId: string) =>
     })
   )
 
-const summaryOf = (tenantId: string, group: Group, { lag, unavailable }: GroupProgress): GroupSummary => {
+const summaryOf = (tenantId: string, group: Group, { lag, unavailable }: Omit<GroupProgress, "partitions">): GroupSummary => {
   const { members, state, type } = overviewOf(group)
   const missing = unavailable.length === 0 ? {} : { unavailable }
   return { tenant: tenantId, group: group.classic.groupId, type, state, members: members.length, lag, ...missing }
@@ -77,8 +77,9 @@ const listGroups = Effect.gen(function* () {
   const tenantId = yield* knownTenant(wished.tenant)
   const operations = yield* groupsOf(tenantId)
   const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
+  const reader = operations.lagReader()
   const summaries = yield* Effect.forEach(groups, (group) =>
-    Effect.map(operations.reachableProgress(group), (progress) => summaryOf(tenantId, group, progress))
+    Effect.map(reader.lagsOf(group), (progress) => summaryOf(tenantId, group, progress))
   )
   return ok(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
 })

@@ -30,8 +30,9 @@ export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   backlog: (tenant, add) =>
     Effect.gen(function* () {
       const operations = yield* server.groups(tenant)
+      const reader = operations.lagReader()
       for (const group of [...operations.coordinator.groups()]) {
-        add("group", group.classic.groupId, (yield* operations.reachableProgress(group)).lag)
+        add("group", group.classic.groupId, (yield* reader.lagsOf(group)).lag)
       }
       // What cannot be read now is reported by `/groups`.
     }).pipe(Effect.ignore),

@@ -16,18 +16,21 @@ interface Lag {
   readonly value: number
 }
 
-const lagsOf = (tenant: string, operations: GroupOperations): Effect.Effect<ReadonlyArray<Lag>> =>
+const highest = (lags: Array<Lag>): Array<Lag> => lags.sort((a, b) => b.value - a.value).slice(0, toldMax)
+
+const highestLags = (tenants: Iterable<readonly [tenant: string, GroupOperations]>): Effect.Effect<ReadonlyArray<Lag>> =>
   Effect.gen(function* () {
-    const lags: Array<Lag> = []
-    for (const group of [...operations.coordinator.groups()]) {
-      const lagByTopic = new Map<string, number>()
-      // A partition that cannot be read is told of by whoever needs it.
-      const { partitions } = yield* operations.reachableProgress(group)
-      for (const { lag, topic } of partitions) lagByTopic.set(topic, (lagByTopic.get(topic) ?? 0) + lag)
-      for (const [topic, value] of lagByTopic) lags.push({ labels: { tenant, group: group.classic.groupId, topic }, value })
-      yield* Effect.yieldNow()
+    let lags: Array<Lag> = []
+    for (const [tenant, operations] of tenants) {
+      const reader = operations.lagReader()
+      for (const group of [...operations.coordinator.groups()]) {
+        // A partition that cannot be read is reported by the requests that need it.
+        const { lagByTopic } = yield* reader.lagsOf(group)
+        for (const [topic, value] of lagByTopic) lags.push({ labels: { tenant, group: group.classic.groupId, topic }, value })
+        if (lags.length >= 10 * toldMax) lags = highest(lags)
+      }
     }
-    return lags
+    return highest(lags)
   })
 
 /** Runs until it is interrupted. */
@@ -41,13 +44,10 @@ export const tellLag = (
     "Consumer lag in records, by tenant, consumer group and topic, for the groups with the highest lag",
     () => told
   )
-  return Effect.flatMap(groups, (all) => Effect.forEach(all, ([tenant, operations]) => lagsOf(tenant, operations))).pipe(
-    Effect.tap((lags) =>
-      Effect.sync(() => {
-        const all = lags.flat().sort((a, b) => b.value - a.value)
-        told = all.slice(0, toldMax)
-      })
-    ),
+  return Effect.flatMap(groups, highestLags).pipe(
+    Effect.map((lags) => {
+      told = lags
+    }),
     Effect.repeat(Schedule.spaced(intervalMs))
   )
 }

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import { readAssignedPartitions } from "../internal/groups/core/ConsumerProtocol.js"
 import { byTopic } from "../internal/groups/core/PartitionKey.js"
 import { removeGroup } from "../internal/removeGroup.js"
-import { shareLag } from "../internal/shares/core/shareText.js"
+import { askedAtOnceMax, LagReader, lagOfCommit } from "../internal/groups/LagReader.js"
 import { fenceShares } from "../internal/shares/shareStore.js"
 import type { PendingOffsets } from "../internal/transactions/PendingOffsets.js"
 import { TimestampSearch } from "../topics/timestamps.js"
@@ -64,8 +64,6 @@ const unknownGroup = (groupId: string) =>
 
 const inUse = (groupId: string) =>
   new GroupRefused({ reason: "inUse", message: `the group ${groupId} has active consumers: stop them first` })
-
-const askedAtOnceMax = 16
 
 /** The leader of a classic group chooses these bytes, and they are decoded in one turn. This is room for about 100,000 partitions. */
 const assignmentBytesMax = 512 * 1024
@@ -122,10 +120,15 @@ export class GroupOperations {
     return Array.from(partitionsByTopic, ([topic, partitions]) => ({ topic, partitions: [...partitions] }))
   }
 
+  /** For one pass over many groups, where the lag of each partition is not needed. */
+  lagReader(): LagReader {
+    return new LagReader(this.topics)
+  }
+
   /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */
-  reachableProgress({ modern, offsets }: Group): Effect.Effect<GroupProgress> {
+  reachableProgress(group: Group): Effect.Effect<GroupProgress> {
     return Effect.gen(this, function* () {
-      const commits = [...offsets.topics()]
+      const commits = [...group.offsets.topics()]
         .sort(([left], [right]) => (left < right ? -1 : 1))
         .flatMap(([name, committedByPartition]) => {
           const topic = this.topics.get(name)
@@ -142,10 +145,7 @@ export class GroupOperations {
             onSuccess: (shard) => {
               const endOffset = shard.committedOffset()
               const { committedMs, offset } = committed
-              const lag =
-                modern?.type === "share"
-                  ? shareLag(committed, shard.startOffset(), endOffset)
-                  : Math.max(0, endOffset - Math.max(offset, shard.startOffset()))
+              const lag = lagOfCommit(group, committed, shard.startOffset(), endOffset)
               return { topic: name, partition, offset, endOffset, lag, committedMs }
             }
           }),

@@ -4,6 +4,7 @@
  * Invariant: the position passes a record only after the sink has taken it, or its dead letter is stored. It is kept in the partition's
  * own shard group, so the two fail over together. A crash goes back to the last position that was written.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
@@ -221,5 +222,3 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       }
     }).pipe(Effect.scoped)
   )
-
-const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))

@@ -1,6 +1,7 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
@@ -19,9 +20,6 @@ export type ViewRoutes = Readonly<Record<string, (request: ViewRequest) => Answe
 
 const pageSize = 1000
 const hostsAtOnce = 8
-
-/** Lets clients have their turn between the pages of a long list. */
-export const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 export const escaped = encodeURIComponent
 

@@ -8,7 +8,7 @@ import { finds, firstOf } from "@effectmq/admin/NamePages"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { matching } from "./namePattern.js"
-import { nextTurn } from "./ViewRequest.js"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 
 const pageSizeMax = 500
 const writtenPerTurn = 1000

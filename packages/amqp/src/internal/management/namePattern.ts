@@ -5,7 +5,7 @@
 import { type AdminError, badRequest } from "@effectmq/admin/AdminRequest"
 import { Pattern } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
-import { nextTurn } from "./ViewRequest.js"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 
 /** As members of a character class. RabbitMQ matches bytes, so its classes are those of ASCII too. */
 const membersByClass: ReadonlyMap<string, string> = new Map([
