@@ -4,6 +4,7 @@
  * `Messaging.layer(options)` opens a tenant's topics on first use, replays what is kept in memory, follows the metadata for
  * stream bindings, and looks after the log every few seconds.
  */
+import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, type ActiveGroup, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -201,6 +202,8 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         const routes = new RouteTable(sourceCount, routeTimer)
         const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals, forwarded)
         const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, peers !== undefined)
+        const heap = yield* HeapWatch
+        retained.isHeapFull = () => heap.nearlyFull() !== undefined
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
         delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
         const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
@@ -385,7 +388,7 @@ const tellOfRefusals = ({ retained, tenant }: TenantSpace): Effect.Effect<void> 
     const { bytesMax, messagesMax, payloadBytesMax } = retained.limits
     return Effect.logWarning("retained messages were refused: limit reached").pipe(
       Effect.annotateLogs({ tenant, ...refused, messages: retained.count, bytes: retained.bytes }),
-      Effect.annotateLogs({ messagesMax, bytesMax, payloadBytesMax })
+      Effect.annotateLogs({ messagesMax, bytesMax, payloadBytesMax, ...(retained.isHeapFull() && { isHeapFull: true }) })
     )
   })
 

@@ -8,7 +8,7 @@
  * | `storage-tier-away` | the storage tier takes nothing, and topics grow on the disk |
  * | `storage-slow` | a sync of the write-ahead log takes long |
  * | `event-loop-slow` | the process is too busy to answer in time |
- * | `memory-high` | resident memory is a large share of the machine's |
+ * | `memory-high` | resident memory is a large share of the machine's, or the heap is nearly full |
  * | `connections-near-limit` | connections come near `limits.connectionsMax` |
  * | `sessions-near-limit` | a tenant's persistent sessions come near `mqtt.session.persistentMax` |
  * | `retained-near-limit`, `delayed-near-limit` | a tenant's retained or delayed messages come near their limit in number |
@@ -18,6 +18,7 @@ import { totalmem } from "node:os"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { type AlarmRule, Alarms, thresholdRule } from "@effectmq/metrics/Alarms"
+import { type HeapUse, HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { type HistogramSummary, Meters } from "@effectmq/metrics/Meters"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -25,6 +26,7 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 
@@ -42,6 +44,8 @@ export interface AlarmSources {
   delayedBytes(): number
   residentBytes(): number
   readonly machineBytes: number
+  /** undefined unless the heap is nearly full. */
+  fullHeap?(): HeapUse | undefined
   /** 99th percentile over the window that ended last; undefined where it is not measured. */
   eventLoopDelaySeconds(): number | undefined
   /** Count and sum of all syncs since start. */
@@ -56,6 +60,11 @@ const noSyncs: HistogramSummary = { count: 0, sum: 0 }
 const percent = (part: number, whole: number): number => Math.round((100 * part) / whole)
 const milliseconds = (seconds: number): number => Math.round(seconds * 1000)
 
+const memoryHigh = "memory-high"
+
+const heapProblem = ({ limitBytes, liveBytes }: HeapUse): string =>
+  `the heap holds ${Math.round(liveBytes / 1024 / 1024)} MiB, ${percent(liveBytes, limitBytes)} % of its limit: raise it with NODE_OPTIONS=--max-old-space-size`
+
 export const alarmRules = (live: Live<Settings>, sources: AlarmSources): ReadonlyArray<AlarmRule> => {
   const setting = (key: AlarmKey | LimitKey): number => live.current[key]
   const above = (name: string, high: () => number, read: () => number, describe: (value: number) => string): AlarmRule => ({
@@ -69,6 +78,12 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       read,
       (count) => `${count} ${what}, ${percent(count, setting(key))} % of ${key}`
     )
+  const resident = above(
+    memoryHigh,
+    () => (setting("alarms.memoryPercent") / 100) * sources.machineBytes,
+    sources.residentBytes,
+    (bytes) => `${Math.round(bytes / 1024 / 1024)} MiB of memory, ${percent(bytes, sources.machineBytes)} % of the machine's`
+  )
   let syncsBefore = sources.walSyncs()
   /** Over the syncs since the last look. */
   const meanSyncSeconds = () => {
@@ -107,12 +122,13 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       () => sources.eventLoopDelaySeconds() ?? 0,
       (seconds) => `the event loop is ${milliseconds(seconds)} ms late`
     ),
-    above(
-      "memory-high",
-      () => (setting("alarms.memoryPercent") / 100) * sources.machineBytes,
-      sources.residentBytes,
-      (bytes) => `${Math.round(bytes / 1024 / 1024)} MiB of memory, ${percent(bytes, sources.machineBytes)} % of the machine's`
-    ),
+    {
+      name: memoryHigh,
+      check: (raised) => {
+        const heap = sources.fullHeap?.()
+        return heap === undefined ? resident.check(raised) : heapProblem(heap)
+      }
+    },
     nearLimit("connections-near-limit", "limits.connectionsMax", "connections", sources.connections),
     nearLimit("sessions-near-limit", "mqtt.session.persistentMax", "persistent sessions", sources.persistentSessions),
     nearLimit("retained-near-limit", "mqtt.retained.messagesMax", "retained messages", sources.retainedMessages),
@@ -157,6 +173,11 @@ export const layer = (
           .filter((engine) => (engine.isShared === true) === isShared)
           .map((engine) => engine.fenced())
           .find((error) => error !== undefined)
+      const heap = yield* HeapWatch
+      const run = yield* FiberSet.makeRuntime<never>()
+      // The rest of the heap can fill up before the next periodic check.
+      const stopWatching = heap.onNearlyFull((use) => run(alarms.raise(memoryHigh, heapProblem(use))))
+      yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
       const rules = alarmRules(live, {
         storageError: () => faultOf(false),
         sharedStoreError: () => faultOf(true),
@@ -170,6 +191,7 @@ export const layer = (
         delayedBytes: () => largest((space) => space.delayed.bytes),
         residentBytes: () => process.memoryUsage.rss(),
         machineBytes: machineBytes(),
+        fullHeap: () => heap.nearlyFull(),
         eventLoopDelaySeconds: () => meters.value("effectmq_event_loop_delay_seconds", { statistic: "p99" }),
         walSyncs: () => meters.summary("effectmq_wal_sync_seconds") ?? noSyncs
       })

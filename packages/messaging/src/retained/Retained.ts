@@ -71,6 +71,8 @@ export class Retained {
   private swept: TopicCursor<RetainedEntry> | undefined
   /** Messages refused because a bound was reached. */
   refusedCount = 0
+  /** While this is true, a message for a topic that has none is refused as at a limit. */
+  isHeapFull: () => boolean = () => false
   private refusedTopic = ""
   private toldCount = 0
   private toldAtMs = 0
@@ -128,10 +130,12 @@ export class Retained {
   }
 
   /** Whether a bound has no room for the message: who can tell its publisher asks before, and does not publish it then. */
-  refuses(message: Message): boolean {
+  refuses(message: Message, isCopy = false): boolean {
     const size = message.payloadEnd - message.payloadStart
     if (size === 0 || isNodeFigure(message.topic)) return false
-    if (size <= this.limits.payloadBytesMax && this.hasRoom(message)) return false
+    // A copy from another group was acknowledged there, and may be the only one.
+    const lacksMemory = !isCopy && this.isHeapFull() && this.entries.get(message.topic) === undefined
+    if (size <= this.limits.payloadBytesMax && this.hasRoom(message) && !lacksMemory) return false
     this.refusedCount++
     this.refusedTopic = message.topic
     return true
@@ -151,7 +155,7 @@ export class Retained {
    * Keeps or removes the topic's message; `done` when that is durable. False where a bound refuses it and there was none (`done` is then
    * not called).
    */
-  publish(message: Message, done: ((error: StorageError | undefined) => void) | undefined): boolean {
+  publish(message: Message, done: ((error: StorageError | undefined) => void) | undefined, isCopy = false): boolean {
     const size = message.payloadEnd - message.payloadStart
     const { publishedAtMs: atMs } = message
     if (isNodeFigure(message.topic)) {
@@ -165,7 +169,7 @@ export class Retained {
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
-    if (this.refuses(message)) {
+    if (this.refuses(message, isCopy)) {
       if (!this.remove(message.topic)) return false
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
@@ -271,7 +275,7 @@ export class Retained {
       (message) => {
         if (this.hasNewer(message) || this.has(message)) return
         if (isHandover) this.table.write({ key: message.topic, value: this.put(ownCopy(message), -1) })
-        else this.publish(message, undefined)
+        else this.publish(message, undefined, true)
       },
       (topic, atMs) => {
         const before = this.entries.get(topic)?.message

@@ -1,0 +1,76 @@
+/**
+ * Tells when the JavaScript heap is nearly full. Node limits the heap whatever memory the machine has, and ends the process at that limit.
+ *
+ * Only the data that a full garbage collection leaves is counted, because the heap also fills up with garbage in normal operation.
+ */
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks"
+import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8"
+import { measureMemory } from "node:vm"
+import * as Context from "effect/Context"
+
+export interface HeapUse {
+  readonly liveBytes: number
+  readonly limitBytes: number
+}
+
+export interface HeapWatchService {
+  /** undefined unless the heap is nearly full. */
+  nearlyFull(): HeapUse | undefined
+  /** Calls back when the heap becomes nearly full. Returns how to stop that. */
+  onNearlyFull(listener: (use: HeapUse) => void): () => void
+}
+
+/** From this share on, V8 ends a process whose collections take most of its time. */
+const fullShare = 0.8
+const clearShare = 0.7
+
+/** A watch that is told the result of each full collection. */
+export const make = () => {
+  const listeners = new Set<(use: HeapUse) => void>()
+  let full: HeapUse | undefined
+  return {
+    nearlyFull: () => full,
+    onNearlyFull: (listener: (use: HeapUse) => void) => {
+      listeners.add(listener)
+      return () => void listeners.delete(listener)
+    },
+    collected: (use: HeapUse): void => {
+      const wasFull = full !== undefined
+      full = use.liveBytes >= (wasFull ? clearShare : fullShare) * use.limitBytes ? use : undefined
+      if (full !== undefined && !wasFull) for (const listener of listeners) listener(use)
+    }
+  }
+}
+
+const mebibyte = 1024 * 1024
+
+/** V8's limit includes three semi-spaces for young objects, of 16 MiB by default. Data that stays cannot use them. */
+const measure = (): HeapUse => {
+  const { heap_size_limit: total, used_heap_size: used } = getHeapStatistics()
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space")
+  const reserved = Math.max(48 * mebibyte, 1.5 * (young?.space_size ?? 0))
+  return { liveBytes: used - (young?.space_used_size ?? 0), limitBytes: Math.max(total - reserved, total / 2) }
+}
+
+/** The pause before a collection is requested grows with the heap, as the cost of that collection does. */
+const pauseMsOf = ({ liveBytes }: HeapUse): number => Math.max(5000, (15 * liveBytes) / mebibyte)
+
+const watchProcess = (): HeapWatchService => {
+  const watch = make()
+  let timer: NodeJS.Timeout | undefined
+  // A process that refuses its publishers allocates little, so no collection might ever notice that memory has been freed.
+  // This measurement starts an incremental one.
+  const requestCollection = () => void measureMemory({ execution: "eager" }).catch(() => undefined)
+  new PerformanceObserver((list) => {
+    const kinds = list.getEntries().map(({ detail }) => (detail as NodeGCPerformanceDetail | undefined)?.kind)
+    if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
+    watch.collected(measure())
+    clearTimeout(timer)
+    const full = watch.nearlyFull()
+    timer = full && setTimeout(requestCollection, pauseMsOf(full)).unref()
+  }).observe({ entryTypes: ["gc"] })
+  return watch
+}
+
+/** By default it watches this process, from its first use on. */
+export class HeapWatch extends Context.Reference<HeapWatch>()("@effectmq/metrics/HeapWatch", { defaultValue: watchProcess }) {}
