@@ -47,6 +47,10 @@ export const AmqpQueueDetails = Schema.Struct({
 })
 export type AmqpQueueDetails = typeof AmqpQueueDetails.Type
 
+/** Some of the queues that match a filter, with the number of all queues and of those that match. */
+export const AmqpQueueRange = Schema.Struct({ total: Schema.Int, matching: Schema.Int, queues: Schema.Array(AmqpQueueDetails) })
+export type AmqpQueueRange = typeof AmqpQueueRange.Type
+
 /** `published` and `delivered` count since the queue was opened on its node. */
 export const AmqpQueueSample = Schema.Struct({
   atMs: Schema.Number,

@@ -181,6 +181,32 @@ describe("the management API", () => {
     await closed
   })
 
+  it("cuts a page of queues as it would cut the whole list", async () => {
+    for (const [vhost, names] of Object.entries({ p1: ["c", "Ab", "b", "ab"], p2: [], p3: ["zb", "a", "bb"] })) {
+      await admin("PUT", `vhosts/${vhost}`, {})
+      for (const name of names) await admin("PUT", `queues/${vhost}/${name}`, {})
+    }
+    for (const path of ["queues", "queues/p1"]) {
+      for (const order of ["", "&sort_reverse=true", "&sort=name&sort_reverse=true"]) {
+        const list = `${path}?columns=name,vhost,messages${order}`
+        const whole: Array<{ name: string }> = (await admin("GET", list)).body
+        for (const [filter, pattern] of [
+          ["", /./],
+          ["&name=B", /b/i],
+          ["&name=%5Ea&use_regex=true", /^a/i]
+        ] as const) {
+          const found = whole.filter(({ name }) => pattern.test(name))
+          for (let at = 0; at < found.length; at += 3) {
+            const { body } = await admin("GET", `${list}${filter}&page_size=3&page=${at / 3 + 1}`)
+            const expected = { items: found.slice(at, at + 3), filtered_count: found.length, total_count: whole.length }
+            expect(body, list + filter).toMatchObject(expected)
+          }
+        }
+      }
+    }
+    for (const vhost of ["p1", "p2", "p3"]) expect((await admin("DELETE", `vhosts/${vhost}`)).status).toBe(204)
+  })
+
   it("imports its own export, with passwords and tags", async () => {
     const user = await userWith("e", "monitoring", { ...all, read: "^e" })
     await admin("PUT", "queues/%2F/exported", {})

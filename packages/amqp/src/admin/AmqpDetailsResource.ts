@@ -23,6 +23,7 @@ import { queueNamed, queueSummary } from "./AmqpResource.js"
 import { groupOf, ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
+import { withName } from "../internal/management/namePattern.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 
 export const ConnectionDetailsQuery = Schema.Struct({
@@ -30,6 +31,18 @@ export const ConnectionDetailsQuery = Schema.Struct({
   id: Schema.optional(Schema.String),
   /** Only the consumers of this queue, with their channels and connections; at most 200 connections of each node. */
   queue: Schema.optional(Schema.String)
+})
+
+const count = (max: number) => Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, max))
+
+export const QueueRangeQuery = Schema.Struct({
+  ...TenantQuery.fields,
+  /** A part of the name, or with `regex` a regular expression. Case is ignored. */
+  name: Schema.optional(Schema.String),
+  regex: Schema.optional(Schema.BooleanFromString),
+  reverse: Schema.optional(Schema.BooleanFromString),
+  skip: count(Number.MAX_SAFE_INTEGER),
+  limit: count(1000)
 })
 
 const consumingConnectionsMax = 200
@@ -100,6 +113,19 @@ const listQueues = Effect.gen(function* () {
   return ok(items.map(yield* queueDetailsIn(host)))
 })
 
+/** Only the names of the other queues are looked at. */
+const queueRange = Effect.gen(function* () {
+  const { limit, name = "", regex = false, reverse = false, skip, tenant: tenantId } = yield* query(QueueRangeQuery)
+  const host = yield* hostOf(yield* knownTenant(tenantId))
+  const { queuesByName } = host.topology
+  const all = [...queuesByName.keys()]
+  const found = yield* withName(all, (one) => one, name, regex)
+  const [from, to] = reverse ? [Math.max(0, found.length - skip - limit), found.length - skip] : [skip, skip + limit]
+  const names = from >= Math.min(to, found.length) ? [] : (yield* pageOf(found, (one) => one, { limit: to })).items.slice(from)
+  const queues = names.flatMap((one) => queuesByName.get(one) ?? []).map(yield* queueDetailsIn(host))
+  return ok({ total: all.length, matching: found.length, queues: reverse ? queues.reverse() : queues })
+})
+
 const showQueue = Effect.gen(function* () {
   const host = yield* hostOf(yield* tenant)
   return ok((yield* queueDetailsIn(host))(yield* queueNamed(host, yield* pathPart("name"))))
@@ -159,6 +185,7 @@ const endConnection = Effect.gen(function* () {
 
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/amqp/details/queues", listQueues),
+  HttpRouter.get("/amqp/details/queue-range", queueRange),
   HttpRouter.get("/amqp/details/queues/:name", showQueue),
   HttpRouter.get("/amqp/details/exchanges", listExchanges),
   HttpRouter.get("/amqp/details/exchanges/:name", showExchange),

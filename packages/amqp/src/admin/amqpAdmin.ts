@@ -98,6 +98,11 @@ const routes: Routes = {
     query: Queries.NamesQuery,
     answer: Schema.Array(Details.AmqpQueueDetails)
   }),
+  "GET /amqp/details/queue-range": viewer("Such queues by their position in the order of names", {
+    tag,
+    query: AmqpDetailsResource.QueueRangeQuery,
+    answer: Details.AmqpQueueRange
+  }),
   "GET /amqp/details/queues/:name": viewer("One such queue", { tag, query, answer: Details.AmqpQueueDetails }),
   "GET /amqp/details/queues/:name/history": viewer("The queue's length and traffic in the last half hour", {
     query,

@@ -4,10 +4,9 @@
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { ok } from "@effectmq/admin/AdminRequest"
-import { finds, firstOf } from "@effectmq/admin/NamePages"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
-import { matching } from "./namePattern.js"
+import { withName } from "./namePattern.js"
 import { nextTurn } from "@effectmq/schemas/Ticks"
 
 const pageSizeMax = 500
@@ -49,22 +48,18 @@ const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): Readonly
   return query.get("sort_reverse") === "true" ? [...inOrder].reverse() : inOrder
 }
 
-/** Small and capital letters are the same, as in RabbitMQ. */
-const withName = (items: ReadonlyArray<unknown>, query: URLSearchParams) => {
-  const sought = query.get("name") ?? ""
-  const nameOf = (item: unknown) => String(valueAt(item, ["name"]) ?? "")
-  if (query.get("use_regex") === "true") return matching(items, nameOf, sought)
-  const isSought = finds(sought)
-  return Effect.map(
-    firstOf(items, (item) => isSought(nameOf(item)), items.length),
-    (page) => page.items
-  )
-}
-
 const refused = (error: string, reason: string) =>
   Effect.succeed(HttpServerResponse.unsafeJson({ error, reason }, { status: 400 }))
 
-const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
+export interface Page {
+  /** The number of all items, and of those that the parameter `name` finds. */
+  readonly total: number
+  readonly matching: number
+  readonly shown: ReadonlyArray<unknown>
+}
+
+/** Answers a request with the parameter `page`. `read` supplies at most `size` of the matching items, after the first `skip`. */
+export const pageResponse = <E, R>(query: URLSearchParams, read: (skip: number, size: number) => Effect.Effect<Page, E, R>) =>
   Effect.gen(function* () {
     const [page, size] = [Number(query.get("page")), Number(query.get("page_size") ?? 100)]
     if (!Number.isInteger(page) || !Number.isInteger(size) || page < 1 || size < 1 || size > pageSizeMax) {
@@ -73,20 +68,29 @@ const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
         `Invalid pagination parameters: page number ${page}, page size ${size}`
       )
     }
-    const found = yield* withName(items, query)
-    const pageCount = Math.ceil(found.length / size)
+    const { matching, shown, total } = yield* read(Math.min((page - 1) * size, Number.MAX_SAFE_INTEGER), size)
+    const pageCount = Math.ceil(matching / size)
     if (page > Math.max(1, pageCount))
-      return yield* refused("page_out_of_range", `Page out of range, page: ${page} page size: ${size}, len: ${found.length}`)
-    const shown = found.slice((page - 1) * size, page * size)
+      return yield* refused("page_out_of_range", `Page out of range, page: ${page} page size: ${size}, len: ${matching}`)
     return ok({
-      filtered_count: found.length,
+      filtered_count: matching,
       item_count: shown.length,
       items: withColumns(shown, query),
       page,
       page_count: pageCount,
       page_size: size,
-      total_count: items.length
+      total_count: total
     })
+  })
+
+const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
+  pageResponse(query, (skip, size) => {
+    const nameOf = (item: unknown) => String(valueAt(item, ["name"]) ?? "")
+    return Effect.map(withName(items, nameOf, query.get("name") ?? "", query.get("use_regex") === "true"), (found) => ({
+      total: items.length,
+      matching: found.length,
+      shown: found.slice(skip, skip + size)
+    }))
   })
 
 export const listResponse = (given: ReadonlyArray<unknown>, query: URLSearchParams) =>

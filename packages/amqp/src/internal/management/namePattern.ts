@@ -2,6 +2,7 @@
  * The regular expressions by which lists are filtered. RabbitMQ reads them as PCRE, without regard to case, and KEDA's users write them
  * for Go. They are translated for `Pattern`, which is matched against names in small letters.
  */
+import { finds, firstOf } from "@effectmq/admin/NamePages"
 import { type AdminError, badRequest } from "@effectmq/admin/AdminRequest"
 import { Pattern } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
@@ -62,11 +63,7 @@ export const namePattern = (source: string): Pattern | undefined => {
 const turnMsMax = 5
 
 /** The items whose names the expression finds. Clients have their turn in between, and an expression that gives up is refused. */
-export const matching = <A>(
-  items: ReadonlyArray<A>,
-  nameOf: (item: A) => string,
-  source: string
-): Effect.Effect<Array<A>, AdminError> =>
+const matching = <A>(items: ReadonlyArray<A>, nameOf: (item: A) => string, source: string): Effect.Effect<Array<A>, AdminError> =>
   Effect.gen(function* () {
     const pattern = namePattern(source)
     if (pattern === undefined) return yield* badRequest("the name is not a regular expression, or uses what is not supported")
@@ -82,3 +79,18 @@ export const matching = <A>(
     }
     return found
   })
+
+/** The items whose names contain `sought`, or match it as a regular expression. Case is ignored, as in RabbitMQ. */
+export const withName = <A>(
+  items: ReadonlyArray<A>,
+  nameOf: (item: A) => string,
+  sought: string,
+  isRegex: boolean
+): Effect.Effect<ReadonlyArray<A>, AdminError> => {
+  if (isRegex) return matching(items, nameOf, sought)
+  const isSought = finds(sought)
+  return Effect.map(
+    firstOf(items, (item) => isSought(nameOf(item)), items.length),
+    (page) => page.items
+  )
+}

@@ -1,9 +1,11 @@
 /** `/api/queues`. */
-import type { AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpQueueDetails, AmqpQueueRange } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { consumersOf } from "./connectionRoutes.js"
+import { pageResponse } from "./listResponse.js"
 import {
+  type Answer,
   bodyOf,
   deleted,
   escaped,
@@ -11,6 +13,7 @@ import {
   type Host,
   put,
   table,
+  unlessMissing,
   type ViewRequest,
   type ViewRoutes,
   withRates
@@ -75,7 +78,34 @@ const queueOf = (request: ViewRequest, { vhost }: Host) => {
   })
 }
 
-const list = (request: ViewRequest) => request.ofHosts((host) => host.all(queuesPath, queueOf(request, host)))
+/** The virtual hosts follow each other in the list. Each reports its counts, and the queues that belong to the page. */
+const pageOf = (request: ViewRequest, hosts: ReadonlyArray<Host>) =>
+  pageResponse(request.query, (skip, size) =>
+    Effect.gen(function* () {
+      const reverse = request.isSet("sort_reverse")
+      const filter = `name=${escaped(request.query.get("name") ?? "")}&regex=${request.isSet("use_regex")}&reverse=${reverse}`
+      const page = { total: 0, matching: 0, shown: [] as Array<unknown> }
+      for (const host of reverse ? [...hosts].reverse() : hosts) {
+        const range = `skip=${Math.max(0, skip - page.matching)}&limit=${size - page.shown.length}`
+        const { matching, queues, total } = yield* host.get<AmqpQueueRange>(`/amqp/details/queue-range?${filter}&${range}`)
+        page.total += total
+        page.matching += matching
+        page.shown.push(...queues.map(queueOf(request, host)))
+      }
+      return page
+    })
+  )
+
+/** A page in the order of names is cut before its queues are converted. Any other order needs the fields of all queues. */
+const list = (request: ViewRequest): Answer<object> =>
+  Effect.gen(function* () {
+    const sort = request.query.get("sort")
+    const hosts = request.query.has("page") ? yield* request.ofHosts((host) => Effect.succeed([host])) : []
+    const isInOrder = sort === null || sort === "vhost" || (sort === "name" && hosts.length === 1)
+    // The page is missing if a virtual host has just been deleted, or is on a node before 0.7.1.
+    const page = hosts.length > 0 && isInOrder ? yield* unlessMissing(pageOf(request, hosts)) : undefined
+    return page ?? (yield* request.ofHosts((host) => host.all(queuesPath, queueOf(request, host))))
+  })
 
 export const queueNamed = (host: Host, name: string) => host.get<AmqpQueueDetails>(`${queuesPath}/${escaped(name)}`)
 
