@@ -45,7 +45,7 @@ export const tellLag = (
     () => told
   )
   return Effect.flatMap(groups, highestLags).pipe(
-    Effect.map((lags) => {
+    Effect.tap((lags) => {
       told = lags
     }),
     Effect.repeat(Schedule.spaced(intervalMs))
