@@ -33,7 +33,8 @@ export const ConnectionDetailsQuery = Schema.Struct({
   queue: Schema.optional(Schema.String)
 })
 
-const count = (max: number) => Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, max))
+const count = (fallback: number, max: number) =>
+  Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, max)), { default: () => fallback })
 
 export const QueueRangeQuery = Schema.Struct({
   ...TenantQuery.fields,
@@ -41,8 +42,8 @@ export const QueueRangeQuery = Schema.Struct({
   name: Schema.optional(Schema.String),
   regex: Schema.optional(Schema.BooleanFromString),
   reverse: Schema.optional(Schema.BooleanFromString),
-  skip: count(Number.MAX_SAFE_INTEGER),
-  limit: count(1000)
+  skip: count(0, Number.MAX_SAFE_INTEGER),
+  limit: count(100, 1000)
 })
 
 const consumingConnectionsMax = 200
