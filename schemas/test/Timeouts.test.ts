@@ -40,6 +40,14 @@ for (const [name, limited, late] of forms) {
     })
   )
 
+  it.effect(`${name} does not delay the failure of a concurrent effect`, () =>
+    Effect.gen(function* () {
+      const started = yield* Effect.makeLatch()
+      const parts = [limited(Effect.zipRight(started.open, Effect.never)), Effect.zipRight(started.await, Effect.fail("other"))]
+      expect(yield* Effect.flip(Effect.all(parts, { concurrency: "unbounded" }))).toBe("other")
+    })
+  )
+
   it.effect(`${name} stops its effect when the time is up`, () =>
     Effect.gen(function* () {
       const { fiber, steps } = yield* startEndless(limited)
@@ -59,16 +67,21 @@ for (const [name, limited, late] of forms) {
   )
 }
 
-it.effect("a timeout in an uninterruptible region, such as a finalizer, still waits for its effect or its time", () =>
+it.effect("a timeout in a finalizer gives its effect the whole time", () =>
   Effect.gen(function* () {
-    const { fiber, steps } = yield* startEndless((effect) =>
-      Effect.uninterruptible(Timeouts.timeoutOption(Effect.interruptible(effect), 1000))
+    const started = yield* Effect.makeLatch()
+    let result: Option.Option<number> | undefined
+    const cleanUp = Effect.map(
+      Timeouts.timeoutOption(Effect.interruptible(Effect.delay(Effect.succeed(7), 999)), 1000),
+      (found) => {
+        result = found
+      }
     )
+    const fiber = yield* Effect.fork(Effect.ensuring(Effect.zipRight(started.open, Effect.never), cleanUp))
+    yield* started.await
     yield* Fiber.interruptFork(fiber)
     yield* TestClock.adjust(999)
-    expect(steps).toEqual([])
-    yield* TestClock.adjust(1)
     yield* Fiber.await(fiber)
-    expect(steps).toEqual(["inner", "outer"])
+    expect(result).toEqual(Option.some(7))
   })
 )

@@ -1,6 +1,7 @@
 /**
  * `/acl`: rules and default.
  */
+import { sameRole } from "@effectmq/metadata/core/preconditions"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import type { AclView } from "@effectmq/schemas/admin/Acl"
 import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
@@ -22,7 +23,7 @@ import { ServerSettings } from "./ServerSettings.js"
 import { ServedProtocols } from "./Protocol.js"
 import { connectedTo } from "./ConnectionsResource.js"
 import { judge, type RuleTrial, shutOutConnections, trialOf } from "./AclTrial.js"
-import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
+import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, readThenWrite, tenant } from "./AdminRequest.js"
 
 const show = (tenantId: string) =>
   Effect.gen(function* () {
@@ -48,16 +49,21 @@ const putRule = (tenantId: string, id: string | undefined) =>
   Effect.gen(function* () {
     const wished = yield* body(PutAclBody)
     const { role } = wished.who
-    if (role !== undefined && Definitions.get((yield* Metadata).image(), roles, tenantId, role) === undefined) {
-      return yield* Effect.fail(noSuchRole(tenantId, role))
-    }
     const metadata = yield* Metadata
     const rules = () => aclRulesOf(metadata.image(), tenantId)
     const position = wished.position ?? positionFor(rules(), id, "last")
     // With 64 random bits, two rules of a tenant practically never get the same id, whichever nodes add them.
     const rule = { tenant: tenantId, id: id ?? randomId().slice(0, 16), ...wished, position }
     const placement = wished.position === undefined ? "last" : undefined
-    yield* Effect.mapError((yield* Controller).submit({ _tag: "PutAcl", ...(yield* stamp), ...rule, placement }), ofMetadata)
+    const attempt = Effect.gen(function* () {
+      const image = metadata.image()
+      if (role !== undefined && Definitions.get(image, roles, tenantId, role) === undefined)
+        return yield* noSuchRole(tenantId, role)
+      // A later role of the same name would inherit a rule that is added while its role is being deleted.
+      const preconditions = role === undefined ? undefined : [sameRole(image, tenantId, role)]
+      yield* (yield* Controller).submit({ _tag: "PutAcl", ...(yield* stamp), ...rule, placement, preconditions })
+    })
+    yield* readThenWrite(attempt)
     yield* audited(tenantId, "acl-put", rule.id, wordsOf(wished))
     return { ...rule, position: rules().find((one) => one.id === rule.id)?.position ?? position }
   })

@@ -1,6 +1,7 @@
 /**
  * `/roles`: roles, and whom they are granted to. The rules of a role are under `/acl`.
  */
+import { sameRoleRules } from "@effectmq/metadata/core/preconditions"
 import { checkValidity } from "@effectmq/metadata/core/decideAccess"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -102,9 +103,9 @@ const deleteRole = Effect.gen(function* () {
       length += JSON.stringify(others).length
       steps.push(storeGrants(grantee, others, revision))
     }
-    return Effect.succeed(
-      steps.length > 0 ? { steps, result: false } : { steps: [Definitions.remove(roles, name, role.revision)], result: true }
-    )
+    const isLast = steps.length === 0
+    if (isLast) steps.push(Definitions.remove(roles, name, role.revision))
+    return Effect.succeed({ steps, result: isLast, preconditions: [sameRoleRules(image, tenantId, name)] })
   })
   yield* Effect.mapError(Effect.repeat(step, { until: (isDeleted) => isDeleted }), asAdminError)
   yield* audited(tenantId, "role-delete", name)

@@ -4,6 +4,7 @@
  */
 import type { InvalidField, MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { Definition, DefinitionKind, DefinitionQuota, DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
+import type { Precondition } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
@@ -97,9 +98,13 @@ export const unchanged = (kind: DefinitionQuota, name: string, revision: number)
 
 /**
  * Applies all steps or none, and answers with the revision of what it wrote once this node's image shows it. Fails with
- * `DefinitionChanged` if a condition does not hold.
+ * `DefinitionChanged` if a condition does not hold. `preconditions` name other parts of the metadata that the steps depend on.
  */
-export const change = (tenant: string, steps: ReadonlyArray<Step>): Effect.Effect<number, MetadataError, Controller> =>
+export const change = (
+  tenant: string,
+  steps: ReadonlyArray<Step>,
+  preconditions?: ReadonlyArray<Precondition>
+): Effect.Effect<number, MetadataError, Controller> =>
   Effect.gen(function* () {
     const writes: Array<DefinitionWrite> = []
     const quotas = new Map<string, DefinitionQuota>()
@@ -113,7 +118,7 @@ export const change = (tenant: string, steps: ReadonlyArray<Step>): Effect.Effec
       ifRevision === undefined ? [] : [{ kind: quota.kind, name, revision: ifRevision }]
     )
     const controller = yield* Controller
-    const fields = { tenant, writes, conditions, quotas: [...quotas.values()] }
+    const fields = { tenant, writes, conditions, quotas: [...quotas.values()], ...(preconditions && { preconditions }) }
     return (yield* controller.submit({ _tag: "ChangeDefinitions", ...(yield* stamp), ...fields })).version
   })
 
@@ -123,12 +128,18 @@ export const change = (tenant: string, steps: ReadonlyArray<Step>): Effect.Effec
  */
 export const update = <A, E, R>(
   tenant: string,
-  decide: (image: Image) => Effect.Effect<{ readonly steps: ReadonlyArray<Step>; readonly result: A }, E, R>
+  decide: (
+    image: Image
+  ) => Effect.Effect<
+    { readonly steps: ReadonlyArray<Step>; readonly result: A; readonly preconditions?: ReadonlyArray<Precondition> },
+    E,
+    R
+  >
 ): Effect.Effect<A, E | MetadataError, R | Controller | Metadata> =>
   Effect.flatMap(Metadata, (metadata) => {
     const attempt = Effect.gen(function* () {
-      const { result, steps } = yield* decide(metadata.image())
-      if (steps.length > 0) yield* change(tenant, steps)
+      const { preconditions, result, steps } = yield* decide(metadata.image())
+      if (steps.length > 0) yield* change(tenant, steps, preconditions)
       return result
     })
     return Effect.zipRight(metadata.sync, retryOnConflict(attempt))

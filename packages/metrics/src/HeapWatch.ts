@@ -24,7 +24,7 @@ export interface HeapWatchService {
 const fullShare = 0.8
 const clearShare = 0.7
 
-/** A watch that is told the result of each full collection. */
+/** The caller reports the result of each full collection with `collected`. */
 export const make = () => {
   const listeners = new Set<(use: HeapUse) => void>()
   let full: HeapUse | undefined

@@ -1,6 +1,8 @@
 /**
- * Effect's timeouts, but interruptible. In Effect 3.22, a fiber that waits in `Effect.timeout` ignores an interruption until the effect has
- * ended or the time is up. A stop, a lost race or a shorter timeout around it is then delayed by that much.
+ * Effect's timeouts, but reliably interruptible. In Effect 3.22, a fiber waits for a timeout uninterruptibly, and relies on the interruption
+ * reaching the fibers that it has forked. Within a concurrent `Effect.all` or `Effect.forEach`, those belong to the outer fiber instead. So
+ * if one part fails, the failure is reported only after the other parts' effects have ended or their time is up. Any function can be called
+ * in such a place, so the product uses these timeouts everywhere.
  *
  * The signatures and all other behaviour are Effect's. In particular, the effect has ended, with its finalizers, when the timeout returns.
  */
@@ -28,7 +30,11 @@ const within = <A, E, R, B, F>(
         })
         return restore(isInTime).pipe(
           Effect.ensuring(Fiber.interruptAll([timer, worker])),
-          Effect.flatMap((hasEnded): Effect.Effect<A | B, E | F> => (hasEnded ? Fiber.join(worker) : onTimeout()))
+          Effect.flatMap(
+            (hasEnded): Effect.Effect<A | B, E | F> =>
+              // The timer can also have been interrupted.
+              hasEnded ? Fiber.join(worker) : Effect.flatMap(Effect.flatten(Fiber.await(timer)), onTimeout)
+          )
         )
       })
     )

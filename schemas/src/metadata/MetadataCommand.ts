@@ -32,10 +32,11 @@ const name = Schema.String
 
 /**
  * A part of the metadata that a command was computed from, with its fingerprint at that time. The parts are one user, the accounts of one
- * name in all tenants, the ACL rules of one user, one tenant, and the whole dynamic configuration. Names that a part does not need are empty.
+ * name in all tenants, the ACL rules of one user, one role, the ACL rules of one role, one tenant,
+ * and the whole dynamic configuration. Names that a part does not need are empty.
  */
 export const Precondition = Schema.Struct({
-  part: Schema.Literal("user", "accounts", "user-rules", "tenant", "config"),
+  part: Schema.Literal("user", "accounts", "user-rules", "role", "role-rules", "tenant", "config"),
   tenant,
   name,
   fingerprint: Schema.String
@@ -169,7 +170,8 @@ export const PutAcl = command("PutAcl", {
    * The leader chooses the position: a new rule goes before or behind all others, and an existing rule stays where it is. Leaders before
    * 0.7.1 use `position`.
    */
-  placement: Schema.optional(Schema.Literal("first", "last"))
+  placement: Schema.optional(Schema.Literal("first", "last")),
+  preconditions
 })
 export const DeleteAcl = command("DeleteAcl", { tenant, id: Schema.String })
 /** Without `effect` the broker's configuration decides again. */
@@ -205,7 +207,8 @@ export const ChangeDefinitions = command("ChangeDefinitions", {
   tenant,
   writes: Schema.Array(DefinitionWrite),
   conditions: Schema.Array(DefinitionCondition),
-  quotas: Schema.Array(DefinitionQuota)
+  quotas: Schema.Array(DefinitionQuota),
+  preconditions
 })
 
 /** Value of a dynamic configuration key; what keys exist is the business of who reads them. */

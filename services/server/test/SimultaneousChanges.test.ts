@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
 import { api, parts, type RequestOptions } from "./adminHarness.js"
 
-/** `together` holds the commands of its requests back until every request has read the image and submitted one. */
+/** `atOnce` holds the commands of its requests back until every request has read the image and submitted one. */
 const start = Effect.gen(function* () {
   const shared = yield* Layer.build(parts(settingsWith({})))
   const controller = Context.get(shared, Controller)
@@ -28,14 +28,15 @@ const start = Effect.gen(function* () {
   )
   const send = (method: string, path: string, body?: unknown, headers: RequestOptions["headers"] = {}, at = 0) =>
     Effect.provide(api(path, { method, body, headers }), nodes[at % 2] as (typeof nodes)[number])
-  const together = (method: string, requests: ReadonlyArray<readonly [string, unknown, RequestOptions["headers"]?]>) =>
+  const atOnce = <A>(requests: ReadonlyArray<Effect.Effect<A>>) =>
     Effect.suspend(() => {
       missing = requests.length
       allSubmitted.unsafeClose()
-      const each = requests.map(([path, body, headers], at) => send(method, path, body, headers, at))
-      return Effect.all(each, { concurrency: "unbounded" })
+      return Effect.all(requests, { concurrency: "unbounded" })
     })
-  return { send, together }
+  const together = (method: string, requests: ReadonlyArray<readonly [string, unknown, RequestOptions["headers"]?]>) =>
+    atOnce(requests.map(([path, body, headers], at) => send(method, path, body, headers, at)))
+  return { atOnce, send, together }
 })
 
 const statuses = (answers: ReadonlyArray<{ readonly status: number }>) => answers.map(({ status }) => status).sort()
@@ -115,5 +116,18 @@ it.scopedLive("of two changes with the same If-Match, only one is made", () =>
       )
       expect(statuses(answers)).toEqual([200, 412])
     }
+  })
+)
+
+it.scopedLive("a role is not deleted while a rule for it is added", () =>
+  Effect.gen(function* () {
+    const { atOnce, send } = yield* start
+    yield* send("PUT", "/roles/ops", {})
+    const rule = { effect: "allow", action: "all", filter: "#", who: { role: "ops" } }
+    const answers = yield* atOnce([send("POST", "/acl/rules", rule), send("DELETE", "/roles/ops", undefined, {}, 1)])
+    expect([
+      [201, 409],
+      [204, 404]
+    ]).toContainEqual(statuses(answers))
   })
 )

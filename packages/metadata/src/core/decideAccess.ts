@@ -154,7 +154,7 @@ export const positionFor = (rules: ReadonlyArray<AclRule>, id: string | undefine
   rules.find((rule) => rule.id === id)?.position ??
   (placement === "first" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep)
 
-export const putAcl: DecideOne<"PutAcl"> = (image, { placement, ...given }) => {
+export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _, ...given }) => {
   const { tenant, id } = given
   const rules = aclRulesOf(image, tenant)
   const command = placement === undefined ? given : { ...given, position: positionFor(rules, id, placement) }

@@ -2,6 +2,7 @@
  * A command that was computed from the image names the parts that it read, so that it cannot undo a simultaneous change. The leader refuses
  * the command if one of them has changed, and `retryOnConflict` computes it again.
  */
+import { roles } from "@effectmq/schemas/metadata/Role"
 import { createHash } from "node:crypto"
 import { InvalidField } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand, Precondition } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -15,6 +16,8 @@ const readByPart: { readonly [P in Part]: (image: Image, tenant: string, name: s
   user: userOf,
   accounts: (image, _, name) => [...image.tenantsById.keys()].sort().flatMap((tenant) => userOf(image, tenant, name) ?? []),
   "user-rules": (image, tenant, name) => aclRulesOf(image, tenant).filter(({ who }) => who.user === name),
+  role: (image, tenant, name) => image.definitions.setOf(roles.kind, tenant).byName.get(name),
+  "role-rules": (image, tenant, name) => aclRulesOf(image, tenant).filter(({ who }) => who.role === name),
   tenant: (image, tenant) => image.tenantsById.get(tenant),
   config: (image) => Object.fromEntries(image.configByKey)
 }
@@ -42,6 +45,8 @@ export const sameUser = (tenant: string, name: string, known: User | undefined):
 
 export const sameAccounts = (image: Image, name: string) => unchanged(image, "accounts", "", name)
 export const sameUserRules = (image: Image, tenant: string, name: string) => unchanged(image, "user-rules", tenant, name)
+export const sameRole = (image: Image, tenant: string, name: string) => unchanged(image, "role", tenant, name)
+export const sameRoleRules = (image: Image, tenant: string, name: string) => unchanged(image, "role-rules", tenant, name)
 export const sameTenant = (image: Image, tenant: string) => unchanged(image, "tenant", tenant, "")
 export const sameConfig = (image: Image) => unchanged(image, "config", "", "")
 

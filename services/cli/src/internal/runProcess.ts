@@ -24,7 +24,7 @@ export const endings = {
   finite: { isStopSuccess: false, withoutReader: "continue" },
   /** Its output is the result of its work, and cannot be printed again. */
   producing: { isStopSuccess: false, withoutReader: "fail" },
-  /** It shows events for as long as somebody watches. */
+  /** It shows events until it is stopped or its reader goes away. */
   watching: { isStopSuccess: true, withoutReader: "succeed" },
   serving: { isStopSuccess: true, withoutReader: "fail" },
   /** It waits for its next run. */

@@ -63,7 +63,11 @@ export const namePattern = (source: string): Pattern | undefined => {
 const turnMsMax = 5
 
 /** The items whose names the expression finds. Clients have their turn in between, and an expression that gives up is refused. */
-const matching = <A>(items: ReadonlyArray<A>, nameOf: (item: A) => string, source: string): Effect.Effect<Array<A>, AdminError> =>
+export const matching = <A>(
+  items: ReadonlyArray<A>,
+  nameOf: (item: A) => string,
+  source: string
+): Effect.Effect<Array<A>, AdminError> =>
   Effect.gen(function* () {
     const pattern = namePattern(source)
     if (pattern === undefined) return yield* badRequest("the name is not a regular expression, or uses what is not supported")
