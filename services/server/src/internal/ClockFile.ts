@@ -12,6 +12,7 @@ import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import type { ClockState } from "@effectmq/schemas/time/AgreedClock"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import { Disk, type DiskService, readFully, readWhole, replaceWhole } from "@effectmq/storage/Disk"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -102,7 +103,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms> =
           stopSettings()
           release()
           return saving
-        }).pipe(Effect.interruptible, Effect.timeoutOption(lastSaveMsMax))
+        }).pipe(Effect.interruptible, Timeouts.timeoutOption(lastSaveMsMax))
       )
       yield* repeatOnTicks(checkMs, () => save(false))
       yield* (yield* Alarms).watch({ name: "clock-wrong", check: () => clock.problem() })
