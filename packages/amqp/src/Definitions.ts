@@ -32,8 +32,18 @@ export interface DefinitionsService {
   readonly catchUp?: Effect.Effect<void>
   /** Whether other nodes may have changed the definitions without this node's knowledge. */
   isCutOff?(): boolean
-  /** Answers when the changes are durable, and `onChange` has told them. */
-  submit(tenant: string, changes: ReadonlyArray<DefinitionChange>): Effect.Effect<void, DefinitionsError>
+  /** The definition that is stored under the name of this one, with its id. */
+  find?(tenant: string, definition: Definition): Definition | undefined
+  /**
+   * Answers when the changes are durable, and `onChange` has told them.
+   *
+   * @param expected the exchanges and queues that the changes are meant for. If one of them has been deleted or replaced, nothing changes.
+   */
+  submit(
+    tenant: string,
+    changes: ReadonlyArray<DefinitionChange>,
+    expected?: ReadonlyArray<Definition>
+  ): Effect.Effect<void, DefinitionsError>
   /** Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that. */
   onChange(listener: (tenant: string, changes: ReadonlyArray<DefinitionChange>, wasTenantDeleted?: boolean) => void): () => void
 }

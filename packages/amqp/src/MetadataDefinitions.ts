@@ -10,9 +10,9 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { isCutOff } from "@effectmq/metadata/catchUp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { bindersSince } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -34,12 +34,12 @@ const tableOfText = (text: string): FieldTable =>
 export const toStored = (definition: Definition, withBinders = true): AmqpDefinition => {
   switch (definition.kind) {
     case "exchange": {
-      const { arguments: given, autoDelete, internal, name, type } = definition.exchange
-      return { kind: "exchange", name, type, autoDelete, internal, arguments: tableText(given) }
+      const { arguments: given, autoDelete, id, internal, name, type } = definition.exchange
+      return { kind: "exchange", name, type, autoDelete, internal, arguments: tableText(given), ...(id && { id }) }
     }
     case "queue": {
-      const { arguments: given, autoDelete, name, placement } = definition.queue
-      return { kind: "queue", name, autoDelete, arguments: tableText(given), ...(placement && { placement }) }
+      const { arguments: given, autoDelete, id, name, placement } = definition.queue
+      return { kind: "queue", name, autoDelete, arguments: tableText(given), ...(placement && { placement }), ...(id && { id }) }
     }
     case "binding": {
       const { arguments: given, binders, ...binding } = definition.binding
@@ -80,9 +80,6 @@ const order: ReadonlyArray<AmqpDefinition["kind"]> = ["operator-policy", "policy
 
 const inOrder = (stored: Iterable<AmqpDefinition>): ReadonlyArray<AmqpDefinition> =>
   [...stored].sort((left, right) => order.indexOf(left.kind) - order.indexOf(right.kind))
-
-/** Another one means that the queue was deleted and declared again. */
-const idOf = (stored: AmqpDefinition) => (stored.kind === "queue" ? stored.placement?.id : undefined)
 
 const tenantOfKey = (key: string): string => key.slice(0, key.indexOf("/"))
 
@@ -159,15 +156,20 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
     defaultQueueType: (tenant) => metadata.image().tenantsById.get(tenant)?.defaultQueueType,
     catchUp: Effect.ignore(metadata.sync),
     isCutOff: () => isCutOff(metadata),
-    submit: (tenant, changes) =>
+    find: (tenant, definition) => {
+      const stored = metadata.image().amqpByKey.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
+      return stored && fromStored(stored)
+    },
+    submit: (tenant, changes, objects = []) =>
       Effect.gen(function* () {
+        const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))
         const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)
         const puts = changes.filter(({ change }) => change === "put")
         const put = puts.map(({ definition }) => toStored(definition, withBinders))
         const portions = portionsOf(deletedKeysOf(changes, equalBindings(metadata.image(), tenant, changes)))
         const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>) =>
           Effect.flatMap(stamp, (stamped) =>
-            controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put: putNow, deleted: deletedNow })
+            controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put: putNow, deleted: deletedNow, expected })
           )
         const [last = [], second] = [portions.next().value, portions.next().value]
         for (let latch = deleting.get(tenant); latch !== undefined; latch = deleting.get(tenant)) yield* latch.await
@@ -200,7 +202,9 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         add("deleted", amqp.removed)
         add(
           "deleted",
-          [...amqp.changed].flatMap(([key, { after, before }]) => (idOf(after) === idOf(before) ? [] : [[key, before] as const]))
+          [...amqp.changed].flatMap(([key, { after, before }]) =>
+            amqpIdOf(after) === amqpIdOf(before) ? [] : [[key, before] as const]
+          )
         )
         add("put", amqp.added)
         add(

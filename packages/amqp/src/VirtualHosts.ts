@@ -179,7 +179,7 @@ export class VirtualHosts {
     host.isRestoring = true
     return Effect.forEach(
       this.parts.definitions.of(tenant) ?? [],
-      (definition) => Effect.async<void>((resume) => host.apply({ change: "put", definition }, () => resume(Effect.void))),
+      (definition) => Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void))),
       { discard: true }
     )
   }
@@ -241,7 +241,7 @@ export class VirtualHosts {
       },
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
-      keep: (changes, kept) => {
+      keep: (changes, kept, expected) => {
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []
         )
@@ -250,7 +250,7 @@ export class VirtualHosts {
           kept(error)
         }
         const submit = Effect.andThen(Effect.forEach(changes, prepare, { discard: true }), () =>
-          definitions.submit(tenant, changes)
+          definitions.submit(tenant, changes, expected)
         )
         run(
           Effect.match(actingAs(callingActor(), submit), {
@@ -259,6 +259,7 @@ export class VirtualHosts {
           })
         )
       },
+      find: definitions.find && ((definition) => definitions.find?.(tenant, definition)),
       endQueue: (queue, done) => {
         const { done: ended, ready } = queue.remove()
         const told = Effect.catchAllCause(ended, (cause) => Effect.logError(`queue ${queue.name} cannot be removed`, cause))

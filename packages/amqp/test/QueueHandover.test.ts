@@ -38,6 +38,21 @@ it("keeps a queue's later messages behind those that it failed to store, and let
   expect(failing.numbers()).toEqual([1, 2, 3, 4])
 })
 
+it("does not give a message that a deleted queue failed to store to the next queue of its name", () => {
+  const { time } = new QueueWorld()
+  const [deleted, successor] = [queueOf("q"), queueOf("q")]
+  const outcomes: Array<boolean> = []
+  const handover = new QueueHandover(
+    time,
+    () => successor.queue,
+    () => false
+  )
+  handover.deliver({ bodySize: 1 } as AmqpMessage, [deleted.queue], { settled: (_, isAccepted) => outcomes.push(isAccepted) })
+  deleted.given.shift()?.settle(false)
+  time.advance(1000)
+  expect([successor.numbers(), outcomes]).toEqual([[], [true]])
+})
+
 /** Delivers 20 messages to all the queues, and lets no tick end. */
 const deliverInOneTick = (queues: ReadonlyArray<Queue>, uptimeMs = () => 0): void => {
   const time = { nowMs: () => 0, uptimeMs, afterTick: () => {}, after: () => () => {} }

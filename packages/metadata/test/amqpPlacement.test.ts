@@ -21,14 +21,31 @@ it("a queue stays where it was first put, until it is deleted", () =>
     expect(yield* after(placed(2))).toEqual(placed(2))
     expect(yield* after(placed(3))).toEqual(placed(2))
     expect(yield* after(queue)).toEqual(placed(2))
-    expect(yield* after(queue, ["queue/jobs"])).toEqual(queue)
-    expect(yield* after(placed(3))).toEqual(queue)
+    const unplaced = { ...queue, id: metadata.image().version + 2 }
+    expect(yield* after(queue, ["queue/jobs"])).toEqual(unplaced)
+    expect(yield* after(placed(3))).toEqual(unplaced)
   }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
 
 it("only a placed queue is written in a form that 0.5 does not know", () => {
   const events = [queue, placed(2)].map((definition) => ({ _tag: "AmqpPut", tenant, definition }))
   expect(events.map(formOf)).toEqual([1, 3])
 })
+
+it.each([
+  ["0.7.0", 1],
+  ["0.7.1", 4]
+])("beside a node of release %s, a new queue is written in form %i", (version, form) =>
+  Effect.gen(function* () {
+    const [metadata, controller] = [yield* Metadata, yield* Controller]
+    for (const nodeId of [2, 3]) {
+      const node = { nodeId, name: `node-${nodeId}`, addresses: [], roles: ["broker"] } as const
+      yield* controller.submit(command("RegisterNode", { ...node, version: nodeId === 2 ? "0.7.1" : version }))
+    }
+    yield* controller.submit(command("ChangeAmqp", { tenant, put: [queue], deleted: [] }))
+    const event = { _tag: "AmqpPut", tenant, definition: metadata.image().amqpByKey.get(`${tenant}/queue/jobs`) }
+    expect(formOf(event)).toBe(form)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise)
+)
 
 it("a stream is deleted together with the topic that was created for it, and with no other", () =>
   Effect.gen(function* () {

@@ -18,13 +18,17 @@ export type Binder = typeof Binder.Type
 
 const kind = <Kind extends string>(name: Kind) => Schema.Literal(name)
 
+/** The sequence of the event that created the exchange or queue. It is absent before release 0.7.1, and for a queue with a placement. */
+const id = Schema.optional(Schema.Int)
+
 export const AmqpExchange = Schema.Struct({
   kind: kind("exchange"),
   name: Schema.String,
   type: Schema.String,
   autoDelete: Schema.Boolean,
   internal: Schema.Boolean,
-  arguments: Schema.String
+  arguments: Schema.String,
+  id
 })
 export const AmqpQueue = Schema.Struct({
   kind: kind("queue"),
@@ -32,7 +36,8 @@ export const AmqpQueue = Schema.Struct({
   autoDelete: Schema.Boolean,
   arguments: Schema.String,
   /** Its shard group, and an id that no other queue has. Absent: it is in the group of its virtual host. */
-  placement: Schema.optional(Schema.Struct({ group: Schema.Int, id: Schema.String }))
+  placement: Schema.optional(Schema.Struct({ group: Schema.Int, id: Schema.String })),
+  id
 })
 export const AmqpBinding = Schema.Struct({
   kind: kind("binding"),
@@ -57,6 +62,12 @@ export const AmqpOperatorPolicy = Schema.Struct({ kind: kind("operator-policy"),
 
 export const AmqpDefinition = Schema.Union(AmqpExchange, AmqpQueue, AmqpBinding, AmqpPolicy, AmqpOperatorPolicy)
 export type AmqpDefinition = typeof AmqpDefinition.Type
+
+/** Distinguishes an exchange or queue from every other one of its name. It is empty for an object that has no id. */
+export const amqpIdOf = (object: object | undefined): string => {
+  const { id, placement } = (object ?? {}) as Pick<typeof AmqpQueue.Type, "id" | "placement">
+  return placement?.id ?? String(id ?? "")
+}
 
 /** What names it within its tenant. */
 export const amqpDefinitionKey = (definition: AmqpDefinition): string => {

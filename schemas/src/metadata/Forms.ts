@@ -78,12 +78,15 @@ interface AmqpLike {
   readonly kind: string
   readonly binders?: unknown
   readonly placement?: unknown
+  readonly id?: unknown
 }
 /** The release that first stored who made a binding. */
 export const bindersSince = "0.6.0"
-const amqpReleases = ["0.3.0", "0.4.0", bindersSince]
-const amqpForm = ({ binders, kind, placement }: AmqpLike): number =>
-  (binders ?? placement) !== undefined ? 3 : kind === "operator-policy" ? 2 : 1
+/** The release that first gave every durable exchange and queue an id. */
+export const amqpIdsSince = "0.7.1"
+const amqpReleases = ["0.3.0", "0.4.0", bindersSince, amqpIdsSince]
+const amqpForm = ({ binders, id, kind, placement }: AmqpLike): number =>
+  id !== undefined ? 4 : (binders ?? placement) !== undefined ? 3 : kind === "operator-policy" ? 2 : 1
 const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definition }) => amqpForm(definition))
 const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)

@@ -196,7 +196,12 @@ export const DeleteBan = command("DeleteBan", { tenant, kind: BanKind, value: Sc
 export const ChangeAmqp = command("ChangeAmqp", {
   tenant,
   put: Schema.Array(AmqpDefinition),
-  deleted: Schema.Array(Schema.String)
+  deleted: Schema.Array(Schema.String),
+  /**
+   * The exchanges and queues that the change is meant for, each with its `amqpIdOf`. If one of them has been deleted or replaced, the command
+   * changes nothing. Leaders before 0.7.1 ignore this field.
+   */
+  expected: Schema.optional(Schema.Array(Schema.Struct({ key: Schema.String, id: Schema.String })))
 })
 
 /** Sets `values` and removes the keys `removed`; the others stay. */

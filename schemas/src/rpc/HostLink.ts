@@ -26,14 +26,19 @@ export type SentQueue = typeof SentQueue.Type
 const HostReply = kind("reply", { group: SentNumber })
 export type HostReply = typeof HostReply.Type
 
+/** The id of an exchange or queue as the mirror knows it. The call does not act on another object of that name. Releases before 0.7.1 omit it. */
+const SeenId = Schema.optional(Schema.String)
+/** The two ends of a binding. */
+const endIds = { sourceId: SeenId, destinationId: SeenId }
+
 /** Each with a `call` gets one `answer`, once all mirrors have what it changed. */
 export const FromMirror = orLaterKinds(
   Schema.Union(
     HostReply,
     kind("hello", { tenant: Schema.String }),
-    kind("put", { call, definition: SentDefinition, owner: Schema.optional(Schema.Number) }),
-    kind("unbind", { call, definition: SentDefinition }),
-    kind("delete-exchange", { call, name: Schema.String, ifUnused: Schema.Boolean }),
+    kind("put", { call, definition: SentDefinition, owner: Schema.optional(Schema.Number), ...endIds }),
+    kind("unbind", { call, definition: SentDefinition, ...endIds }),
+    kind("delete-exchange", { call, name: Schema.String, id: SeenId, ifUnused: Schema.Boolean }),
     kind("delete-queue", { call, name: Schema.String, id: Schema.String }),
     /** With its message. */
     kind("delay", {

@@ -96,7 +96,7 @@ const queueDetailsIn = (host: VirtualHost) =>
 
 const exchangeDetailsIn = (host: VirtualHost) => {
   const applied = appliedIn(host)
-  return ({ declaration }: Exchange): AmqpExchangeDetails => ({
+  return ({ declaration: { id: _, ...declaration } }: Exchange): AmqpExchangeDetails => ({
     ...declaration,
     arguments: tableToJson(declaration.arguments),
     ...applied(declaration)

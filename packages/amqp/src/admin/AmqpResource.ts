@@ -144,7 +144,12 @@ const listExchanges = Effect.gen(function* () {
   const exchanges = yield* namesOf(topology.exchangesByName.values(), ({ declaration }) => declaration.name, wished)
   return ok(
     exchanges
-      .map(({ declaration }): AmqpExchangeSummary => ({ ...declaration, arguments: tableToJson(declaration.arguments) }))
+      .map(
+        ({ declaration: { id: _, ...declaration } }): AmqpExchangeSummary => ({
+          ...declaration,
+          arguments: tableToJson(declaration.arguments)
+        })
+      )
       .sort(byName)
   )
 })
@@ -164,11 +169,11 @@ const deleteExchange = Effect.gen(function* () {
   const name = yield* pathPart("name")
   const { ifUnused = false, tenant } = yield* query(DeleteExchangeQuery)
   const vhost = yield* hostOf(yield* knownTenant(tenant))
-  yield* attempt(() => vhost.exchangeNamed(name))
+  const exchange = yield* attempt(() => vhost.exchangeNamed(name))
   if (name.startsWith("amq.")) return yield* Effect.fail(notFound(`${name} always exists`))
   yield* checkAsClient((client) => checkExchangeDelete(client, name))
   yield* checkMayDiscard(tenant, "exchange", name)
-  yield* asked((done) => vhost.deleteExchange(name, ifUnused, done))
+  yield* asked((done) => (exchange.isDeleted ? done(undefined) : vhost.deleteExchange(name, ifUnused, done)))
   yield* audited(tenant, "amqp-exchange-delete", name)
   return done
 })

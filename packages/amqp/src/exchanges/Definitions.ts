@@ -14,6 +14,8 @@ export interface QueueDefinition {
   readonly arguments: FieldTable
   /** Absent: it is in the shard group of its virtual host. */
   readonly placement?: QueuePlacement | undefined
+  /** The metadata give it to a durable queue that has no placement. */
+  readonly id?: number | undefined
 }
 
 /** Arguments for the objects whose names match; one counts per object: of the highest priority. */

@@ -23,6 +23,16 @@ export const checkSameQueue = (host: string, known: QueueDefinition, asked: Queu
   for (const name of comparedArguments) checkArgument(name, what, asked.arguments, known.arguments)
 }
 
+/** Only classic queues can be exclusive. */
+export const checkExclusive = (queue: QueueDefinition): void => {
+  const type = typeOf(queue)
+  if (type === "classic") return
+  throw new AmqpError(
+    "preconditionFailed",
+    `invalid property 'exclusive-owner' for queue '${queue.name}' of queue type ${String(type)}`
+  )
+}
+
 /** Definitions files often name the type `classic`, and clients seldom do. */
 export const typeOf = (queue: QueueDefinition) => queue.arguments.get("x-queue-type")?.value ?? "classic"
 

@@ -1,6 +1,7 @@
 /**
  * One exchange: what it was declared as, its bindings, and the routes it has found already.
  */
+import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "./Binding.js"
@@ -23,6 +24,8 @@ export interface ExchangeDeclaration {
   /** Only exchanges publish to it. */
   readonly internal: boolean
   readonly arguments: FieldTable
+  /** The metadata give a durable exchange a positive id, and the virtual host gives a transient one a negative id. */
+  readonly id?: number | undefined
 }
 
 /** Where one message goes. */
@@ -84,6 +87,8 @@ export const checkExchange = (declaration: ExchangeDeclaration): void => {
 const routesMax = 10_000
 
 export class Exchange {
+  /** Set when it leaves the topology. A later exchange of its name is another object. */
+  isDeleted = false
   readonly matcher: Matcher
   readonly bindingsByKey = new Map<string, Binding>()
   readonly isDelayed: boolean
@@ -97,6 +102,10 @@ export class Exchange {
   ) {
     this.matcher = matcherOf(declaration, random)
     this.isDelayed = declaration.type === delayedType
+  }
+
+  get id(): string {
+    return amqpIdOf(this.declaration)
   }
 
   get name(): string {

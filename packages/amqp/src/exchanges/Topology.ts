@@ -13,12 +13,23 @@ import type { Field, FieldTable } from "../codec/FieldTable.js"
 import type { Suspensions } from "../internal/Binders.js"
 import { checkLimit, limits } from "../internal/limits.js"
 
+/** The handle of one queue. A later queue of its name has another handle, so code that waits keeps the handle instead of the name. */
 export interface HostedQueue {
+  readonly id: string
+  /** Set when it leaves the topology. */
+  isDeleted: boolean
   readonly definition: QueueDefinition
   readonly queue: Queue
   /** The connection that has an exclusive queue; undefined: it is for all. */
   readonly owner: object | undefined
 }
+
+/** Whether its definition is stored. An exclusive queue does not outlive its connection. */
+export const isKept = ({ definition, owner }: HostedQueue): boolean => definition.durable && owner === undefined
+
+/** Whether the queue deletes itself when it is unused. */
+export const mayEnd = ({ definition, queue }: HostedQueue): boolean =>
+  definition.autoDelete || queue.settings.expiresMs !== undefined
 
 /** What `amq.*` a virtual host is born with. */
 const bornExchanges: ReadonlyArray<readonly [name: string, type: string]> = [
@@ -74,6 +85,23 @@ export class Topology implements Routes {
 
   queue(name: string): Queue | undefined {
     return this.queuesByName.get(name)?.queue
+  }
+
+  /** The handle of the queue, unless that has been deleted. */
+  handleOf(queue: Queue): HostedQueue | undefined {
+    const hosted = this.queuesByName.get(queue.name)
+    return hosted?.queue === queue ? hosted : undefined
+  }
+
+  destinationOf({ destination, destinationKind }: Binding): HostedQueue | Exchange | undefined {
+    return (destinationKind === "queue" ? this.queuesByName : this.exchangesByName).get(destination)
+  }
+
+  /** Whether both its ends outlive a restart. */
+  isDurable(binding: Binding): boolean {
+    const end = this.destinationOf(binding)
+    if (end === undefined || this.exchange(binding.source)?.declaration.durable !== true) return false
+    return end instanceof Exchange ? end.declaration.durable : isKept(end)
   }
 
   isSuspended(binding: Binding): boolean {
@@ -140,6 +168,7 @@ export class Topology implements Routes {
     const gone = [...exchange.bindingsByKey.values(), ...this.bindingsTo("exchange", name)]
     for (const binding of gone) this.unbind(binding)
     this.exchangesByName.delete(name)
+    exchange.isDeleted = true
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
     this.announce({ change: "deleted", definition: { kind: "exchange", exchange: exchange.declaration } })
@@ -151,6 +180,7 @@ export class Topology implements Routes {
     const hosted = this.queuesByName.get(name)
     if (hosted === undefined) return []
     this.queuesByName.delete(name)
+    hosted.isDeleted = true
     this.argumentBytes -= argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
     const owned = owner && this.queuesByOwner.get(owner)

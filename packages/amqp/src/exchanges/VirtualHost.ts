@@ -4,69 +4,26 @@
  * Durable things are kept first and then there: `HostPorts.keep` answers when a restart would know them. The others are there at once.
  * Whoever asks is answered by a callback, perhaps before the call returns. Callers have checked rights.
  */
+import { randomUUID } from "node:crypto"
+import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
-import type { BinderCatchUp } from "../internal/BinderCatchUp.js"
+import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
+import { guarded } from "../internal/guarded.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
 import { Deletions } from "./Deletions.js"
-import { checkSameExchange, checkSameQueue, typeOf } from "./Equivalence.js"
+import { checkExclusive, checkSameExchange, checkSameQueue, typeOf } from "./Equivalence.js"
 import { checkExchange, type Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { type Route, sharedExchange } from "./Route.js"
-import { Router, type RouterPorts } from "./Router.js"
-import { type HostedQueue, Topology } from "./Topology.js"
+import { Router } from "./Router.js"
+import { type HostedQueue, isKept, mayEnd, Topology } from "./Topology.js"
+import type { Done, HostPorts, TopicsLoad } from "./HostPorts.js"
 import type { HostPeers } from "./HostPeers.js"
 
-export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
-
-/** Of the tenant's log, bound topics and delayed messages. */
-export interface TopicsLoad {
-  /** Messages given to them so far. */
-  readonly givenCount: number
-  /** Whether publishers should wait: messages come faster than they are stored. */
-  isCongested(): boolean
-  /** A bound topic that is behind and was given a message since the last call. */
-  takeCongested?(): { isCongested?(): boolean } | undefined
-}
-
-export interface HostPorts extends RouterPorts {
-  readonly random: () => number
-  /** Makes or opens a queue. @throws AmqpError where its arguments make no sense */
-  readonly openQueue: (
-    definition: QueueDefinition,
-    policy: Policy | undefined,
-    host: QueueHost,
-    done: (queue: Queue | undefined) => void
-  ) => void
-  /** How a queue behaves under a policy. */
-  readonly settingsOf: (definition: QueueDefinition, policy: Policy | undefined) => QueueDeclaration["settings"]
-  /** Whether there may be such a queue, beside what its arguments say. @throws AmqpError */
-  readonly checkQueue?: (definition: QueueDefinition) => void
-  readonly foreignTopic?: (queue: string) => ForeignTopic | undefined
-  readonly defaultQueueType?: () => string | undefined
-  /** Keeps durable definitions, or forgets them. */
-  readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done) => void
-  /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
-  readonly endQueue: (queue: Queue, done: () => void) => number
-  readonly topicsLoad?: TopicsLoad | undefined
-  /** Takes dead letters through the pipeline to the router. */
-  readonly deadLetter?: QueueHost["deadLetter"] | undefined
-  readonly rewritten?: (topic: string) => string | undefined
-  /** Calls back when other nodes go by the bindings of `amq.topic` too. */
-  readonly whenRouted?: ((callback: () => void) => void) | undefined
-  /** Whether that client may still bind to `amq.topic` with the key. Absent: all may. */
-  readonly mayBind?: ((binder: Binder, routingKey: string) => boolean) | undefined
-  readonly binders?: BinderCatchUp | undefined
-  /** A binding has stopped routing, because `mayBind` refuses all its binders. */
-  readonly onSuspended?: ((binding: Binding) => void) | undefined
-  /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
-  readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
-  /** A binding of `amq.topic` has come or gone. */
-  readonly changed: (binding: Binding, change: 1 | -1) => void
-}
+export type { Done, HostPorts, TopicsLoad }
 
 export class VirtualHost implements QueueHost {
   readonly topology: Topology
@@ -79,7 +36,7 @@ export class VirtualHost implements QueueHost {
   private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
   private readonly unbound = new Set<string>()
-  private readonly deletions = new Deletions()
+  protected readonly deletions: Deletions
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
 
@@ -90,6 +47,7 @@ export class VirtualHost implements QueueHost {
   ) {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended))
     this.router = new Router(this.topology, ports)
+    this.deletions = new Deletions(this.topology, ports.keep)
   }
 
   get topicsLoad(): TopicsLoad | undefined {
@@ -148,36 +106,46 @@ export class VirtualHost implements QueueHost {
   }
 
   declareExchange(declaration: ExchangeDeclaration, done: Done): void {
+    const again = () => this.declareExchange(declaration, done)
+    if (this.deletions.defers("exchange", declaration.name, done, again)) return
     const known = this.topology.exchange(declaration.name)
-    if (this.deletions.defers(known, done, () => this.declareExchange(declaration, done))) return
     if (known !== undefined) {
-      checkSameExchange(this.name, known.declaration, declaration)
-      done(undefined)
-      return
+      // The exchange survives if any of its queues does, so it is enough to ask one of them at a time.
+      const [binding] = known.declaration.autoDelete ? known.bindingsByKey.values() : []
+      const bound = binding?.destinationKind === "queue" ? this.topology.queuesByName.get(binding.destination) : undefined
+      return this.unlessEnding(bound, done, again, () => {
+        if (known.isDeleted || this.deletions.isPending("exchange", known.name)) return again()
+        checkSameExchange(this.name, known.declaration, declaration)
+        done(undefined)
+      })
     }
     checkExchange(declaration)
     this.topology.checkRoom("exchange", declaration.arguments, declaration.durable)
-    this.change({ change: "put", definition: { kind: "exchange", exchange: declaration } }, declaration.durable, done)
+    if (!declaration.durable) return this.put({ kind: "exchange", exchange: { ...declaration, id: -this.epoch } }, done)
+    const definition = { kind: "exchange", exchange: declaration } as const
+    this.ports.keep([{ change: "put", definition }], (error) => (error ? done(error) : this.applyStored(definition, done)))
   }
 
   /** What is not there is deleted already. */
   deleteExchange(name: string, ifUnused: boolean, done: Done): void {
     const exchange = this.topology.exchange(name)
-    if (exchange === undefined) {
-      done(undefined)
-      return
-    }
-    if (this.deletions.defers(exchange, done, () => this.deleteExchange(name, ifUnused, done))) return
-    if (ifUnused && exchange.bindingsByKey.size > 0) {
+    if (exchange === undefined) done(undefined)
+    else this.endExchange(exchange, ifUnused, done)
+  }
+
+  private endExchange(exchange: Exchange, ifUnused: boolean, done: Done): void {
+    const { declaration, name } = exchange
+    if (exchange.isDeleted) return done(undefined)
+    if (this.deletions.defers("exchange", name, done, () => this.endExchange(exchange, ifUnused, done))) return
+    if (ifUnused && this.deletions.isUsed(exchange)) {
       throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
     }
-    const { declaration } = exchange
-    const bindings = [...exchange.bindingsByKey.values(), ...this.topology.bindingsTo("exchange", name)]
-    this.deletions.begin(exchange)
-    this.changeAll(deletionOf({ kind: "exchange", exchange: declaration }, bindings), declaration.durable, (error) => {
-      this.deletions.end(exchange)
+    const stored: Done = (error) => {
+      if (error === undefined && !exchange.isDeleted) this.leave(this.topology.removeExchange(name))
       done(error)
-    })
+    }
+    if (declaration.durable) this.deletions.store(exchange, stored)
+    else stored(undefined)
   }
 
   /** An equal binding may be stored with its arguments in another order or width, and so under another key. */
@@ -186,45 +154,66 @@ export class VirtualHost implements QueueHost {
   }
 
   bind(given: Binding, done: Done): void {
+    this.bindEnds(given, this.exchangeNamed(given.source), this.topology.destinationOf(given), done)
+  }
+
+  /** The caller's rights were checked for these two objects, so a request that has to wait never binds their successors. */
+  private bindEnds(given: Binding, from: Exchange, to: HostedQueue | Exchange | undefined, done: Done): void {
     const { destination, destinationKind, source } = given
-    const targets = destinationKind === "queue" ? this.topology.queuesByName : this.topology.exchangesByName
-    const again = (): void => {
-      if (targets.has(destination)) this.bind(given, done)
-      else done(new AmqpError("notFound", `no ${destinationKind} '${destination}' in vhost '${this.name}'`))
+    const missing = () => {
+      const what = from.isDeleted ? `exchange '${source}'` : `${destinationKind} '${destination}'`
+      return new AmqpError("notFound", `no ${what} in vhost '${this.name}'`)
     }
-    if ([this.topology.exchange(source), targets.get(destination)].some((end) => this.deletions.defers(end, done, again))) return
+    if (from.isDeleted || to === undefined || to.isDeleted) throw missing()
+    const again = () => this.bindEnds(given, from, to, done)
+    if (this.deletions.defers("exchange", source, done, again)) return
+    if (this.deletions.defers(destinationKind, destination, done, again)) return
     const known = this.asKnown(given)
     const binding = known === given ? given : boundAgain(known, given)
-    this.exchangeNamed(binding.source).matcher.check(binding)
-    if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.isDurable(binding))
+    from.matcher.check(binding)
+    if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.topology.isDurable(binding))
     const { binders, whenRouted } = this.ports
     binders?.note(binding)
     const isShared = binding.source === sharedExchange && whenRouted !== undefined
     // The binder waits for the replay, or it could pile up replays without end.
-    const isReplayed = destinationKind === "exchange" && this.exchangeNamed(source).matcher.recent !== undefined
+    const isReplayed = destinationKind === "exchange" && from.matcher.recent !== undefined
     const bound: Done = (error) => {
       if (isShared) whenRouted(() => done(error))
       else if (isReplayed) this.router.whenReplayed(() => done(error))
       else done(error)
     }
-    this.change({ change: "put", definition: { kind: "binding", binding } }, this.isDurable(binding), bound)
+    const definition = { kind: "binding", binding } as const
+    if (!this.topology.isDurable(binding)) return this.put(definition, bound)
+    this.deletions.storeBinding("put", binding, (error) => {
+      if (error !== undefined) bound(error)
+      else if (from.isDeleted || to.isDeleted) bound(missing())
+      else if (this.stored(definition) === undefined) bound(undefined)
+      else this.put(definition, bound)
+    })
   }
 
   unbind(given: Binding, done: Done): void {
     const binding = this.asKnown(given)
-    this.change({ change: "deleted", definition: { kind: "binding", binding } }, this.isDurable(binding), done)
+    const change = { change: "deleted", definition: { kind: "binding", binding } } as const
+    if (!this.topology.isDurable(binding)) return this.apply(change, done)
+    const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
+    this.deletions.storeBinding("deleted", binding, (error) => {
+      const isOutdated = ends.some((end) => end?.isDeleted) || this.ports.find?.(change.definition) !== undefined
+      if (error !== undefined || isOutdated) done(error)
+      else this.apply(change, done)
+    })
   }
 
   /** Makes the policy or replaces it. */
   putPolicy(policy: Policy, done: Done): void {
     checkPolicy(policy)
-    this.change({ change: "put", definition: { kind: "policy", policy } }, true, done)
+    this.changePolicy("put", policy, done)
   }
 
   deletePolicy(name: string, done: Done, isOperator = false): void {
     const policy = this.policies.find((one) => isSamePolicy(one, { name, isOperator }))
     if (policy === undefined) done(undefined)
-    else this.change({ change: "deleted", definition: { kind: "policy", policy } }, true, done)
+    else this.changePolicy("deleted", policy, done)
   }
 
   /** The topic that the queue would use though it was not made for it. */
@@ -245,54 +234,59 @@ export class VirtualHost implements QueueHost {
   /** `owner`: the connection that wants it for itself. */
   declareQueue(definition: QueueDefinition, owner: object | undefined, connection: object, done: Done<HostedQueue>): void {
     const { name } = definition
+    const again = () => this.declareQueue(definition, owner, connection, done)
+    if (this.deletions.defers("queue", name, done, again)) return
+    if (this.openingByName.get(name)?.push(() => guarded(done, again)) !== undefined) return
     const known = this.topology.queuesByName.get(name)
-    if (this.deletions.defers(known, done, () => this.declareQueue(definition, owner, connection, done))) return
     if (known !== undefined) {
-      if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
-        throw this.locked(name)
-      }
-      checkSameQueue(this.name, known.definition, definition)
-      known.queue.touch()
-      done(undefined, known)
-      return
+      if (known.owner === undefined || known.owner === connection) known.queue.touch()
+      return this.unlessEnding(known, done, again, () => {
+        if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
+          throw this.locked(name)
+        }
+        checkSameQueue(this.name, known.definition, definition)
+        done(undefined, known)
+      })
     }
     this.ports.settingsOf(definition, undefined)
     if (owner !== undefined) checkExclusive(definition)
     this.ports.checkQueue?.(definition)
     this.topology.checkRoom("queue", definition.arguments, definition.durable && owner === undefined)
-    if (!definition.durable || owner !== undefined) {
-      this.openQueue(definition, owner, done)
-      return
-    }
+    if (!definition.durable || owner !== undefined) return this.openQueue(definition, owner, done)
     this.ports.keep([{ change: "put", definition: { kind: "queue", queue: definition } }], (error) => {
+      const stored = this.stored({ kind: "queue", queue: definition })
       if (error !== undefined) done(error)
-      else this.openQueue(definition, undefined, done)
+      else if (stored?.kind !== "queue" || this.deletions.isPending("queue", name)) guarded(done, again)
+      else this.openQueue(stored.queue, undefined, done)
     })
+  }
+
+  /**
+   * A queue that is unused decides to end in its next turn, perhaps on another node. This waits for that decision,
+   * and calls `ended` if the queue has ended or is being deleted, and `stays` otherwise.
+   */
+  private unlessEnding(hosted: HostedQueue | undefined, failed: Done<never>, ended: () => void, stays: () => void): void {
+    if (hosted === undefined || !mayEnd(hosted) || hosted.queue.whenCurrent === undefined) return stays()
+    const decided = () => {
+      if (!this.deletions.defers("queue", hosted.definition.name, failed, ended)) (hosted.isDeleted ? ended : stays)()
+    }
+    hosted.queue.whenCurrent(() => guarded(failed, decided))
   }
 
   /** Answers how many messages were ready. A durable queue stays as it is where its deletion cannot be stored. */
   deleteQueue(hosted: HostedQueue, done: Done<number>): void {
-    const { definition } = hosted
-    const isThere = () => this.topology.queuesByName.get(definition.name) === hosted
-    if (this.deletions.defers(hosted, done, () => this.deleteQueue(hosted, done))) return
-    if (!isThere()) done(undefined, 0)
-    else if (!isKept(hosted)) this.endQueue(hosted, done)
-    else {
-      this.deletions.begin(hosted)
-      this.endedByQueue.set(hosted, done)
-      this.ports.keep(this.deletionOfQueue(hosted), (error) => {
-        this.endedByQueue.delete(hosted)
-        // Mostly `apply` has ended it by now, and answers.
-        const isOpen = isThere()
-        if (isOpen && error === undefined) this.endQueue(hosted, done)
-        this.deletions.end(hosted)
-        if (isOpen && error !== undefined) done(error)
-      })
-    }
-  }
-
-  private deletionOfQueue({ definition }: HostedQueue): ReadonlyArray<DefinitionChange> {
-    return deletionOf({ kind: "queue", queue: definition }, this.topology.bindingsTo("queue", definition.name))
+    const { name } = hosted.definition
+    if (this.deletions.defers("queue", name, done, () => this.deleteQueue(hosted, done))) return
+    if (hosted.isDeleted) return done(undefined, 0)
+    if (!isKept(hosted)) return this.endQueue(hosted, done)
+    this.endedByQueue.set(hosted, done)
+    this.deletions.store(hosted, (error) => {
+      this.endedByQueue.delete(hosted)
+      // Usually `apply` has ended the queue by now, and has answered.
+      if (hosted.isDeleted) return
+      if (error === undefined) this.endQueue(hosted, done)
+      else done(error)
+    })
   }
 
   private endQueue(hosted: HostedQueue, done = this.endedByQueue.get(hosted)): void {
@@ -306,12 +300,26 @@ export class VirtualHost implements QueueHost {
   }
 
   /** Takes a change that is kept already, or need not be: at the start, from another node, or from this one. */
-  apply({ change, definition }: DefinitionChange, done: Done = () => {}): void {
-    if (change === "put") this.put(definition, done)
+  apply(given: DefinitionChange, done: Done = () => {}): void {
+    const { change, definition } = given
+    const opening = definition.kind === "queue" ? this.openingByName.get(definition.queue.name) : undefined
+    if (opening !== undefined) opening.push(() => this.apply(given, done))
+    else if (change === "put") this.put(definition, done)
     else {
       this.remove(definition)
       done(undefined)
     }
+  }
+
+  /** Takes a definition that was stored some time ago. An exchange or queue may have been deleted or replaced since. */
+  applyStored(given: Definition, done: Done): void {
+    const definition = given.kind === "exchange" || given.kind === "queue" ? this.stored(given) : given
+    if (definition === undefined) done(undefined)
+    else this.apply({ change: "put", definition }, done)
+  }
+
+  private stored(definition: Definition): Definition | undefined {
+    return this.ports.find === undefined ? definition : this.ports.find(definition)
   }
 
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
@@ -321,26 +329,15 @@ export class VirtualHost implements QueueHost {
 
   /** It goes at once: its messages are not wanted any more, and no consumer may join it meanwhile. */
   ended(queue: Queue): void {
-    const hosted = this.topology.queuesByName.get(queue.name)
-    if (hosted?.queue !== queue) return
-    const deletion = this.deletionOfQueue(hosted)
-    const isBeingDeleted = this.endedByQueue.has(hosted)
-    this.endQueue(hosted)
-    if (isKept(hosted) && !isBeingDeleted) this.ports.keep(deletion, () => {})
+    const hosted = this.topology.handleOf(queue)
+    if (hosted === undefined) return
+    if (isKept(hosted) && !this.deletions.isPending("queue", queue.name)) this.deletions.store(hosted, () => {})
+    if (!hosted.isDeleted) this.endQueue(hosted)
   }
 
-  private change(change: DefinitionChange, isDurable: boolean, done: Done): void {
-    this.changeAll([change], isDurable, done)
-  }
-
-  /** Keeps them where they are durable, then makes them so. */
-  private changeAll(changes: ReadonlyArray<DefinitionChange>, isDurable: boolean, done: Done): void {
-    const apply = (): void => {
-      let open = changes.length
-      for (const change of changes) this.apply(change, () => --open === 0 && done(undefined))
-    }
-    if (isDurable) this.ports.keep(changes, (error) => (error === undefined ? apply() : done(error)))
-    else apply()
+  private changePolicy(change: DefinitionChange["change"], policy: Policy, done: Done): void {
+    const given = { change, definition: { kind: "policy", policy } } as const
+    this.ports.keep([given], (error) => (error === undefined ? this.apply(given, done) : done(error)))
   }
 
   private put(definition: Definition, done: Done): void {
@@ -377,13 +374,16 @@ export class VirtualHost implements QueueHost {
 
   private remove(definition: Definition): void {
     switch (definition.kind) {
-      case "exchange":
-        this.leave(this.topology.removeExchange(definition.exchange.name))
+      case "exchange": {
+        const { name } = definition.exchange
+        if (this.topology.exchange(name)?.id === amqpIdOf(definition.exchange)) this.leave(this.topology.removeExchange(name))
         break
+      }
       case "queue": {
         const hosted = this.topology.queuesByName.get(definition.queue.name)
-        // One that lives in memory only may have the name of one that was kept.
-        if (hosted !== undefined && isKept(hosted)) this.endQueue(hosted)
+        // A transient queue may have the name of a stored one that has no id.
+        if (hosted !== undefined && isKept(hosted) && amqpIdOf(hosted.definition) === amqpIdOf(definition.queue))
+          this.endQueue(hosted)
         break
       }
       case "binding":
@@ -421,8 +421,8 @@ export class VirtualHost implements QueueHost {
     if (isWalking) return
     for (const name of unbound) {
       const exchange = this.topology.exchange(name)
-      if (exchange?.declaration.autoDelete === true && exchange.bindingsByKey.size === 0)
-        this.deleteExchange(name, false, () => {})
+      if (exchange?.declaration.autoDelete === true && !this.deletions.isUsed(exchange))
+        this.endExchange(exchange, true, () => {})
       unbound.delete(name)
     }
   }
@@ -430,22 +430,15 @@ export class VirtualHost implements QueueHost {
   private openQueue(definition: QueueDefinition, owner: object | undefined, done: Done<HostedQueue>): void {
     const { name } = definition
     const known = this.topology.queuesByName.get(name)
-    if (known !== undefined) {
-      done(undefined, known)
-      return
-    }
-    const waiting = this.openingByName.get(name)
-    if (waiting !== undefined) {
-      waiting.push(done)
-      return
-    }
+    if (known !== undefined) return done(undefined, known)
+    if (this.openingByName.get(name)?.push(() => this.openQueue(definition, owner, done)) !== undefined) return
     const answered = [done]
     this.openingByName.set(name, answered)
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.
     const opened = owner === undefined ? definition : { ...definition, durable: false }
     this.ports.openQueue(opened, policyFor(this.policies, definition), this, (queue) => {
       this.openingByName.delete(name)
-      const hosted = queue && { definition, queue, owner }
+      const hosted = queue && { id: amqpIdOf(definition) || randomUUID(), isDeleted: false, definition, queue, owner }
       if (hosted !== undefined) this.topology.addQueue(hosted)
       const error = hosted === undefined ? new AmqpError("internalError", `queue '${name}' cannot be opened`) : undefined
       for (const answer of answered) answer(error, hosted)
@@ -465,13 +458,6 @@ export class VirtualHost implements QueueHost {
     exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
   }
 
-  private isDurable({ source, destination, destinationKind }: Binding): boolean {
-    if (this.topology.exchange(source)?.declaration.durable !== true) return false
-    if (destinationKind === "exchange") return this.topology.exchange(destination)?.declaration.durable === true
-    const hosted = this.topology.queuesByName.get(destination)
-    return hosted !== undefined && isKept(hosted)
-  }
-
   private locked(name: string): AmqpError {
     return new AmqpError(
       "resourceLocked",
@@ -480,20 +466,3 @@ export class VirtualHost implements QueueHost {
     )
   }
 }
-
-const isKept = ({ definition, owner }: HostedQueue): boolean => definition.durable && owner === undefined
-
-const checkExclusive = ({ arguments: given, name }: QueueDefinition): void => {
-  const type = given.get("x-queue-type")?.value ?? "classic"
-  if (type === "classic") return
-  throw new AmqpError(
-    "preconditionFailed",
-    `invalid property 'exclusive-owner' for queue '${name}' of queue type ${String(type)}`
-  )
-}
-
-/** An object goes with its bindings. */
-const deletionOf = (definition: Definition, bindings: ReadonlyArray<Binding>): ReadonlyArray<DefinitionChange> => [
-  { change: "deleted", definition },
-  ...bindings.map((binding) => ({ change: "deleted", definition: { kind: "binding", binding } }) as const)
-]

@@ -89,8 +89,9 @@ export class QueueHandover {
     if (this.isStopped()) return
     this.failedNames.clear()
     for (const [handover, index] of this.failed.splice(0).sort(([a], [b]) => a.number - b.number)) {
-      const queue = this.queueNamed((handover.queues[index] as Queue).name)
-      if (queue === undefined) handover.settled(index, true)
+      const queue = handover.queues[index] as Queue
+      // The message was not routed to a later queue of the same name.
+      if (this.queueNamed(queue.name) !== queue) handover.settled(index, true)
       else this.give(queue, handover, index)
     }
   }

@@ -2,11 +2,12 @@
  * The command that changes a virtual host: what is put and what is deleted happens together, so that a queue goes with its bindings.
  */
 import { UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
-import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { amqpIdsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { nameKey } from "./Image.js"
+import { isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
-import { type DecideOne, done, refuse } from "./Outcome.js"
+import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { shareReached } from "./TenantShare.js"
 import { invalid } from "./validate.js"
 import { topicMadeFor } from "./withStreams.js"
@@ -20,15 +21,18 @@ const wrongText = (definition: AmqpDefinition) => {
   return undefined
 }
 
-/** A queue that two nodes declare at once stays where the first has put it. */
-const placedAs = (known: AmqpDefinition | undefined, definition: AmqpDefinition): AmqpDefinition => {
-  if (known?.kind !== "queue" || definition.kind !== "queue") return definition
-  const { placement: _, ...unplaced } = definition
-  return known.placement === undefined ? unplaced : { ...unplaced, placement: known.placement }
+/** Gives a new exchange or queue its id. One that two nodes declare at once keeps the id and the placement of the first declaration. */
+const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefined, newId: number | undefined): AmqpDefinition => {
+  if (definition.kind === "exchange") return defined({ ...definition, id: known?.kind === "exchange" ? known.id : newId })
+  if (definition.kind !== "queue") return definition
+  if (known?.kind === "queue") return defined({ ...definition, id: known.id, placement: known.placement })
+  return defined({ ...definition, id: definition.placement === undefined ? newId : undefined })
 }
 
-export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenant }) => {
+export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, expected = [], put, tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
+  if (expected.some(({ id, key }) => amqpIdOf(image.amqpByKey.get(nameKey(tenant, key))) !== id)) return done()
+  const hasIds = isEveryNodeAtLeast(image, amqpIdsSince)
   const events: Array<MetadataEvent> = []
   let own = 0
   for (const key of new Set(deleted)) {
@@ -47,7 +51,8 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, put, tenan
     const known = image.amqpByKey.get(nameKey(tenant, key))
     const isDeleted = deleted.includes(key)
     if (known === undefined || isDeleted) own++
-    events.push({ _tag: "AmqpPut", tenant, definition: isDeleted ? definition : placedAs(known, definition) })
+    const newId = hasIds ? image.version + events.length + 1 : undefined
+    events.push({ _tag: "AmqpPut", tenant, definition: identified(definition, isDeleted ? undefined : known, newId) })
   }
   // A tenant that is over its share, because others have grown, may still change and delete what it has.
   if (own <= 0) return done(...events)

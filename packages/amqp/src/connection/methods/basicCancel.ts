@@ -8,5 +8,9 @@ export const basicCancel: Handler<"basic.cancel"> = (channel, { consumerTag, now
     consumer.subscription?.cancel()
   }
   if (consumerTag === channel.replyTag && channel.replyName !== undefined) channel.stopReplies()
-  if (!nowait) channel.send("basic.cancel-ok", { consumerTag })
+  const answer = () => nowait || channel.send("basic.cancel-ok", { consumerTag })
+  const hosted = consumer && channel.host.topology.handleOf(consumer.queue)
+  // The client's next declaration, on any node, must not overtake the cancel that ends an auto-delete queue.
+  if (hosted?.definition.autoDelete === true) channel.whenCurrent(hosted.queue, "basic.cancel", answer)
+  else answer()
 }

@@ -3,9 +3,7 @@
  *
  * Invariant: a change is answered when every mirror has it or is dropped. So who publishes after bind-ok, on whatever node, reaches the queue.
  */
-import { randomUUID } from "node:crypto"
 import { Gathering } from "@effectmq/queues/Gathering"
-import type { Queue } from "@effectmq/queues/Queue"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import type { AmqpMessage } from "../../AmqpMessage.js"
@@ -22,7 +20,6 @@ import { canSpread } from "./canSpread.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { deleteStreamTopic, recordLeftover } from "./Leftovers.js"
 import { PlacingHost, type PlacingPorts } from "./PlacingHost.js"
-import { guarded } from "./sentDefinitions.js"
 
 export interface Mirror {
   changed(change: DefinitionChange, hosted?: HostedQueue): void
@@ -65,7 +62,6 @@ const openingElsewhere =
 
 export class HomeHost extends PlacingHost {
   readonly mirrorsByGroup = new Map<number, Mirror>()
-  private readonly idsByQueue = new WeakMap<Queue, string>()
   override readonly peers: HostPeers = {
     group: () => (canSpread(this.group.metadata.image()) ? this.group.groupId : undefined),
     replyTo: (group) => {
@@ -97,10 +93,8 @@ export class HomeHost extends PlacingHost {
   }
 
   /** Where mirrors find the queue. */
-  placementOf({ definition, queue }: HostedQueue): QueuePlacement {
+  placementOf({ definition, id, queue }: HostedQueue): QueuePlacement {
     if (definition.placement !== undefined) return definition.placement
-    const id = this.idsByQueue.get(queue) ?? randomUUID()
-    this.idsByQueue.set(queue, id)
     this.group.server.offer(id, queue)
     return { group: this.group.groupId, id }
   }
@@ -148,13 +142,7 @@ export class HomeHost extends PlacingHost {
       hosted?.queue instanceof RemoteQueue && hosted.queue.isRefused
         ? done(new AmqpError("internalError", `queue '${definition.name}' cannot be opened`))
         : done(error, hosted)
-    const declare = () => super.declareQueue(definition, owner, connection, this.mirrored(declared))
-    const known = this.topology.queuesByName.get(definition.name)
-    const mayEnd = known?.definition.autoDelete === true || known?.queue.settings.expiresMs !== undefined
-    if (!mayEnd || !(known?.queue instanceof RemoteQueue)) return declare()
-    // The news that it has ended may be on its way.
-    known.queue.touch()
-    known.queue.whenCurrent(() => guarded(done, declare))
+    super.declareQueue(definition, owner, connection, this.mirrored(declared))
   }
 
   override deleteQueue(hosted: HostedQueue, done: Done<number>): void {
@@ -162,8 +150,7 @@ export class HomeHost extends PlacingHost {
   }
 
   private tell(change: DefinitionChange, hosted?: HostedQueue): void {
-    const id = hosted && change.change === "deleted" ? this.idsByQueue.get(hosted.queue) : undefined
-    if (id !== undefined) this.group.server.withdraw(id)
+    if (hosted?.isDeleted === true) this.group.server.withdraw(hosted.id)
     for (const mirror of this.mirrorsByGroup.values()) mirror.changed(change, hosted)
   }
 

@@ -36,10 +36,16 @@ export interface MirrorPorts {
 /** Owns the exclusive queues of other nodes' connections. */
 const stranger = {}
 
+/** A declaration that waits for the home's answer. It succeeds even if another client deletes the declared queue before the answer arrives. */
+interface Declaration {
+  readonly name: string
+  deleted?: HostedQueue | undefined
+}
+
 export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   private wire: Wire<FromMirror, FromHome> | undefined
   private readonly calls = new Map<number, Done>()
-  private readonly idsByQueue = new WeakMap<Queue, string>()
+  private readonly declarations = new Set<Declaration>()
   private readonly numbersByOwner = new Map<object, number>()
   private readonly ownersByNumber = new Map<number, object>()
   private lastNumber = 0
@@ -67,7 +73,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
 
   uses(queue: Queue): boolean {
-    return this.topology.queue(queue.name) === queue
+    return this.topology.handleOf(queue) !== undefined
   }
 
   close(reason: string): void {
@@ -79,34 +85,38 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
 
   override deleteExchange(name: string, ifUnused: boolean, done: Done): void {
-    this.call({ is: "delete-exchange", name, ifUnused }, done)
+    this.call({ is: "delete-exchange", name, id: this.topology.exchange(name)?.id, ifUnused }, done)
   }
 
   override bind(binding: Binding, done: Done): void {
-    this.call({ is: "put", definition: toSent({ kind: "binding", binding }) }, done)
+    this.call({ is: "put", ...this.sentBinding(binding) }, done)
   }
 
   override unbind(binding: Binding, done: Done): void {
-    this.call({ is: "unbind", definition: toSent({ kind: "binding", binding }) }, done)
+    this.call({ is: "unbind", ...this.sentBinding(binding) }, done)
   }
 
   override declareQueue(queue: QueueDefinition, owner: object | undefined, _: object, done: Done<HostedQueue>): void {
     const { name } = queue
-    const declare = () =>
+    const declare = (): void => {
+      const declaration: Declaration = { name }
+      this.declarations.add(declaration)
       this.call({ is: "put", definition: toSent({ kind: "queue", queue }), owner: owner && this.numberOf(owner) }, (error) => {
-        const hosted = this.topology.queuesByName.get(name)
+        this.declarations.delete(declaration)
+        const hosted = this.topology.queuesByName.get(name) ?? declaration.deleted
         if (error !== undefined || hosted !== undefined) done(error, hosted)
         else done(new AmqpError("notFound", `no queue '${name}' in vhost '${this.name}'`))
       })
+    }
     const known = this.topology.queuesByName.get(name)
     // The cancel of its last consumer must not be overtaken.
     if (known?.definition.autoDelete === true && known.queue.whenCurrent !== undefined) known.queue.whenCurrent(declare)
     else declare()
   }
 
-  override deleteQueue({ definition, queue }: HostedQueue, done: Done<number>): void {
+  override deleteQueue({ definition, id, queue }: HostedQueue, done: Done<number>): void {
     const { ready } = queue.counts()
-    this.call({ is: "delete-queue", name: definition.name, id: this.idsByQueue.get(queue) ?? "" }, (error) => done(error, ready))
+    this.call({ is: "delete-queue", name: definition.name, id }, (error) => done(error, ready))
   }
 
   override release(connection: object): void {
@@ -167,9 +177,11 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   private removed(definition: Definition): void {
     const { topology } = this
     if (definition.kind === "queue") {
-      const queue = topology.queue(definition.queue.name)
-      topology.removeQueue(definition.queue.name)
-      if (queue instanceof RemoteQueue) queue.close("deleted")
+      const { name } = definition.queue
+      const hosted = topology.queuesByName.get(name)
+      topology.removeQueue(name)
+      for (const declaration of this.declarations) if (declaration.name === name) declaration.deleted = hosted
+      if (hosted?.queue instanceof RemoteQueue) hosted.queue.close("deleted")
     } else if (definition.kind === "binding") topology.unbind(definition.binding)
     else if (definition.kind === "exchange") topology.removeExchange(definition.exchange.name)
     else this.apply({ change: "deleted", definition })
@@ -187,8 +199,13 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
       )
     }
     const queue = group.server.queue(sent.id) ?? remote()
-    this.idsByQueue.set(queue, sent.id)
-    return { definition, queue, owner: sent.owner === undefined ? undefined : (this.ownersByNumber.get(sent.owner) ?? stranger) }
+    const owner = sent.owner === undefined ? undefined : (this.ownersByNumber.get(sent.owner) ?? stranger)
+    return { id: sent.id, isDeleted: false, definition, queue, owner }
+  }
+
+  private sentBinding(binding: Binding) {
+    const [source, destination] = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
+    return { definition: toSent({ kind: "binding", binding }), sourceId: source?.id, destinationId: destination?.id }
   }
 
   private numberOf(owner: object): number {

@@ -16,7 +16,8 @@ import type { HostedQueue } from "../../exchanges/Topology.js"
 import type { Done, VirtualHost } from "../../exchanges/VirtualHost.js"
 import type { HomeHost, Mirror } from "./HomeHost.js"
 import { MirrorClient } from "./PlacingHost.js"
-import { fromSent, guarded, toSent, toSentError } from "./sentDefinitions.js"
+import { guarded } from "../guarded.js"
+import { fromSent, toSent, toSentError } from "./sentDefinitions.js"
 
 export interface MirrorSessionPorts {
   readonly time: Time
@@ -30,6 +31,10 @@ export interface MirrorSessionPorts {
 const applyMsMax = 10_000
 /** How long a new mirror waits for its group's queues to open. */
 const openMsMax = 2000
+
+/** Whether the object that the mirror has seen is no longer the one that has its name. */
+const isGone = (current: { readonly id: string } | undefined, seenId: string | undefined): boolean =>
+  seenId !== undefined && current?.id !== seenId
 
 export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   readonly wire: Wire<FromHome, FromMirror>
@@ -161,10 +166,12 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   private act(host: HomeHost, call: MirrorCall, message: AmqpMessage | undefined, done: Done<unknown>): void {
-    if (call.is === "delete-exchange") return host.deleteExchange(call.name, call.ifUnused, done)
+    const { topology } = host
+    if (call.is === "delete-exchange")
+      return isGone(topology.exchange(call.name), call.id) ? done(undefined) : host.deleteExchange(call.name, call.ifUnused, done)
     if (call.is === "delete-queue") {
-      const hosted = host.topology.queuesByName.get(call.name)
-      return hosted !== undefined && host.placementOf(hosted).id === call.id ? host.deleteQueue(hosted, done) : done(undefined)
+      const hosted = topology.queuesByName.get(call.name)
+      return hosted === undefined || isGone(hosted, call.id) ? done(undefined) : host.deleteQueue(hosted, done)
     }
     if (call.is === "delay") {
       const settled = (_: number, accepted: boolean) =>
@@ -172,8 +179,14 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
       return host.delay(call.exchange, message as AmqpMessage, call.delayMs, { settled }, 0, call.deniedKeys, call.actor)
     }
     const definition = fromSent(call.definition)
-    if (definition.kind === "binding") host[call.is === "put" ? "bind" : "unbind"](definition.binding, done)
-    else if (definition.kind === "exchange") host.declareExchange(definition.exchange, done)
+    if (definition.kind === "binding") {
+      const { binding } = definition
+      const gone = isGone(topology.exchange(binding.source), call.sourceId)
+        ? `exchange '${binding.source}'`
+        : isGone(topology.destinationOf(binding), call.destinationId) && `${binding.destinationKind} '${binding.destination}'`
+      if (gone === false) host[call.is === "put" ? "bind" : "unbind"](binding, done)
+      else done(call.is === "put" ? new AmqpError("notFound", `no ${gone} in vhost '${host.name}'`) : undefined)
+    } else if (definition.kind === "exchange") host.declareExchange(definition.exchange, done)
     else if (definition.kind === "queue" && call.is === "put") this.declareQueue(host, definition.queue, call.owner, done)
     else done(new AmqpError("notImplemented", "a mirror changes no policy"))
   }

@@ -11,7 +11,7 @@ import type { HostedQueue } from "../../exchanges/Topology.js"
 import { type Done, type HostPorts, VirtualHost } from "../../exchanges/VirtualHost.js"
 import { canSpread } from "./canSpread.js"
 import { type Choice, type PlacerPorts, QueuePlacer } from "./QueuePlacer.js"
-import { guarded } from "./sentDefinitions.js"
+import { guarded } from "../guarded.js"
 
 export interface PlacingPorts extends PlacerPorts {
   readonly run: (effect: Effect.Effect<void>) => void
@@ -57,9 +57,13 @@ export class PlacingHost extends VirtualHost {
     done: Done<HostedQueue>
   ): void {
     const { name } = definition
-    const isSettled = this.placed.has(definition) || this.topology.queuesByName.has(name)
-    if (isSettled || !canSpread(this.placing.metadata.image())) return super.declareQueue(definition, owner, connection, done)
+    // A placed declaration is repeated if its queue was deleted before the answer. That queue has used up the id.
+    if (this.placed.has(definition))
+      return super.declareQueue(this.place(definition, definition.placement?.group), owner, connection, done)
+    if (this.topology.queuesByName.has(name) || !canSpread(this.placing.metadata.image()))
+      return super.declareQueue(definition, owner, connection, done)
     const again = () => guarded(done, () => this.declareQueue(definition, owner, connection, done))
+    if (this.deletions.defers("queue", name, done, again)) return
     if (this.waitingByName.get(name)?.push(again) !== undefined) return
     this.ports.settingsOf(definition, undefined)
     this.ports.checkQueue?.(definition)
@@ -72,13 +76,16 @@ export class PlacingHost extends VirtualHost {
     this.waitingByName.set(name, waiting)
     const isKept = definition.durable && owner === undefined
     const choice = this.placer.choose(definition, isKept, connection instanceof MirrorClient ? connection.group : undefined)
-    const declare = (group: number | undefined): void => {
-      const placed = { ...definition, placement: group === undefined ? undefined : { group, id: randomUUID() } }
-      this.placed.add(placed)
-      guarded(finish, () => super.declareQueue(placed, owner, connection, finish))
-    }
+    const declare = (group: number | undefined): void =>
+      guarded(finish, () => super.declareQueue(this.place(definition, group), owner, connection, finish))
     const prepared = Effect.flatMap(choice, (chosen) => (isKept ? this.prepare(name, chosen) : Effect.succeed(chosen.group)))
     this.placing.run(Effect.match(prepared, { onFailure: finish, onSuccess: declare }))
+  }
+
+  private place(definition: QueueDefinition, group: number | undefined): QueueDefinition {
+    const placed = { ...definition, placement: group === undefined ? undefined : { group, id: randomUUID() } }
+    this.placed.add(placed)
+    return placed
   }
 
   /** Answers the queue's group, once that has set aside what an earlier queue of the name has left. */

@@ -24,13 +24,3 @@ export const toSentError = ({ codeName, message }: AmqpError) => ({
 
 export const fromSentError = ({ code, text }: { readonly code: string; readonly text: string }): AmqpError =>
   new AmqpError(code as ReplyCodeName, text)
-
-/** Runs what may throw at a time when nobody would catch it. */
-export const guarded = (failed: (error: AmqpError) => void, act: () => void): void => {
-  try {
-    act()
-  } catch (error) {
-    if (!(error instanceof AmqpError)) throw error
-    failed(error)
-  }
-}

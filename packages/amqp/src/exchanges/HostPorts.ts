@@ -1,0 +1,59 @@
+/**
+ * The services that a virtual host needs from its node.
+ */
+import type { AmqpError } from "../codec/ReplyCode.js"
+import type { BinderCatchUp } from "../internal/BinderCatchUp.js"
+import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
+import type { Binder, Binding } from "./Binding.js"
+import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
+import type { RouterPorts } from "./Router.js"
+
+export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
+
+/** Of the tenant's log, bound topics and delayed messages. */
+export interface TopicsLoad {
+  /** Messages given to them so far. */
+  readonly givenCount: number
+  /** Whether publishers should wait: messages come faster than they are stored. */
+  isCongested(): boolean
+  /** A bound topic that is behind and was given a message since the last call. */
+  takeCongested?(): { isCongested?(): boolean } | undefined
+}
+
+export interface HostPorts extends RouterPorts {
+  readonly random: () => number
+  /** Makes or opens a queue. @throws AmqpError where its arguments make no sense */
+  readonly openQueue: (
+    definition: QueueDefinition,
+    policy: Policy | undefined,
+    host: QueueHost,
+    done: (queue: Queue | undefined) => void
+  ) => void
+  /** How a queue behaves under a policy. */
+  readonly settingsOf: (definition: QueueDefinition, policy: Policy | undefined) => QueueDeclaration["settings"]
+  /** Whether there may be such a queue, beside what its arguments say. @throws AmqpError */
+  readonly checkQueue?: (definition: QueueDefinition) => void
+  readonly foreignTopic?: (queue: string) => ForeignTopic | undefined
+  readonly defaultQueueType?: () => string | undefined
+  /** Keeps durable definitions, or forgets them, as `DefinitionsService.submit` does. */
+  readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done, expected?: ReadonlyArray<Definition>) => void
+  /** As `DefinitionsService.find`. */
+  readonly find?: ((definition: Definition) => Definition | undefined) | undefined
+  /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
+  readonly endQueue: (queue: Queue, done: () => void) => number
+  readonly topicsLoad?: TopicsLoad | undefined
+  /** Takes dead letters through the pipeline to the router. */
+  readonly deadLetter?: QueueHost["deadLetter"] | undefined
+  readonly rewritten?: (topic: string) => string | undefined
+  /** Calls back when other nodes go by the bindings of `amq.topic` too. */
+  readonly whenRouted?: ((callback: () => void) => void) | undefined
+  /** Whether that client may still bind to `amq.topic` with the key. Absent: all may. */
+  readonly mayBind?: ((binder: Binder, routingKey: string) => boolean) | undefined
+  readonly binders?: BinderCatchUp | undefined
+  /** A binding has stopped routing, because `mayBind` refuses all its binders. */
+  readonly onSuspended?: ((binding: Binding) => void) | undefined
+  /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
+  readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
+  /** A binding of `amq.topic` has come or gone. */
+  readonly changed: (binding: Binding, change: 1 | -1) => void
+}

@@ -1,0 +1,198 @@
+/**
+ * Deletions that race with declarations and bindings of the same name. The test decides when each write reaches the metadata.
+ */
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { expect, it, onTestFinished } from "vitest"
+import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
+import { definitionKey, Definitions, DefinitionsError, type DefinitionsService } from "../src/Definitions.js"
+import type { QueueDefinition } from "../src/exchanges/Definitions.js"
+import type { HostedQueue } from "../src/exchanges/Topology.js"
+import type { Done } from "../src/exchanges/VirtualHost.js"
+import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
+import { MemoryBudget } from "../src/queue/MemoryBudget.js"
+import { MessageQueue } from "../src/queue/MessageQueue.js"
+import { declarationOf } from "../src/queue/QueueArguments.js"
+import { noStorage } from "../src/queue/QueueStorage.js"
+import { WritePressure } from "../src/queue/WritePressure.js"
+import { VirtualHosts } from "../src/VirtualHosts.js"
+import { plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+const jobs: QueueDefinition = { name: "jobs", durable: true, autoDelete: true, arguments: emptyTable }
+const events = { name: "events", type: "fanout", durable: true, autoDelete: true, internal: false, arguments: emptyTable }
+const binding = {
+  source: "events",
+  destination: "jobs",
+  destinationKind: "queue",
+  routingKey: "",
+  arguments: emptyTable
+} as const
+
+const outcomeOf = <A>(begin: (done: Done<A>) => void) =>
+  new Promise<A>((resolve, reject) => begin((error, value) => (error === undefined ? resolve(value as A) : reject(error))))
+
+const start = async () => {
+  const runtime = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory()))
+  onTestFinished(() => runtime.dispose())
+  const definitions = await runtime.runPromise(Definitions)
+  const { time, turns } = new QueueWorld()
+  let intercept: DefinitionsService["submit"] | undefined
+  const hosts = new VirtualHosts({
+    definitions: { ...definitions, submit: (...given) => (intercept ?? definitions.submit)(...given) },
+    defaultTenant: "default",
+    run: (effect) => void Effect.runFork(effect),
+    random: () => 0,
+    topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
+    queues: {
+      pressure: new WritePressure(),
+      declaration: (definition) => declarationOf(definition),
+      open: (_, declaration, host) =>
+        Effect.promise(async () => new MessageQueue(declaration, host, turns, new MemoryBudget(), noStorage))
+    }
+  })
+  definitions.onChange((...change) => hosts.changed(...change))
+  const host = await Effect.runPromise(hosts.open("default"))
+  const declare = (definition = jobs, owner?: object) =>
+    outcomeOf<HostedQueue>((done) => {
+      host.declareQueue(definition, owner, owner ?? {}, done)
+      time.endTick()
+    })
+  return {
+    host,
+    time,
+    declare,
+    declareExchange: () =>
+      outcomeOf<void>((done) => {
+        host.declareExchange(events, done)
+        time.endTick()
+      }),
+    bind: () => outcomeOf<void>((done) => host.bind(binding, done)),
+    stored: () => definitions.of("default")?.map((definition) => definitionKey(definition).split("/")[0]),
+    /** Holds the next write back. With `timesOut` its caller gets an error at once, and the write can still arrive. */
+    holdNextWrite: (timesOut = false) =>
+      new Promise<() => Promise<void>>((held) => {
+        intercept = (...given) =>
+          Effect.async((resume) => {
+            intercept = undefined
+            held(() => Effect.runPromise(definitions.submit(...given)).then(() => resume(Effect.void)))
+            if (timesOut) resume(Effect.fail(new DefinitionsError({ message: "no answer in time" })))
+          })
+      })
+  }
+}
+
+const useOnce = ({ queue }: HostedQueue) => queue.consume(new TestConsumer(), plainConsume)?.cancel()
+
+it.each([true, false])("a declaration in the tick of the last cancel makes a new queue (durable: %s)", async (durable) => {
+  const { declare, host } = await start()
+  const first = await declare({ ...jobs, durable })
+  useOnce(first)
+  const second = await declare({ ...jobs, durable })
+  expect([first.isDeleted, second.isDeleted, host.queueNamed("jobs", undefined)]).toEqual([true, false, second])
+  expect(second.id).not.toBe(first.id)
+})
+
+it.each([
+  ["auto-delete", jobs],
+  ["x-expires", { ...jobs, autoDelete: false, arguments: tableOf({ "x-expires": long(1000) }) }]
+])("a declaration waits for the stored deletion of a queue that has ended by %s", async (_, definition) => {
+  const { declare, holdNextWrite, stored, time } = await start()
+  useOnce(await declare(definition))
+  const held = holdNextWrite()
+  time.endTick()
+  time.advance(1000)
+  time.endTick()
+  const arrive = await held
+  const declared = declare(definition)
+  await arrive()
+  expect([(await declared).isDeleted, stored()]).toEqual([false, ["queue"]])
+})
+
+it("a deletion that timed out is repeated by the next declaration, and does nothing when it arrives late", async () => {
+  const { declare, holdNextWrite, host, stored, time } = await start()
+  const bind = (routingKey: string) =>
+    outcomeOf<void>((done) => host.bind({ ...binding, source: "amq.direct", routingKey }, done))
+  const first = await declare()
+  await Promise.all([bind("old"), bind("both")])
+  const held = holdNextWrite(true)
+  useOnce(first)
+  time.endTick()
+  const arrive = await held
+  await new Promise(setImmediate)
+  const second = await declare()
+  await bind("both")
+  await arrive()
+  expect([second.isDeleted, stored(), host.topology.bindingCount]).toEqual([false, ["queue", "binding"], 1])
+})
+
+it.each(["exchange.delete", "queue.unbind"])("a late %s does not change the successor of its exchange", async (method) => {
+  const { bind, declare, declareExchange, holdNextWrite, host, stored } = await start()
+  await Promise.all([declare(), declareExchange()])
+  await bind()
+  const remove = () => outcomeOf<void>((done) => host.deleteExchange("events", false, done))
+  const held = holdNextWrite(true)
+  const failed = method === "exchange.delete" ? remove() : outcomeOf<void>((done) => host.unbind(binding, done))
+  await expect(failed).rejects.toThrow("no answer in time")
+  await remove()
+  await declareExchange()
+  await bind()
+  await (await held)()
+  expect([stored(), host.topology.bindingCount]).toEqual([["exchange", "queue", "binding"], 1])
+})
+
+it.each(["before", "after"])("a binding that is stored %s the deletion of its queue is not inherited", async (order) => {
+  const { bind, declare, declareExchange, holdNextWrite, stored, time } = await start()
+  const [first] = await Promise.all([declare(), declareExchange()])
+  const heldBinding = holdNextWrite()
+  const refused = expect(bind()).rejects.toThrow("no queue 'jobs'")
+  const writes = [await heldBinding]
+  const heldDeletion = holdNextWrite()
+  useOnce(first)
+  time.endTick()
+  writes.push(await heldDeletion)
+  for (const arrive of order === "before" ? writes : writes.reverse()) await arrive()
+  await Promise.all([refused, declare()])
+  expect(stored()).toEqual(["exchange", "queue"])
+})
+
+it("an auto-delete exchange that is declared after the last cancel of its last queue exists", async () => {
+  const { bind, declare, declareExchange, host, stored } = await start()
+  const [first] = await Promise.all([declare(), declareExchange()])
+  await bind()
+  const old = host.exchangeNamed("events")
+  useOnce(first)
+  await declareExchange()
+  await declare()
+  await bind()
+  expect([old.isDeleted, stored()]).toEqual([true, ["exchange", "queue", "binding"]])
+})
+
+it("an auto-delete exchange stays for a binding that is being stored", async () => {
+  const { bind, declare, declareExchange, holdNextWrite, host, stored } = await start()
+  await Promise.all([declare(), declareExchange()])
+  const other = { ...binding, routingKey: "other" }
+  await outcomeOf<void>((done) => host.bind(other, done))
+  const held = holdNextWrite()
+  const bound = bind()
+  const arrive = await held
+  await outcomeOf<void>((done) => host.unbind(other, done))
+  await Promise.all([arrive(), bound])
+  expect(stored()).toEqual(["exchange", "queue", "binding"])
+})
+
+it("the deletion of a handle does not delete the next queue of its name", async () => {
+  const { declare, host, stored } = await start()
+  const first = await declare()
+  await outcomeOf<number>((done) => host.deleteQueue(first, done))
+  const second = await declare()
+  await outcomeOf<number>((done) => host.deleteQueue(first, done))
+  expect([second.isDeleted, stored()]).toEqual([false, ["queue"]])
+})
+
+it("only one of two connections gets an exclusive queue that both declare at once", async () => {
+  const { declare } = await start()
+  const outcomes = await Promise.allSettled([declare(jobs, {}), declare(jobs, {})])
+  expect(outcomes).toMatchObject([{ status: "fulfilled" }, { reason: { codeName: "resourceLocked" } }])
+})
