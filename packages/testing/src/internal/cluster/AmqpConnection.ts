@@ -11,9 +11,14 @@ const id = (classId: number, methodId: number) => (classId << 16) | methodId
 
 const [connectionClose, channelClose] = [id(10, 50), id(20, 40)]
 const [deliver, ack, commitOk] = [id(60, 60), id(60, 80), id(90, 21)]
+const cancel = id(60, 30)
+const notFound = 404
 const noTable = int32(0)
 const reserved = int16(0)
 const persistent = [int16(0x1000), int8(2)]
+
+const field = (name: string, type: string, value: Bytes) => concat(text8(name), Buffer.from(type), value)
+const clientProperties = sized(int32, field("capabilities", "F", sized(int32, field("consumer_cancel_notify", "t", int8(1)))))
 
 const frame = (type: number, channel: number, ...payload: ReadonlyArray<Bytes>) =>
   concat(int8(type), int16(channel), sized(int32, payload), int8(0xce))
@@ -21,6 +26,9 @@ const frame = (type: number, channel: number, ...payload: ReadonlyArray<Bytes>) 
 export type Event =
   | { readonly is: "delivery"; readonly tag: number; readonly body: string; readonly isRedelivered: boolean }
   | { readonly is: "committed" }
+
+/** The broker says that a queue or exchange does not exist: it has closed the channel with 404, or has cancelled its consumer. */
+export class Missing extends Disconnected {}
 
 export class AmqpConnection {
   private constructor(private readonly socket: ClientSocket) {}
@@ -30,16 +38,27 @@ export class AmqpConnection {
     const connection = new AmqpConnection(socket)
     socket.write(concat(Buffer.from("AMQP"), int8(0, 0, 9, 1)))
     await socket.next()
-    await connection.call(id(10, 11), noTable, text8("PLAIN"), sized(int32, Buffer.from("\0guest\0guest")), text8("en_US"))
+    await connection.call(
+      id(10, 11),
+      clientProperties,
+      text8("PLAIN"),
+      sized(int32, Buffer.from("\0guest\0guest")),
+      text8("en_US")
+    )
     connection.send(id(10, 31), int16(1), int32(131_072), int16(0))
     await connection.call(id(10, 40), text8("/"), int8(0, 0))
     await connection.call(id(20, 10), int8(0))
     return connection
   }
 
-  async declare(queue: string, type: string): Promise<void> {
-    const table = sized(int32, text8("x-queue-type"), Buffer.from("S"), sized(int32, Buffer.from(type)))
-    await this.call(id(50, 10), reserved, text8(queue), int8(2), table)
+  async declare(queue: string, type: string, { autoDelete = false, durable = true } = {}): Promise<void> {
+    const table = sized(int32, field("x-queue-type", "S", sized(int32, Buffer.from(type))))
+    await this.call(id(50, 10), reserved, text8(queue), int8((durable ? 2 : 0) | (autoDelete ? 8 : 0)), table)
+  }
+
+  /** Declares a durable auto-delete exchange. */
+  async declareExchange(exchange: string): Promise<void> {
+    await this.call(id(40, 10), reserved, text8(exchange), text8("direct"), int8(2 | 4), noTable)
   }
 
   async deleteQueue(queue: string): Promise<void> {
@@ -54,9 +73,9 @@ export class AmqpConnection {
     await this.call(id(85, 10), int8(0))
   }
 
-  publish(queue: string, text: string): void {
+  publish(key: string, text: string, exchange = ""): void {
     const body = Buffer.from(text)
-    this.send(id(60, 40), reserved, text8(""), text8(queue), int8(0))
+    this.send(id(60, 40), reserved, text8(exchange), text8(key), int8(0))
     this.socket.write(concat(frame(2, 1, int16(60), reserved, int64(body.length), persistent), frame(3, 1, body)))
   }
 
@@ -70,6 +89,10 @@ export class AmqpConnection {
     if (inTransactions) await this.call(id(90, 10))
     await this.call(id(60, 10), int32(0), int16(20), int8(0))
     await this.call(id(60, 20), reserved, text8(queue), text8("consumer"), int8(0), noTable)
+  }
+
+  async cancel(): Promise<void> {
+    await this.call(cancel, text8("consumer"), int8(0))
   }
 
   acknowledge(tag: number): void {
@@ -104,8 +127,11 @@ export class AmqpConnection {
   private method(bytes: Buffer) {
     const reader = new ByteReader(bytes, 7)
     const method = reader.int32()
-    if (method === connectionClose || method === channelClose)
-      throw new Disconnected(`closed with ${reader.uint16()} ${reader.bytes(reader.uint8())}`)
+    if (method === cancel) throw new Missing("the consumer is cancelled")
+    if (method === connectionClose || method === channelClose) {
+      const code = reader.uint16()
+      throw new (code === notFound ? Missing : Disconnected)(`closed with ${code} ${reader.bytes(reader.uint8())}`)
+    }
     return { method, reader }
   }
 }

@@ -2,10 +2,11 @@
  * Clients that delete a topic and a queue on request, and create them again under the same name.
  *
  * A message that was acknowledged before a deletion began must never be read once that deletion is confirmed.
+ * A queue or exchange that is declared after the end of its predecessor must stay.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { AmqpConnection } from "./AmqpConnection.js"
+import { AmqpConnection, Missing } from "./AmqpConnection.js"
 import { Disconnected } from "./ClientSocket.js"
 import { batchesOf, KafkaConnection } from "./KafkaConnection.js"
 import type { Client, Run } from "./Run.js"
@@ -42,6 +43,48 @@ class History {
     this.isDeletionRequested = false
     for (const label of this.acknowledged.splice(0)) this.deleted.add(label)
   }
+}
+
+/** A queue waits longer than this for a consumer whose link has broken. In a slower round it may end without the worker's doing. */
+const roundMsMax = 5000
+
+/**
+ * A worker cancels the only consumer of its auto-delete queue, then declares the queue again, perhaps through another node, and consumes.
+ * Every round has new names, so that a lingering connection of an earlier round cannot end its queue.
+ */
+export const resubscribingWorker = (run: Run): void => {
+  const { random, world } = run
+  let round = 0
+  run.client("worker with an auto-delete queue", async (client) => {
+    if (!run.isWriting) return
+    const queue = `worker-${++round}`
+    const exchange = random.chance(0.3) ? queue : ""
+    const options = { autoDelete: true, durable: random.chance(0.8) }
+    const subscribe = async (connection: AmqpConnection) => {
+      if (exchange !== "") await connection.declareExchange(exchange)
+      await connection.declare(queue, "classic", options)
+      if (exchange !== "") await connection.bind(queue, exchange, queue)
+      await connection.consume(queue, false)
+    }
+    const first = await AmqpConnection.open(client)
+    const second = random.chance(0.5) ? first : await AmqpConnection.open(client)
+    const beganMs = world.nowMs
+    try {
+      await subscribe(first)
+      await first.cancel()
+      await subscribe(second)
+      second.publish(queue, queue, exchange)
+      if ((await second.poll(1000)) === undefined) return
+      client.succeeded("resubscriptions")
+      // A deletion that is late cancels the consumer now.
+      await second.poll(200)
+    } catch (error) {
+      if (error instanceof Missing && world.nowMs - beganMs < roundMsMax)
+        run.violation(`the auto-delete queue ${queue} is lost after its declaration: ${error.message}`)
+      throw error
+    }
+    await run.pause([500, 2000])
+  })
 }
 
 export class Recreation {

@@ -8,6 +8,7 @@
 import { AmqpConnection } from "./AmqpConnection.js"
 import { type Message, Receiver } from "./Ledger.js"
 import type { Run, Workload } from "./Run.js"
+import { resubscribingWorker } from "./Recreation.js"
 import { Amqp10Connection } from "./Amqp10Connection.js"
 import { ticketWorkload } from "./ticketWorkload.js"
 
@@ -89,6 +90,7 @@ const publisher = (run: Run, name: string, isVersion10: boolean, isDeclared: () 
 export const amqpWorkload = (run: Run): Workload => {
   ticketWorkload(run)
   const receivers = queues.map((queue) => consumer(run, queue))
+  resubscribingWorker(run)
   for (const name of ["sender1", "sender2"])
     publisher(run, name, name === "sender2", () => receivers.every(({ isSubscribed }) => isSubscribed))
   return {
