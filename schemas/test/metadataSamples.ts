@@ -211,7 +211,8 @@ export const laterEvents: ReadonlyArray<MetadataEvent> = [
     epochOffset: 3,
     copies: [{ partition: 1, groupId: 9, from: 4, sealedAt: 40 }],
     replicas: 2
-  }
+  },
+  { _tag: "AmqpPut", tenant, definition: { kind: "queue", name: "jobs", autoDelete: true, arguments: "", id: 42 } }
 ]
 
 const stamp = { commandId: "3f0c5a52-5a0e-4a39-9a5b-2f6b0d4b8d11", atMs }
@@ -300,7 +301,9 @@ export const laterCommands: ReadonlyArray<MetadataCommand> = [
       { _tag: "DeleteAcl", tenant, id: "old" }
     ],
     preconditions: [{ part: "user-rules", tenant, name: "ann", fingerprint: "AbC" }]
-  }
+  },
+  { _tag: "ChangeAmqp", ...stamp, tenant, put: [], deleted: ["queue/jobs"], expected: [{ key: "queue/jobs", id: "42" }] },
+  { _tag: "ConfigureTopic", ...stamp, tenant, name: "t", topicId: 11, partitions: 2 }
 ]
 
 export const errors: ReadonlyArray<MetadataError> = [

@@ -22,6 +22,7 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
   ]
   for (const name of [...counted, "shards compared"]) expect(sum(name), name).toBeGreaterThan(10 * seeds)
   for (const name of ["kafkajs", "mqttjs", "amqplib", "rhea"]) expect(sum(`acknowledged to ${name}`), name).toBeGreaterThan(seeds)
+  expect(sum("resubscriptions")).toBeGreaterThan(2 * seeds)
   expect(sum("damaged disks that the operator emptied")).toBe(0)
   if (isFull)
     for (const name of ["at promised", "at copied", "replace", "drain", "reassignments", "damageFile", "loseQuorum", "recreate"])

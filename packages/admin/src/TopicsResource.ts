@@ -6,7 +6,7 @@ import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Top
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { streamOfTopic, type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { identityOf, topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -164,7 +164,7 @@ const deleteTopic = Effect.gen(function* () {
   const topic = yield* show(tenantId, name)
   yield* checkNotDenied(tenantId, `delete the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
   const controller = yield* Controller
-  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name, topicId: topic.topicId } as const
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(topic) } as const
   yield* Effect.mapError(controller.submit(command), ofMetadata)
   yield* audited(tenantId, "topic-delete", name)
   yield* TopicShards.remove(topic)

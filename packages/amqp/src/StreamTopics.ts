@@ -12,6 +12,7 @@ import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { amqpHomesTopic, has, hostSlot, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { streamTopicOf } from "@effectmq/metadata/core/withStreams"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import { TopicHandle } from "@effectmq/metadata/TopicHandle"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic, streamSetting, type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
@@ -52,6 +53,9 @@ export interface OpenStream {
 const failed = (error: MetadataError): StorageError =>
   new StorageError({ reason: "closed", message: `the topic of a stream: ${error.message}`, cause: error })
 
+const deletedAgain = (queue: string): StorageError =>
+  new StorageError({ reason: "closed", message: `the topic of the stream ${queue} was deleted again` })
+
 /** Several nodes may ask for it, under one id: it is done once, and never to a topic that has taken its name since. */
 export const deleteTopicOfStream = (
   controller: ControllerService,
@@ -81,8 +85,8 @@ const retentionChange = (last: QueueSettings, now: QueueSettings) => {
 }
 
 export class StreamTopics {
-  /** Streams that are open, by tenant and topic. */
-  private readonly openByTopic = new Map<string, { topic: Topic; readonly ended: () => void }>()
+  /** Ends the watch of each open stream's topic. */
+  private readonly watches = new Set<() => void>()
 
   constructor(
     private readonly metadata: MetadataService,
@@ -101,10 +105,7 @@ export class StreamTopics {
       if (Option.isNone(metadata) || Option.isNone(controller)) return undefined
       const nodeId = (yield* ClusterContext).transport?.nodeId ?? 0
       const topics = new StreamTopics(metadata.value, controller.value, engines, run, nodeId)
-      const stop = metadata.value.onChange(({ after, before }) => {
-        if (before.topicsByName !== after.topicsByName) topics.follow()
-      })
-      yield* Effect.addFinalizer(() => Effect.sync(stop))
+      yield* Effect.addFinalizer(() => Effect.forEach(topics.watches, (stop) => Effect.sync(stop), { discard: true }))
       return topics
     })
   }
@@ -172,24 +173,26 @@ export class StreamTopics {
         return yield* new StorageError({ reason: "closed", message })
       }
       const shard = yield* openPartition(this.engines, topic, 0)
-      const key = `${tenant}/${topic.name}`
-      const known = { topic, ended }
-      this.openByTopic.set(key, known)
+      const handle = new TopicHandle(this.metadata, topic)
+      if (handle.isClosed) return yield* deletedAgain(queue)
+      const stop = handle.watch({ changed: (after, before) => this.follow(after, before), closed: ended })
+      this.watches.add(stop)
+      if (handle.latest !== topic) this.follow(handle.latest, topic)
       let last = settings
       return {
         shard,
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
-        // Rights may be reviewed before `follow` has seen the change.
-        mqttFilter: () => (topicOf(this.metadata.image(), tenant, topic.name) ?? known.topic).mqttFilter,
+        mqttFilter: () => handle.latest.mqttFilter,
         configure: (now) => {
           const change = retentionChange(last, now)
           last = now
-          if (Object.keys(change).length > 0) this.run(this.retain(known.topic, change))
+          if (Object.keys(change).length > 0) this.run(this.retain(topic, change))
         },
         remove: Effect.suspend(() => {
-          this.openByTopic.delete(key)
-          return this.remove(known.topic, queue)
+          stop()
+          this.watches.delete(stop)
+          return this.remove(handle, queue)
         })
       }
     })
@@ -218,16 +221,14 @@ export class StreamTopics {
       Effect.mapError(failed),
       Effect.flatMap(() => {
         const made = this.topicOf(tenant, queue)
-        return made === undefined
-          ? Effect.fail(new StorageError({ reason: "closed", message: `the topic of the stream ${queue} was deleted again` }))
-          : Effect.succeed(made)
+        return made === undefined ? Effect.fail(deletedAgain(queue)) : Effect.succeed(made)
       })
     )
   }
 
-  private retain({ name, tenant }: Topic, retention: ReturnType<typeof retentionChange>): Effect.Effect<void> {
+  private retain({ name, tenant, topicId }: Topic, retention: ReturnType<typeof retentionChange>): Effect.Effect<void> {
     const change = Effect.flatMap(stamp, (stamped) =>
-      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, ...retention })
+      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, topicId, ...retention })
     )
     return Effect.catchAll(Effect.asVoid(change), (error) =>
       Effect.annotateLogs(Effect.logWarning("the retention of a stream does not follow its policy"), {
@@ -237,33 +238,22 @@ export class StreamTopics {
     )
   }
 
-  private remove(topic: Topic, queue: string): Effect.Effect<void, StorageError> {
-    const { name, tenant, topicId } = topic
+  private remove(handle: TopicHandle, queue: string): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
+      const topic = handle.latest
       if (!isMadeFor(topic, queue)) return
-      if (topicOf(this.metadata.image(), tenant, name)?.topicId === topicId) yield* deleteTopicOfStream(this.controller, topic)
-      if (topicOf(this.metadata.image(), tenant, name) !== undefined) return
-      yield* TopicShards.remove(this.engines, topic)
+      if (!handle.isClosed) yield* deleteTopicOfStream(this.controller, topic)
+      if (this.topicOf(topic.tenant, queue) === undefined) yield* TopicShards.remove(this.engines, topic)
     })
   }
 
-  /** Topics have changed: other retention holds at once, and a stream whose topic is gone ends. */
-  private follow(): void {
-    for (const [key, known] of this.openByTopic) {
-      const { name, tenant, topicId } = known.topic
-      const now = topicOf(this.metadata.image(), tenant, name)
-      if (now === known.topic) continue
-      if (now === undefined || now.topicId !== topicId) {
-        this.openByTopic.delete(key)
-        known.ended()
-        continue
-      }
-      if (now.partitions > known.topic.partitions) {
-        const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
-        this.run(Effect.annotateLogs(warning, { tenant, name, partitions: now.partitions }))
-      }
-      known.topic = now
-      this.run(Effect.ignoreLogged(openPartition(this.engines, now, 0)))
+  /** The topic of a stream has changed. A new retention applies at once. */
+  private follow(topic: Topic, before: Topic): void {
+    const { name, partitions, tenant } = topic
+    if (partitions > before.partitions) {
+      const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
+      this.run(Effect.annotateLogs(warning, { tenant, name, partitions }))
     }
+    this.run(Effect.ignoreLogged(openPartition(this.engines, topic, 0)))
   }
 }

@@ -140,9 +140,9 @@ const open = (kept: Kept) =>
     if (!metadata.image().tenantsById.has(tenant))
       yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
     // Its records are found by its name and the time at which it was made.
-    yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), atMs: createdAtMs, ...config })
+    const { topicId } = yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), atMs: createdAtMs, ...config })
     if (mqttFilter !== undefined)
-      yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, mqttFilter })
+      yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, topicId, mqttFilter })
   })
 
 /** Opens all topics that lie in this node's engines and that the cluster does not know. */

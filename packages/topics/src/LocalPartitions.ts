@@ -3,7 +3,7 @@
  */
 import { type Consistency, needsProof, requireOwnership } from "@effectmq/cluster/Ownership"
 import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
@@ -73,14 +73,9 @@ export const localPartitions = Effect.gen(function* () {
   ): Effect.Effect<A, PartitionRefused> =>
     Effect.suspend(() => {
       const image = metadata.image()
-      const topic = topicOf(image, tenant, name)
+      const topic = topicWithId(image, tenant, name, topicId)
       const group = topic && ofPartition(groups, image, topic, partition)
-      if (
-        topic === undefined ||
-        group === undefined ||
-        partition >= topic.partitions ||
-        (topicId ?? topic.topicId) !== topic.topicId
-      ) {
+      if (topic === undefined || group === undefined || partition >= topic.partitions) {
         return Effect.fail(
           new PartitionRefused({ reason: "elsewhere", message: `the node does not have partition ${partition} of ${name}` })
         )

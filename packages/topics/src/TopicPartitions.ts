@@ -5,7 +5,7 @@ import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { isEveryNodeAtLeast, topicWithId } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
@@ -142,9 +142,8 @@ const make = Effect.gen(function* () {
   ): Effect.Effect<A, StorageError> =>
     Effect.suspend(() => {
       const image = metadata.image()
-      const topic = topicOf(image, tenant, name)
-      if (topic?.topicId !== topicId)
-        return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
+      const topic = topicWithId(image, tenant, name, topicId)
+      if (topic === undefined) return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
       const shardGroupId = ownerOf(image, topic, partition)
       const calls = callsAt(shardGroupId)
       if (calls !== undefined) return Effect.mapError(use(calls), failureOf)

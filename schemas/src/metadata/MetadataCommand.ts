@@ -29,6 +29,8 @@ const command = <Tag extends string, Fields extends Schema.Struct.Fields>(tag: T
 
 const tenant = Schema.String
 const name = Schema.String
+/** If another topic has the name by now, the refusal is `UnknownTopic`. Leaders before 0.7.1 look at it only in `DeleteTopic`, and 0.6.0 ignores it. */
+const topicId = Schema.optional(Schema.Int)
 
 /**
  * A part of the metadata that a command was computed from, with its fingerprint at that time. The parts are one user, the accounts of one
@@ -90,6 +92,7 @@ export const CreateTopic = command("CreateTopic", {
 export const ConfigureTopic = command("ConfigureTopic", {
   tenant,
   name,
+  topicId,
   engine: Schema.optional(EngineName),
   partitions: Schema.optional(Schema.Int),
   retentionMs: Schema.optional(Schema.NullOr(Schema.Int)),
@@ -124,6 +127,7 @@ export const ConfigureTopic = command("ConfigureTopic", {
 export const PlaceTopic = command("PlaceTopic", {
   tenant,
   name,
+  topicId,
   nodeId: Schema.optional(Schema.Int),
   partitions: Schema.optional(Schema.Array(Schema.Int)),
   /** `partitions` lie whole in this engine, which all nodes reach. While it is the topic's, they are taken from fenced nodes too. */
@@ -142,12 +146,7 @@ export const AdvanceMove = command("AdvanceMove", {
   /** The engine that has the copy. */
   engine: EngineName
 })
-export const DeleteTopic = command("DeleteTopic", {
-  tenant,
-  name,
-  /** If another topic has the name by now, the refusal is `UnknownTopic`. Release 0.6.0 ignores it. */
-  topicId: Schema.optional(Schema.Int)
-})
+export const DeleteTopic = command("DeleteTopic", { tenant, name, topicId })
 
 /** Makes the user or replaces it whole. */
 export const PutUser = command("PutUser", {

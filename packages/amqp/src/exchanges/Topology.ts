@@ -27,9 +27,9 @@ export interface HostedQueue {
 /** Whether its definition is stored. An exclusive queue does not outlive its connection. */
 export const isKept = ({ definition, owner }: HostedQueue): boolean => definition.durable && owner === undefined
 
-/** Whether the queue deletes itself when it is unused. */
+/** Whether the queue can end by itself: when it is unused, or as a stream whose topic is deleted. */
 export const mayEnd = ({ definition, queue }: HostedQueue): boolean =>
-  definition.autoDelete || queue.settings.expiresMs !== undefined
+  definition.autoDelete || queue.settings.expiresMs !== undefined || queue.kind === "stream"
 
 /** What `amq.*` a virtual host is born with. */
 const bornExchanges: ReadonlyArray<readonly [name: string, type: string]> = [

@@ -4,7 +4,7 @@
 import { msUntilTick } from "@effectmq/schemas/Ticks"
 import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
 import { groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { identityOf, type Image } from "@effectmq/metadata/core/Image"
 import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
@@ -77,7 +77,7 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
       const isAnyOffline = groupsOf(image).some((group) => isOffline(image, group))
       let isWaiting = false
       for (const topic of image.topicsByName.values()) {
-        const place = { _tag: "PlaceTopic", tenant: topic.tenant, name: topic.name } as const
+        const place = { _tag: "PlaceTopic", ...identityOf(topic) } as const
         if (isUndecided(image, topic)) {
           if (mayPlace) yield* leader.submit({ ...place, ...(yield* stamp) })
           else isWaiting = true

@@ -8,7 +8,7 @@
  *   topic that has their name.
  */
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
-import { type Image, nameKey } from "@effectmq/metadata/core/Image"
+import { type Image, nameKey, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
@@ -99,7 +99,8 @@ export class TopicGuard {
     if (isReservedTopic(id.topic)) return open
     const key = nameKey(id.tenant, id.topic)
     const attempt: Effect.Effect<A, StorageError> = Effect.suspend(() => {
-      if (topicId !== undefined && topicId !== this.metadata.image().topicsByName.get(key)?.topicId) return deleted(id)
+      if (topicId !== undefined && topicWithId(this.metadata.image(), id.tenant, id.topic, topicId) === undefined)
+        return deleted(id)
       return this.isStale(key) ? Effect.zipRight(this.settle([key]), attempt) : this.counted(key, open)
     })
     return attempt

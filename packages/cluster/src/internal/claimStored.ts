@@ -105,12 +105,13 @@ export const claimStored = (nodeId: number, hasData = true) =>
       }
     }
     const strays: Array<string> = []
-    for (const [{ name, tenant }, partitions] of held) {
+    for (const [{ name, tenant, topicId }, partitions] of held) {
       yield* (yield* Controller).submit({
         _tag: "PlaceTopic",
         ...(yield* stamp),
         tenant,
         name,
+        topicId,
         nodeId,
         partitions: [...partitions]
       })

@@ -74,7 +74,7 @@ export const followMoves = (group: MovingGroup) =>
 
     const follow = (before: Topic, after: Topic | undefined): void => {
       if (before.copies === undefined && after?.copies === undefined && gate.departed.size === 0) return
-      const isGone = after?.topicId !== before.topicId
+      const isGone = after === undefined
       const named = [...(before.copies ?? []), ...(after?.copies ?? [])].map(({ partition }) => partition)
       for (const partition of isGone || before.owners !== after.owners ? (before.owners ?? []).keys() : new Set(named)) {
         const key = shardIdToString(shardIdOf(before, partition))
@@ -95,10 +95,7 @@ export const followMoves = (group: MovingGroup) =>
     yield* serveCopies(group)
     const stop = metadata.onChange(({ topics }) => {
       for (const topic of topics.removed.values()) follow(topic, undefined)
-      for (const { after, before } of topics.changed.values()) {
-        follow(before, after)
-        if (after.topicId !== before.topicId) follow(after, after)
-      }
+      for (const { after, before } of topics.changed.values()) follow(before, after)
       for (const topic of topics.added.values()) follow(topic, topic)
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))

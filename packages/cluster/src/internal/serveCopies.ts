@@ -3,7 +3,7 @@
  *
  * Invariant: once the last round has begun nothing is appended here, unless the metadata give the partition back.
  */
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import { moveOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type NodeStream, streamed } from "@effectmq/network/NodeStream"
@@ -45,8 +45,8 @@ const answer = (group: MovingGroup, request: CopyRequest, stream: NodeStream, dr
     const metadata = yield* Metadata
     const engines = yield* ShardEngines
     yield* metadata.sync
-    const topic = topicOf(metadata.image(), request.tenant, request.name)
-    const move = topic?.topicId === request.topicId ? moveOf(topic, partition) : undefined
+    const topic = topicWithId(metadata.image(), request.tenant, request.name, request.topicId)
+    const move = topic && moveOf(topic, partition)
     const isWanted = move?.from === group.groupId && move.groupId === stream.peerNodeId && request.epoch === group.epoch
     if (topic === undefined || !isWanted || (sealedAt !== undefined && sealedAt !== move.sealedAt))
       return yield* Effect.fail({ message: "the move has changed" })

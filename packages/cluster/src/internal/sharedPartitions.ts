@@ -72,10 +72,7 @@ export const followOwners = (shared: SharedEngine, groupId: number) =>
     const isHere = (topic: Topic) => topic.engine === engine.name || topic.formerEngines?.includes(engine.name) === true
     const stop = metadata.onChange(({ after: image, topics }) => {
       for (const topic of topics.removed.values()) if (isHere(topic)) deleted(image, topic)
-      for (const { after, before } of topics.changed.values()) {
-        if (after.topicId !== before.topicId && isHere(before)) deleted(image, before)
-        if (after.topicId === before.topicId && isHere(after)) changed(image, before, after)
-      }
+      for (const { after, before } of topics.changed.values()) if (isHere(after)) changed(image, before, after)
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
   })

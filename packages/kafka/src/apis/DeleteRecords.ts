@@ -2,6 +2,7 @@
  * DeleteRecords: lets go of the records before an offset.
  */
 import { compacts, retains } from "@effectmq/storage/Shard"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -50,6 +51,7 @@ const all = -1
 
 const trim = (
   name: string,
+  topic: Topic | undefined,
   { offset, partitionIndex }: Wanted,
   call: Call,
   audit: AuditChange
@@ -58,7 +60,6 @@ const trim = (
   // The answer has no field for a reason.
   const refuse = (errorCode: number, errorMessage?: string): Effect.Effect<PartitionAnswer> =>
     Effect.succeed(logged(call, table, { name, partitionIndex, lowWatermark: -1, errorCode, errorMessage }))
-  const topic = client.topics.get(name)
   if (!mayManage(client, "delete", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("delete"))
   if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitions) {
     return refuse(ErrorCode.unknownTopicOrPartition)
@@ -90,12 +91,14 @@ const trim = (
 
 export const deleteRecords = apiWith(table, auditChanges, ({ topics }, call, audit) =>
   Effect.map(
-    forEachInTurns(call, topics, ({ name, partitions }) =>
-      Effect.map(
-        forEachInTurns(call, partitions, (wanted) => trim(name, wanted, call, audit)),
+    forEachInTurns(call, topics, ({ name, partitions }) => {
+      // It is looked up once, so that the later partitions are not those of the next topic of its name.
+      const topic = call.client.topics.get(name)
+      return Effect.map(
+        forEachInTurns(call, partitions, (wanted) => trim(name, topic, wanted, call, audit)),
         (answers) => ({ name, partitions: answers })
       )
-    ),
+    }),
     (answers) => ({ topics: answers })
   )
 )

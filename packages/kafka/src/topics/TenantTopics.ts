@@ -10,7 +10,7 @@ import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
 import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { PartitionGroup } from "../internal/PartitionGroup.js"
 import type { Image } from "@effectmq/metadata/core/Image"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf, topicWithId } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -141,7 +141,8 @@ export class TenantTopics {
   open(topic: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
     return this.opening(
       Effect.suspend(() => {
-        const opened = this.opened(topic.name, index)
+        // The caller may have waited for its turn, while the topic was deleted and the next one of its name was opened.
+        const opened = this.latest(topic) && this.opened(topic.name, index)
         return opened === undefined ? this.openNow(topic, index) : Effect.succeed(opened)
       })
     )
@@ -212,9 +213,8 @@ export class TenantTopics {
   }
 
   /** The topic as it is now; undefined if it was deleted, even if another topic has its name. */
-  private latest({ name, topicId }: Topic): Topic | undefined {
-    const topic = this.get(name)
-    return topic?.topicId === topicId ? topic : undefined
+  latest({ name, topicId }: Pick<Topic, "name" | "topicId">): Topic | undefined {
+    return isOwn(name) ? undefined : topicWithId(this.metadata.image(), this.tenant, name, topicId)
   }
 
   private openNow(given: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {

@@ -1,6 +1,7 @@
 /**
  * Makes and changes topics for Kafka clients, with this server's defaults where they do not say.
  */
+import { identityOf } from "@effectmq/metadata/core/Image"
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { catchUp } from "@effectmq/metadata/catchUp"
@@ -153,13 +154,13 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           const expected = expectationOf(topic)
           yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed, expected }, {})
         }),
-      addPartitions: ({ name, tenant }, partitions, owners, wish = {}) =>
+      addPartitions: (topic, partitions, owners, wish = {}) =>
         Effect.gen(function* () {
           const added = { ...defined({ partitions, owners }), ...(yield* assigned(wish)) }
-          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...added }, wish)
+          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...identityOf(topic), ...added }, wish)
         }),
-      delete: ({ name, tenant, topicId }) =>
-        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "DeleteTopic", ...stamped, tenant, name, topicId }))
+      delete: (topic) =>
+        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "DeleteTopic", ...stamped, ...identityOf(topic) }))
     }
   })
 )

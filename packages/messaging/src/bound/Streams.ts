@@ -153,17 +153,17 @@ export class Streams {
     const chosen = covering.sort((left, right) => (left.name < right.name ? -1 : 1)).find((topic) => request.mayRead(topic))
     if (chosen === undefined) return "denied"
     if (this.replayCount >= replaysMax) return "busy"
-    const { mqttFilter, name, topicId } = chosen
+    const { mqttFilter, name } = chosen
     const replay = new TopicReplay(
       {
         time,
         topic: () => {
-          const topic = this.isStopped ? undefined : this.wantedByName.get(name)
-          return topic?.topicId === topicId && topic.mqttFilter === mqttFilter ? topic : undefined
+          const topic = this.latest(chosen)
+          return topic?.mqttFilter === mqttFilter ? topic : undefined
         },
         localShard: (partition) => {
           const bound = this.boundByTopic.get(name)
-          const isHere = bound?.topic.topicId === topicId && elsewhere?.has(bound.topic, partition) !== false
+          const isHere = bound?.topic.topicId === chosen.topicId && elsewhere?.has(bound.topic, partition) !== false
           const opened = isHere ? bound.partitions[partition] : undefined
           return opened?.isRemote === false ? opened.shard : undefined
         },

@@ -7,7 +7,7 @@
  *   otherwise append the records that the new owner has delivered or recalled.
  */
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -153,7 +153,7 @@ export class HeldRecords {
       check.atMs = nowMs + (this.ports.rules.checkTimes?.().intervalMs ?? 0)
       const { partition, topic, topicId } = targetOf(message)
       // A later topic or tenant of the same name is somebody else's.
-      if (topicOf(this.ports.metadata.image(), this.tenant, topic)?.topicId !== topicId) continue
+      if (topicWithId(this.ports.metadata.image(), this.tenant, topic, topicId) === undefined) continue
       found.push({ id: id.slice(delayedPrefix.length), producer: check.producer, topic, partition, record: message.payload })
       sizeBytes += message.sizeBytes
       if (sizeBytes > answerBytesMax) break
@@ -214,10 +214,10 @@ export class HeldRecords {
       const { owner, partition, topic: name, topicId } = targetOf(message)
       const record = unpackRecord(message.payload)
       const isDenied = (topic: Topic) => owner !== undefined && rules.mayWrite?.(topic, owner, record) === false
-      let topic = topicOf(metadata.image(), this.tenant, name)
+      let topic = topicWithId(metadata.image(), this.tenant, name, topicId)
       // Old metadata would make a new topic look deleted, and a new user or right look revoked.
-      if (topic?.topicId !== topicId || isDenied(topic)) topic = topicOf(yield* metadata.sync, this.tenant, name)
-      if (topic?.topicId !== topicId) return
+      if (topic === undefined || isDenied(topic)) topic = topicWithId(yield* metadata.sync, this.tenant, name, topicId)
+      if (topic === undefined) return
       if (isDenied(topic)) {
         const line = Effect.logInfo("a delayed message is dropped, because its sender has lost the right to the topic")
         return yield* Effect.annotateLogs(line, { tenant: this.tenant, topic: name, user: owner?.user })

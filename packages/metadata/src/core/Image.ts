@@ -80,6 +80,21 @@ export const emptyImage: Image = {
 export const topicOf = (image: Image, tenant: string, name: string): Topic | undefined =>
   image.topicsByName.get(nameKey(tenant, name))
 
+/** Names one topic, and never a later topic of the same name. Every `Topic` is one. */
+export type TopicIdentity = Pick<Topic, "tenant" | "name" | "topicId">
+
+/** The fields by which a command or a call between nodes names its topic. */
+export const identityOf = ({ name, tenant, topicId }: TopicIdentity): TopicIdentity => ({ tenant, name, topicId })
+
+/**
+ * The topic with this id, or undefined if it has been deleted, even if another topic has its name.
+ * The id is undefined only in a request of an earlier release, which gets the topic that has the name.
+ */
+export const topicWithId = (image: Image, tenant: string, name: string, topicId: number | undefined): Topic | undefined => {
+  const topic = topicOf(image, tenant, name)
+  return topicId === undefined || topic?.topicId === topicId ? topic : undefined
+}
+
 export const userOf = (image: Image, tenant: string, name: string): User | undefined =>
   image.usersByName.get(nameKey(tenant, name))
 

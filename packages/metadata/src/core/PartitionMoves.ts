@@ -10,7 +10,7 @@ import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { PartitionPlaced } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { PartitionCopy, Topic } from "@effectmq/schemas/metadata/Topic"
 import { groupOf, isImplicit } from "./Groups.js"
-import { type Image, topicOf } from "./Image.js"
+import { type Image, topicWithId } from "./Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isInternalTopic, isStream, moveOf } from "./Placement.js"
 import { checkNodes, placeAsAssigned, replicasOnceAssigned } from "./TopicReplicas.js"
@@ -31,8 +31,8 @@ export const withPartition = (topic: Topic, { copies: own, epochOffset, owner, p
 }
 
 const topicFor = (image: Image, { name, partition, tenant, topicId }: CommandOf<"MovePartition" | "AdvanceMove">) => {
-  const topic = topicOf(image, tenant, name)
-  return topic?.topicId === topicId && partition >= 0 && partition < topic.partitions ? topic : undefined
+  const topic = topicWithId(image, tenant, name, topicId)
+  return topic !== undefined && partition >= 0 && partition < topic.partitions ? topic : undefined
 }
 
 /** The partition where it is, with this copy; every other copy is left over, but that of `without`. */

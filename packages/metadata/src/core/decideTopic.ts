@@ -16,7 +16,7 @@ import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
-import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
+import { type Image, isEveryNodeAtLeast, topicOf, topicWithId } from "./Image.js"
 import { limits } from "./limits.js"
 import { shareReached } from "./TenantShare.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
@@ -137,7 +137,7 @@ const isAsExpected = (topic: Topic, { expected }: CommandOf<"ConfigureTopic">): 
 
 export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   const { tenant, name } = command
-  const topic = topicOf(image, tenant, name)
+  const topic = topicWithId(image, tenant, name, command.topicId)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
   if (!isAsExpected(topic, command))
     return refuse(new InvalidField({ field: "expected", value: name, reason: "the topic was changed concurrently" }))
@@ -177,8 +177,9 @@ const epochsAfter = (image: Image, topic: Topic, owners: ReadonlyArray<number>):
 }
 
 /** What is stored in a group is never taken from it: of two that ask for a partition the first gets it. */
-export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeId, partitions, sharedEngine }) => {
-  const topic = topicOf(image, tenant, name)
+export const placeTopic: DecideOne<"PlaceTopic"> = (image, command) => {
+  const { name, nodeId, partitions, sharedEngine, tenant } = command
+  const topic = topicWithId(image, tenant, name, command.topicId)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
   const wrong = nodeId === undefined ? undefined : checkOwners(image, [nodeId], 1)
   if (wrong !== undefined) return refuse(wrong)
@@ -197,9 +198,7 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, { tenant, name, nodeI
   return done({ _tag: "TopicConfigured", ...config, owners, ...defined({ leaderEpochs: epochsAfter(image, topic, owners) }) })
 }
 
-export const deleteTopic: DecideOne<"DeleteTopic"> = (image, { tenant, name, topicId }) => {
-  const topic = topicOf(image, tenant, name)
-  return topic === undefined || (topicId !== undefined && topicId !== topic.topicId)
+export const deleteTopic: DecideOne<"DeleteTopic"> = (image, { tenant, name, topicId }) =>
+  topicWithId(image, tenant, name, topicId) === undefined
     ? refuse(new UnknownTopic({ tenant, name }))
     : done({ _tag: "TopicDeleted", tenant, name })
-}

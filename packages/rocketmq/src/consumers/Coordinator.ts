@@ -3,7 +3,7 @@
  *
  * Members are not stored. Each node reports those that are connected to it again and again, and a report that is not repeated ends.
  */
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
 import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
@@ -111,7 +111,8 @@ export class Coordinator implements Calls<GroupCall> {
   /** Forgets the positions in deleted topics. */
   readonly sweep: Effect.Effect<void> = Effect.gen(this, function* () {
     const { metadata } = this.ports
-    const isGoneIn = (image: Image) => (cursor: Cursor) => topicOf(image, this.tenant, cursor.topic)?.topicId !== cursor.topicId
+    const isGoneIn = (image: Image) => (cursor: Cursor) =>
+      topicWithId(image, this.tenant, cursor.topic, cursor.topicId) === undefined
     const suspects = [...this.cursors.all()].filter(isGoneIn(metadata.image()))
     // Old metadata would make a new topic look deleted.
     if (suspects.length > 0) yield* this.remove(suspects.filter(isGoneIn(yield* metadata.sync)))
@@ -138,8 +139,8 @@ export class Coordinator implements Calls<GroupCall> {
   }
 
   private readerOf({ group, topic: name, topicId }: CallOf<"Receive">): Effect.Effect<SharedReader, ConsumerRefused> {
-    const topic = topicOf(this.ports.metadata.image(), this.tenant, name)
-    if (topic?.topicId !== topicId) return Effect.fail(refused("elsewhere", `topic ${name} is not available`))
+    const topic = topicWithId(this.ports.metadata.image(), this.tenant, name, topicId)
+    if (topic === undefined) return Effect.fail(refused("elsewhere", `topic ${name} is not available`))
     // A reader goes with its cursors, so their limit is its limit too.
     if (this.cursors.findOrAdd({ group, topic: name, topicId, partition: 0 }) === undefined) return noRoom
     const readers = this.readersByGroup.get(group) ?? new Map<number, SharedReader>()

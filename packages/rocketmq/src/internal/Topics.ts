@@ -5,7 +5,7 @@ import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { catchUp } from "@effectmq/metadata/catchUp"
 import { type ControllerService, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { identityOf, topicOf, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -69,6 +69,11 @@ export class Topics {
 
   find(tenant: string, name: string): Topic | undefined {
     return topicOf(this.metadata.image(), tenant, storedName(name))
+  }
+
+  /** Whether the topic that had this id still exists. */
+  exists(tenant: string, stored: string, topicId: number): boolean {
+    return topicWithId(this.metadata.image(), tenant, stored, topicId) !== undefined
   }
 
   all(tenant: string): ReadonlyArray<Topic> {
@@ -151,15 +156,17 @@ export class Topics {
     return Effect.mapError(catchUp(this.metadata), refusalOf)
   }
 
-  grow({ name, tenant }: Topic, partitions: number) {
+  grow(topic: Topic, partitions: number) {
     return Effect.flatMap(stamp, (stamped) =>
-      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, partitions })
+      this.controller.submit({ _tag: "ConfigureTopic", ...stamped, ...identityOf(topic), partitions })
     )
   }
 
-  /** A topic that does not exist counts as deleted. `ShardLifecycle` removes its records. */
-  remove(tenant: string, name: string) {
-    const removal = Effect.flatMap(stamp, (stamped) => this.controller.submit({ _tag: "DeleteTopic", ...stamped, tenant, name }))
+  /** It succeeds if the topic has been deleted already. `ShardLifecycle` removes its records. */
+  remove(topic: Topic) {
+    const removal = Effect.flatMap(stamp, (stamped) =>
+      this.controller.submit({ _tag: "DeleteTopic", ...stamped, ...identityOf(topic) })
+    )
     return Effect.catchTag(removal, "UnknownTopic", () => Effect.void)
   }
 

@@ -9,8 +9,8 @@ import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
 import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
-import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { TopicHandle } from "@effectmq/metadata/TopicHandle"
 import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -86,14 +86,11 @@ const more = (reader: TopicReader, shard: Shard, from: number) =>
 export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
-      const { name, tenant, topicId } = given
+      const { name, topicId } = given
       const { positions, savers } = group
       const { settings, tally } = job
-      const metadata = yield* Metadata
-      const topic = () => {
-        const now = topicOf(metadata.image(), tenant, name)
-        return now?.topicId === topicId ? now : given
-      }
+      const handle = new TopicHandle(yield* Metadata, given)
+      const topic = () => handle.latest
       const engine = yield* Effect.mapError((yield* ShardEngines).engine(topic().engine), outageOf)
       const shard = yield* Effect.mapError(openPartitionIn(engine, topic(), partition), outageOf)
       const life = yield* lifeOf(group, shard, topic)

@@ -63,9 +63,11 @@ export const changesOf = (command: MetadataCommand): ReadonlyArray<Change> => {
       target: `${kind}/${name}`
     }))
   }
-  const fields = command as Readonly<Record<string, unknown>>
+  const fields = command as Record<string, unknown>
   const { _tag, atMs, commandId, expected, preconditions, placement, id, key, name, tenant, ...rest } = fields
   if (command._tag.endsWith("Topic") && isReservedTopic(String(name))) return []
+  // The id only guards the change, and is not one of the changed values.
+  if (command._tag === "ConfigureTopic") rest["topicId"] = undefined
   const values =
     command._tag === "PutUser" ? { superuser: command.superuser, role: command.role } : withPlainValues.has(command._tag) && rest
   const target = name ?? id ?? key ?? rest["nodeId"] ?? tenant

@@ -86,7 +86,8 @@ const put = Effect.gen(function* () {
   const runsIn = shovel.host === undefined ? tenantId : tenantOfHost(shovel.host, yield* tenantOfRoot)
   if (!(yield* Metadata).image().tenantsById.has(runsIn)) return yield* badRequest(`there is no virtual host ${shovel.host}`)
   yield* putShovel(runsIn, { tenant: tenantId, name, value }, shovel.options, () => false)
-  if (known !== undefined && known.tenant !== runsIn) yield* change(known.tenant, Definitions.remove(anyConnectors, known.name))
+  if (known !== undefined && known.tenant !== runsIn)
+    yield* change(known.tenant, Definitions.remove(anyConnectors, known.name, known.revision))
   yield* audited(tenantId, "amqp-shovel-put", name)
   return done
 })

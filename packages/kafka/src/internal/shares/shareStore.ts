@@ -50,8 +50,8 @@ export const fenceShares = (group: Group, places: ReadonlyArray<OffsetPlace>): v
 }
 
 const find = ({ groups, topics }: ShareHome, place: Place) => {
-  const topic = topics.get(place.topic)
-  if (!groups.has(place.groupId) || topic?.topicId !== place.topicId) return "unavailable"
+  const topic = topics.latest({ name: place.topic, topicId: place.topicId })
+  if (!groups.has(place.groupId) || topic === undefined) return "unavailable"
   const group = groups.group(place.groupId)
   if (group?.modern?.type !== "share") return "noGroup"
   const stored = group.offsets.get(place.topic, place.partition)

@@ -6,7 +6,7 @@ import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } f
 import { callerMay } from "@effectmq/admin/CallerRights"
 import * as TopicShards from "@effectmq/admin/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
@@ -141,13 +141,14 @@ const pause = (isPaused: boolean) =>
 
 const deleteConnector = Effect.gen(function* () {
   const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
+  const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
   yield* refuseIfUsed(tenantId, name)
   yield* write(tenantId, Definitions.remove(anyConnectors, name, revision))
   yield* audited(tenantId, "connector-delete", name)
-  const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
   if (own === undefined || !hasOwnTopic(name, value.options)) return done
-  const command = { _tag: "DeleteTopic", ...(yield* stamp), tenant: tenantId, name: own.name, topicId: own.topicId } as const
-  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(own) } as const
+  const deletion = Effect.catchTag((yield* Controller).submit(command), "UnknownTopic", () => Effect.void)
+  yield* Effect.mapError(deletion, ofMetadata)
   yield* TopicShards.remove(own)
   return done
 })

@@ -3,6 +3,8 @@
  *
  * One publisher and the consumer of `mails` speak AMQP 1.0, so each version reads what the other wrote.
  *
+ * A worker lets its auto-delete queues end, and declares them again.
+ *
  * What was confirmed arrives, in order. A message whose acknowledgement was committed never comes again.
  */
 import { AmqpConnection } from "./AmqpConnection.js"

@@ -81,7 +81,7 @@ export const consumeStats: Handler = (request) =>
     const only = named && broker.topics.readable(client, named).name
     const { cursors } = yield* broker.consumers.Describe({ tenant, group })
     const isShown = ({ topic, topicId }: (typeof cursors)[number]) =>
-      (only ?? topic) === topic && broker.topics.find(tenant, topic)?.topicId === topicId && isReadable(request, topic)
+      (only ?? topic) === topic && broker.topics.exists(tenant, topic, topicId) && isReadable(request, topic)
     const shown = yield* filterInTurns(cursors, isShown)
     if (shown.length > queuesMax) refuse("busy", `the group reads more than ${queuesMax} queues: name a topic`)
     const rows = yield* Effect.forEach(

@@ -95,7 +95,12 @@ export const deleteTopic: Handler = (request) => {
   const { broker, client } = request
   const name = storedName(request.text("topic"))
   broker.clients.checkManages(client, "delete", name)
-  return Effect.as(broker.topics.remove(client.tenant, name), success)
+  return Effect.gen(function* () {
+    yield* broker.topics.catchUp
+    const topic = broker.topics.find(client.tenant, name)
+    if (topic !== undefined) yield* broker.topics.remove(topic)
+    return success
+  })
 }
 
 /** After deleting a topic, the tool removes the name server's list of its ordered queues. No topic has one here. */
