@@ -2,6 +2,8 @@
  * Deletions that race with declarations and bindings of the same name. The test decides when each write reaches the metadata.
  */
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { Wire } from "@effectmq/queues/Wire"
+import type { FromHome, FromMirror, MirrorCall } from "@effectmq/schemas/rpc/HostLink"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -11,6 +13,9 @@ import { definitionKey, Definitions, DefinitionsError, type DefinitionsService }
 import type { QueueDefinition } from "../src/exchanges/Definitions.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
 import type { Done } from "../src/exchanges/VirtualHost.js"
+import type { HomeHost } from "../src/internal/spread/HomeHost.js"
+import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
+import { toSent } from "../src/internal/spread/sentDefinitions.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import { MemoryBudget } from "../src/queue/MemoryBudget.js"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
@@ -189,6 +194,56 @@ it("the deletion of a handle does not delete the next queue of its name", async 
   const second = await declare()
   await outcomeOf<number>((done) => host.deleteQueue(first, done))
   expect([second.isDeleted, stored()]).toEqual([false, ["queue"]])
+})
+
+it("a mirror's calls for a deleted queue or exchange leave their successors alone", async () => {
+  const { bind, declare, declareExchange, host, stored, time } = await start()
+  const [queue] = await Promise.all([declare(), declareExchange()])
+  const exchange = host.exchangeNamed("events")
+  await outcomeOf<number>((done) => host.deleteQueue(queue, done))
+  await outcomeOf<void>((done) => host.deleteExchange("events", false, done))
+  await Promise.all([declare(), declareExchange()])
+  await bind()
+
+  const linkTo = (peer: () => Pick<Wire<never, never>, "onFrame">) => ({
+    peerNodeId: 2,
+    peerAddress: "",
+    saturated: false,
+    send: (frame: Uint8Array) => peer().onFrame(frame),
+    close: () => {}
+  })
+  const home = Object.assign(host, { mirrorsByGroup: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
+  let answered = (_errorCode: string | undefined) => {}
+  const session: MirrorSession = new MirrorSession(
+    linkTo(() => mirror),
+    { time, open: (_, done) => done(home as unknown as HomeHost), reply: () => {} }
+  )
+  const mirror: Wire<FromMirror, FromHome> = new Wire<FromMirror, FromHome>(
+    linkTo(() => session.wire),
+    time,
+    {
+      control: (received) => received.is === "answer" && answered(received.error?.code),
+      closed: () => {}
+    }
+  )
+  mirror.control({ is: "hello", tenant: "default" })
+  const call = (request: MirrorCall) =>
+    new Promise((resolve) => {
+      answered = resolve
+      mirror.control({ ...request, call: 1 })
+    })
+  const sent = (routingKey: string) => toSent({ kind: "binding", binding: { ...binding, routingKey } })
+  expect([
+    await call({ is: "delete-queue", name: "jobs", id: queue.id }),
+    await call({ is: "delete-exchange", name: "events", id: exchange.id, ifUnused: false }),
+    await call({ is: "unbind", definition: sent(""), destinationId: queue.id }),
+    await call({ is: "put", definition: sent("late"), sourceId: exchange.id })
+  ]).toEqual([undefined, undefined, undefined, "notFound"])
+  expect(stored()).toEqual(["exchange", "queue", "binding"])
+
+  // A mirror of release 0.7.0 sends no id for an exchange.
+  await call({ is: "delete-exchange", name: "events", ifUnused: false })
+  expect(stored()).toEqual(["queue"])
 })
 
 it("only one of two connections gets an exclusive queue that both declare at once", async () => {
