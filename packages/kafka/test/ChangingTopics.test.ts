@@ -94,6 +94,18 @@ it("a deleted topic takes no records for its successor while another partition i
   expect(await answer).toMatchObject({ errorCode: ErrorCode.none, baseOffset: 0 })
 })
 
+it("a DeleteRecords that is under way does not trim the successor of its topic", async () => {
+  await world.createTopic("slow", { engine: "slow", partitions: 2 })
+  const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, offset: -1 }))
+  const answer = world.connect().call("DeleteRecords", 1, { timeoutMs: 1000, topics: [{ name: "slow", partitions }] })
+  const finish = await until(() => finishOpening)
+  await world.submit({ _tag: "DeleteTopic", ...topic, name: "slow" })
+  await world.createTopic("slow", { engine: "slow", partitions: 2 })
+  finish()
+  const refused = { errorCode: ErrorCode.notLeaderOrFollower }
+  expect((await answer).topics[0].partitions).toMatchObject([refused, refused])
+})
+
 it.each(["retention.ms", "retention.bytes"])("a change of %s first stores a snapshot of the producers", async (name) => {
   await world.createTopic("t")
   const client = world.connect()
