@@ -1,7 +1,7 @@
 /**
  * A partition's producers and transactions after a restart, when the log has changed since their snapshot.
  */
-import { batchBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchMaxTimestampMs, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -23,13 +23,15 @@ let shard: ManualShard
 let snapshots: ManualShard
 let store: ProducerStore
 let table: ProducerTable
+let time: ManualTime
 
 /** `changes` replaces members of the shard. */
 const restart = async (changes: Partial<Shard> = {}, isShared = false) => {
   snapshots.commit()
   snapshots = snapshots.afterCrash(0)
   shard = Object.assign(shard.afterCrash(0), changes)
-  store = await run(ProducerStore.open(snapshots, new ManualTime()))
+  time = new ManualTime()
+  store = await run(ProducerStore.open(snapshots, time))
   table = await run(store.table(7, shard, isShared))
 }
 
@@ -91,6 +93,36 @@ it("a producer goes on after retention has removed batches that no snapshot has"
   await run(shard.trim(2))
   await restart()
   expect(await append(idempotent(1, 2))).toBe(2)
+})
+
+it.each([{ retentionMs: 1000 }, { retentionBytes: 100 }])(
+  "a retry is recognised after a crash that follows %o",
+  async (retention) => {
+    table.retention = retention
+    time.setClock(Date.now() - time.nowMs())
+    await append(idempotent(1, 0))
+    await append(idempotent(1, 1))
+    time.endTick()
+    // The snapshot does not cover this record.
+    await append(batchOf(["v"]))
+    await run(shard.trim(3))
+    await restart()
+    expect([await append(idempotent(1, 0)), await append(idempotent(1, 1)), await append(idempotent(1, 2))]).toEqual([0, 1, 3])
+    expect(await append(idempotent(1, 5))).toBe("out-of-order")
+  }
+)
+
+it("a batch with a long retention gets its snapshot a quarter of an hour before its end", async () => {
+  const batch = idempotent(1, 0)
+  table.retention = { retentionMs: time.nowMs() - batchMaxTimestampMs(batch) + 3_600_000 }
+  await append(batch)
+  const snapshotsAfter = (minutes: number) => {
+    time.advance(minutes * 60_000)
+    time.endTick()
+    store.maintain()
+    return snapshots.endOffset()
+  }
+  expect([snapshotsAfter(44), snapshotsAfter(2), snapshotsAfter(2)]).toEqual([1, 2, 2])
 })
 
 it("a transaction that compaction has removed with its marker is not open", async () => {

@@ -3,7 +3,7 @@
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
-import type { ProducerTable } from "../producers/ProducerTable.js"
+import { type ProducerTable, retriedMsMax } from "../producers/ProducerTable.js"
 
 /** Describes only what is durable, so it stays right whatever becomes of the writes in flight. */
 export const takeSnapshot = (table: ProducerTable): ProducerSnapshot => {
@@ -19,8 +19,6 @@ export const takeSnapshot = (table: ProducerTable): ProducerSnapshot => {
 }
 
 const entriesKept = 1000
-/** Producers stop resending a batch before this time has passed. */
-const activeMs = 15 * 60_000
 
 /** An object store rewrites the snapshot with each manifest. It gets all open transactions, and only the newest aborted ranges and idle producers. */
 export const abridgeSnapshot = (snapshot: ProducerSnapshot, nowMs: number): ProducerSnapshot => {
@@ -29,7 +27,7 @@ export const abridgeSnapshot = (snapshot: ProducerSnapshot, nowMs: number): Prod
   return {
     ...snapshot,
     producers: producers.filter(
-      ({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - postponedMs(seenMs) - seenMs < activeMs
+      ({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - postponedMs(seenMs) - seenMs < retriedMsMax
     ),
     transactions:
       transactions === undefined || lastDropped === undefined

@@ -56,12 +56,17 @@ const replayOffset = ({ isVolatile, shard, snapshot }: Recovery): number => {
 
 export const needsTier = (recovery: Recovery): boolean => replayOffset(recovery) < localStartOf(recovery.shard)
 
-/** A producer whose latest batches are lost, or are not replayed, is forgotten. It may then continue with any sequence. */
-const restoreSequences = ({ limits, shard, snapshot }: Recovery, from: number): ProducerSequences => {
+/**
+ * A producer whose latest batches are lost, or are only in the tier, is forgotten. It may then continue with any sequence. If retention has
+ * removed records behind the snapshot, it may do so too, but the batches in the snapshot are still recognised.
+ */
+const restoreSequences = ({ isVolatile, limits, shard, snapshot }: Recovery, from: number): ProducerSequences => {
   const sequences = new ProducerSequences(limits)
-  for (const producer of from > snapshot.offset ? [] : snapshot.producers) {
+  const hasGap = from > snapshot.offset
+  for (const producer of hasGap && (isVolatile || from > shard.startOffset()) ? [] : snapshot.producers) {
     const batches = [...producer.batches]
-    if (batches.every(({ lastOffset }) => lastOffset < shard.committedOffset())) sequences.restore({ ...producer, batches })
+    if (batches.some(({ lastOffset }) => lastOffset >= shard.committedOffset()) || (hasGap && batches.length === 0)) continue
+    sequences.restore({ ...producer, batches, firstSequence: hasGap ? -1 : producer.firstSequence })
   }
   return sequences
 }

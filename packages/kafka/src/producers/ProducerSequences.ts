@@ -34,7 +34,7 @@ export interface ProducerState {
   epoch: number
   /** When it was last heard of, ms. */
   seenMs: number
-  /** The sequence with which `batches` begin, or are to begin; -1: any. */
+  /** The sequence with which `batches` begin, or are to begin. -1: the next batch may have any sequence. */
   firstSequence: number
   /** Oldest first. */
   batches: Array<SequencedBatch>
@@ -59,7 +59,7 @@ const lastSequenceOf = ({ baseSequence, lastOffsetDelta }: BatchHeader): number 
 
 const nextSequenceOf = ({ batches, firstSequence }: ProducerState): number => {
   const last = batches[batches.length - 1]
-  return last === undefined ? firstSequence : following(last)
+  return last === undefined || firstSequence < 0 ? firstSequence : following(last)
 }
 
 export class ProducerSequences {
@@ -92,7 +92,8 @@ export class ProducerSequences {
     const producer = this.producersById.get(producerId)
     if (producer === undefined) return "append"
     if (producerEpoch < producer.epoch) return "stale-epoch"
-    if (producerEpoch > producer.epoch) return baseSequence === 0 ? "append" : "out-of-order"
+    const hasGap = producer.firstSequence < 0 && producer.batches.length > 0
+    if (producerEpoch > producer.epoch) return baseSequence === 0 || hasGap ? "append" : "out-of-order"
     const lastSequence = lastSequenceOf(header)
     const stored = producer.batches.find((batch) => batch.firstSequence === baseSequence && batch.lastSequence === lastSequence)
     if (stored !== undefined) return stored
@@ -112,10 +113,11 @@ export class ProducerSequences {
     const { producerEpoch, producerId } = header
     if (producerId < 0) return
     const producer = this.heardOf(producerId, producerEpoch, header.baseSequence, nowMs)
+    const last = producer.firstSequence < 0 ? producer.batches.at(-1) : undefined
+    if (producerEpoch !== producer.epoch || (last !== undefined && following(last) !== header.baseSequence)) producer.batches = []
     if (producerEpoch !== producer.epoch || producer.firstSequence < 0) {
       producer.epoch = producerEpoch
       producer.firstSequence = header.baseSequence
-      producer.batches = []
     }
     producer.batches.push({
       firstSequence: header.baseSequence,
@@ -143,7 +145,11 @@ export class ProducerSequences {
   expect({ baseSequence, producerEpoch, producerId }: BatchHeader, nowMs: number): void {
     if (producerId < 0 || producerEpoch < 0 || baseSequence < 0) return
     const producer = this.heardOf(producerId, producerEpoch, baseSequence, nowMs)
-    if (producer.firstSequence < 0 && producer.epoch === producerEpoch) producer.firstSequence = baseSequence
+    if (producer.firstSequence >= 0 || producer.epoch !== producerEpoch) return
+    // The batches from before a gap would otherwise decide which sequence is next.
+    if (producer.batches.some(({ firstSequence }) => firstSequence === baseSequence)) return
+    producer.batches = []
+    producer.firstSequence = baseSequence
   }
 
   /** The shard could not store a batch after all: its producer may send it again. */

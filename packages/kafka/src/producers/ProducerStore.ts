@@ -10,6 +10,8 @@
  * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given. If the newest mark cannot
  *   be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
  * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since the last `maintain`.
+ * - A snapshot covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
+ *   written as soon as the batch has committed.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
@@ -29,6 +31,7 @@ import {
   recoverWithoutTier,
   tailOffset
 } from "../internal/recoverProducers.js"
+import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
 import {
   decodeNextProducerId,
   decodeProducerSnapshot,
@@ -77,6 +80,8 @@ const withoutHistory = (offset: number): Recovery["snapshot"] => ({
 const isSnapshotDue = ({ offset, table }: Kept): boolean => {
   const { shard } = table
   if (shard.committedOffset() - offset >= recordsPerSnapshot || table.bytesSinceSnapshot >= bytesPerSnapshot) return true
+  // Other protocols append too, so the table does not know how close a limit of size is.
+  if (table.isExpiring || (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs))) return true
   if (offset < Math.max(shard.startOffset(), shard.tieredEndOffset?.() ?? 0)) return true
   const slot = shard.snapshotSlot?.()
   return slot !== undefined && slot.read() === undefined
@@ -89,6 +94,7 @@ export class ProducerStore implements ProducerTableHost {
   private readonly opening = inTurns(1)
   private readonly giving = inTurns(1)
   private readonly builder = new RecordBatchBuilder()
+  private readonly urgent: UrgentSnapshots<ProducerTable>
   private nextId: number
   /** One past the last id that is marked as used. */
   private idsEnd: number
@@ -101,6 +107,7 @@ export class ProducerStore implements ProducerTableHost {
     private limits: ProducerLimits,
     firstProducerId: number
   ) {
+    this.urgent = new UrgentSnapshots(time, (tables, done) => this.save(tables.filter(this.isCurrent), done))
     this.nextId = firstProducerId
     this.idsEnd = firstProducerId
   }
@@ -167,6 +174,10 @@ export class ProducerStore implements ProducerTableHost {
     this.save([table])
   }
 
+  expires(table: ProducerTable): void {
+    this.urgent.request(table)
+  }
+
   trims(table: ProducerTable, offset: number): void {
     const kept = this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))
     if (kept !== undefined && kept.offset < offset) this.save([table])
@@ -180,7 +191,7 @@ export class ProducerStore implements ProducerTableHost {
       const { table } = kept
       table.sequences.expire(nowMs)
       table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
-      if (table.isKept && isSnapshotDue(kept)) due.push(table)
+      if (table.isKept ? isSnapshotDue(kept) : table.isExpiring) due.push(table)
     }
     this.save(due)
   }
@@ -262,6 +273,8 @@ export class ProducerStore implements ProducerTableHost {
       const unfinished = recovered?.isPartial === true ? recovery : undefined
       if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
       this.keptByKey.set(key, { table, offset: snapshot?.offset ?? 0, unfinished })
+      // The replay does not tell how old its batches were.
+      if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) table.unsavedTimestampMs = 0
       this.snapshotsByKey.delete(key)
       const isOwnValid = own !== undefined && own.offset <= shard.committedOffset()
       if (!isOwnValid && (newest !== undefined || sequences.size > 0)) this.begins(table)
@@ -285,14 +298,27 @@ export class ProducerStore implements ProducerTableHost {
     })
   }
 
-  private save(tables: ReadonlyArray<ProducerTable>): void {
+  /** False once the partition was deleted, has moved, or was opened again. */
+  private readonly isCurrent = (table: ProducerTable): boolean =>
+    this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))?.table === table
+
+  /** With `done`, the round is an urgent one. It leaves out the copies in shared stores, which are too slow to rewrite so often. */
+  private save(tables: ReadonlyArray<ProducerTable>, done?: (sizeBytes: number) => void): void {
     let written: Array<ProducerTable> = []
+    let sizeBytes = 0
+    let openCount = 1
+    const finish = () => {
+      if (--openCount === 0) done?.(sizeBytes)
+    }
     const append = () => {
       if (this.builder.count === 0) return
       const batch = written
       written = []
+      sizeBytes += this.builder.sizeBytes
+      openCount++
       this.shard.append(this.builder.finish(), (error) => {
         if (error !== undefined) for (const table of batch) table.isKept = false
+        finish()
       })
     }
     for (const table of tables) {
@@ -301,14 +327,17 @@ export class ProducerStore implements ProducerTableHost {
       if (table.unrecoveredOffset !== undefined) continue
       const snapshot = takeSnapshot(table)
       this.builder.append(this.time.nowMs(), key, encodeProducerSnapshot(snapshot))
-      table.shard.snapshotSlot?.()?.write(encodeProducerSnapshot(abridgeSnapshot(snapshot, this.time.nowMs())))
+      const slot = table.shard.snapshotSlot?.()
+      if (done === undefined) slot?.write(encodeProducerSnapshot(abridgeSnapshot(snapshot, this.time.nowMs())))
       table.bytesSinceSnapshot = 0
+      table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
-      if (kept !== undefined) kept.offset = table.settledOffset
+      if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
       written.push(table)
       if (this.builder.sizeBytes >= batchBytesMax) append()
     }
     append()
+    finish()
   }
 
   private appendRecord(key: string, value: Uint8Array | undefined): Effect.Effect<void, StorageError> {

@@ -7,6 +7,7 @@
  */
 import { type BatchHeader, readBatchHeader, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch, type TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
@@ -24,6 +25,9 @@ const tierIsNeeded = new StorageError({
   isOutcomeUnknown: true
 })
 
+/** Producers stop resending a batch before this time has passed. */
+export const retriedMsMax = 15 * 60_000
+
 type Producer = Pick<BatchHeader, "producerId" | "producerEpoch">
 
 export interface ProducerTableHost {
@@ -32,11 +36,17 @@ export interface ProducerTableHost {
   begins(table: ProducerTable): void
   /** The batches before `offset` are about to be removed, and cannot be replayed after that. */
   trims?(table: ProducerTable, offset: number): void
+  /** Retention may remove batches that no snapshot covers at any moment. */
+  expires?(table: ProducerTable): void
 }
 
 export class ProducerTable {
   /** Bytes appended here since the last snapshot. */
   bytesSinceSnapshot = 0
+  /** The lowest timestamp of the committed batches of producers that no snapshot covers. Infinity if there are none. */
+  unsavedTimestampMs = Number.POSITIVE_INFINITY
+  /** That of the topic, as it is now. */
+  retention: Pick<Topic, "retentionBytes" | "retentionMs"> = {}
   /** Set while the tier is needed to find out which transactions are open from this offset on. */
   unrecoveredOffset: number | undefined
   /** Duplicates whose first copy is on its way, by its offset. */
@@ -67,6 +77,18 @@ export class ProducerTable {
   /** Every transaction before this offset has ended. */
   get firstUnstableOffset(): number {
     return Math.min(this.transactions.firstOpenOffset, this.unrecoveredOffset ?? Number.POSITIVE_INFINITY)
+  }
+
+  /**
+   * Whether retention may remove a batch that no snapshot covers while its producer can still send it again. Every replica applies retention
+   * by itself, also during a failover, so the snapshot must be ahead of it by a wide margin.
+   */
+  get isExpiring(): boolean {
+    if (this.unsavedTimestampMs === Number.POSITIVE_INFINITY) return false
+    const { retentionBytes = Number.POSITIVE_INFINITY, retentionMs = Number.POSITIVE_INFINITY } = this.retention
+    return (
+      this.unsavedTimestampMs + retentionMs < this.host.nowMs() + retriedMsMax || 4 * this.bytesSinceSnapshot > retentionBytes
+    )
   }
 
   beforeTrim(offset: number): void {
@@ -112,6 +134,7 @@ export class ProducerTable {
   append(batch: Uint8Array, done: ProducedCallback): number {
     this.bytesSinceSnapshot += batch.length
     const header = readBatchHeader(batch)
+    if (header.producerId < 0 && this.isExpiring) this.host.expires?.(this)
     if (header.producerId < 0) return this.store(batch, header, done)
     if (this.mayBeInTier(header)) {
       this.expect(header)
@@ -132,6 +155,7 @@ export class ProducerTable {
     given = this.store(batch, header, (error, baseOffset) => {
       if (error?.isOutcomeUnknown === true) this.uncertainty = error
       if (error !== undefined && given >= 0) this.refused(header, given)
+      if (error === undefined) this.committed(header.maxTimestampMs)
       done(error, baseOffset)
       if (this.waitingByOffset.size > 0) this.settle(given, error)
     })
@@ -164,9 +188,15 @@ export class ProducerTable {
     const given = this.shard.append(batch, (error, offset) => {
       this.markerOffsets.delete(given)
       if (error === undefined) this.transactions.end(producerId, offset, !isCommit)
+      if (error === undefined) this.committed(nowMs)
       done(error, offset)
     })
     if (given >= 0) this.markerOffsets.add(given)
+  }
+
+  private committed(timestampMs: number): void {
+    this.unsavedTimestampMs = Math.min(this.unsavedTimestampMs, timestampMs)
+    if (this.isExpiring) this.host.expires?.(this)
   }
 
   private refused(header: BatchHeader, offset: number): void {

@@ -229,6 +229,7 @@ export class TenantTopics {
       const producers = yield* store.table(topic.topicId, shard, engine.isShared, engine.name === "memory")
       const latest = this.latest(topic)
       if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
+      producers.retention = latest
       const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
       partition.leaderEpoch = this.leaderEpoch(topic, index)
       partition.ownership = group.ownership
@@ -253,6 +254,7 @@ export class TenantTopics {
           // The engine applies a new retention at once, and cannot wait for the next regular snapshot of the producers.
           if (!retainsAlike(partition.topic, topic)) partition.producers.beforeTrim(partition.shard.committedOffset())
           partition.topic = topic
+          partition.producers.retention = topic
           const engine = yield* group.engines.engine(topic.engine)
           partition.leaderEpoch = this.leaderEpoch(topic, partition.index)
           partition.batchEpoch = batchEpochOf(partition.leaderEpoch, engine)
