@@ -12,7 +12,7 @@ const waist = ["cluster", "bytes", "schemas", "eventsource", "topics", "messagin
 const mayImport: Record<string, ReadonlyArray<string>> = {
   bytes: [],
   schemas: ["bytes"],
-  queues: ["bytes", "schemas", "storage", "network"],
+  queues: ["bytes", "schemas", "eventsource", "storage", "network"],
   seal: [],
   metrics: ["schemas"],
   storage: ["bytes", "schemas", "metrics"],
@@ -23,7 +23,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   security: ["schemas", "metadata", "metrics"],
   journal: ["schemas", "storage", "network"],
   cluster: ["schemas", "eventsource", "storage", "network", "metadata", "metrics", "journal"],
-  topics: ["bytes", "schemas", "queues", "storage", "network", "metadata", "cluster"],
+  topics: ["bytes", "schemas", "eventsource", "queues", "storage", "network", "metadata", "cluster"],
   messaging: [...waist, "queues", "eventsource", "metadata"],
   admin: [...waist, "metadata"],
   mqtt: [...waist, "admin"],

@@ -4,24 +4,20 @@
  *
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
-import { delayedPrefix, exchangeTopic as delayedTopic, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
+import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
 import type { Message } from "@effectmq/messaging/Message"
-import { Message as TopicMessage } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteTable"
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { Diverted } from "@effectmq/schemas/state/DelayedState"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
-import type { Schema } from "effect/Schema"
-import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
-import { shortened } from "./codec/FieldTable.js"
-import { decodeDelayed, encodeDelayed } from "./DelayedMessage.js"
+import type { AmqpMessage } from "./AmqpMessage.js"
+import { decodeDelayed } from "./DelayedMessage.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { Exchange } from "./exchanges/Exchange.js"
 import { type Admission, admitsQueue, findRoute, type Route, sharedExchange } from "./exchanges/Route.js"
@@ -35,22 +31,22 @@ import type { SharedTopics } from "./VirtualHosts.js"
 import { DueMessages, type Obstacle } from "./internal/DueMessages.js"
 import type { Destination, KeepDiverted, Origin } from "./internal/Forwarding.js"
 import { limits } from "./internal/limits.js"
+import {
+  deniedKey,
+  divertedAt,
+  fullQueue,
+  jsonOf,
+  publishedBy,
+  sourceIdOfWaiting,
+  toWaiting,
+  valuesOf,
+  withKey
+} from "./internal/WaitingMessage.js"
 import { work, workUnits } from "./internal/Work.js"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
 import type { WritePressure } from "./queue/WritePressure.js"
 
-/** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
-const deniedKey = "denied-key"
-
-/** The user property of a waiting message that names a queue which was full. Where there is one, it goes to those alone. */
-const fullQueue = "full-queue"
 const firstRetryMs = 1000
-
-/** The user property of a waiting message whose dead letter could not be stored: a `Diverted` as JSON. */
-const divertedAt = "diverted-at"
-
-/** The user property of a waiting message that names its publisher: a `Binder` as JSON. */
-const publishedBy = "published-by"
 
 const nameOf = ({ kind, name }: Destination): string => `${kind}/${name}`
 
@@ -310,13 +306,16 @@ class Joined implements SharedTopics {
       return this.run(Effect.match(metadata.sync, { onSuccess, onFailure: () => answered("metadata") }))
     }
     if (diverted !== undefined) {
-      this.retryDiverted(host, waiting, withKey(given, keyOfTopic(diverted.topic)), diverted, (isDone) => {
+      const message = withKey(given, keyOfTopic(diverted.topic))
+      message.sourceId = sourceIdOfWaiting(waiting)
+      this.retryDiverted(host, waiting, message, diverted, (isDone) => {
         answered(isDone ? undefined : nameOf(diverted.destination))
         if (isDone) pending.done(undefined)
       })
       return
     }
     const { message, route } = routeOfDue(host, exchange, given, waiting)
+    message.sourceId = sourceIdOfWaiting(waiting)
     this.deliverRest(waiting, message, route, (hasFailed, full) => {
       answered(full)
       if (full === undefined) pending.done(hasFailed ? refusal : undefined)
@@ -377,33 +376,6 @@ class Joined implements SharedTopics {
     this.run(Effect.annotateLogs(Effect.logWarning(line), { vhost: this.host?.name, ...fields }))
   }
 }
-
-const withKey = (message: AmqpMessage, key: string): AmqpMessage =>
-  key === message.routingKey ? message : framedMessage(message.exchange, key, message.properties, message.body, message)
-
-/** As the delayed delivery keeps it, with a user property `name` for each of the values. */
-const toWaiting = (
-  exchange: string,
-  message: AmqpMessage,
-  name: string,
-  values: ReadonlyArray<string>,
-  nowMs: number,
-  actor?: Binder
-): Message => {
-  // An MQTT topic may be longer than a routing key; a delivery cuts it in the same way.
-  const kept = exchange === sharedExchange ? withKey(message, shortened(message.routingKey)) : message
-  const payload = encodeDelayed(exchange, kept)
-  const userProperties = values.map((value) => [name, value] as const)
-  if (actor !== undefined) userProperties.push([publishedBy, JSON.stringify(actor)])
-  const properties = userProperties.length === 0 ? undefined : { userProperties }
-  return new TopicMessage(delayedTopic, payload, 0, payload.length, 1, false, properties, nowMs, 0, self, undefined)
-}
-
-const valuesOf = ({ properties }: Message, wanted: string): ReadonlyArray<string> =>
-  properties?.userProperties?.flatMap(([name, value]) => (name === wanted ? [value] : [])) ?? []
-
-const jsonOf = <A>(waiting: Message, name: string, schema: Schema<A>): A | undefined =>
-  valuesOf(waiting, name).map((text) => parseChecked(schema, text))[0]
 
 /** Where a message that has waited goes, and what its readers see. */
 const routeOfDue = (

@@ -39,6 +39,9 @@ export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): 
 /** A stream's part of the world, open. */
 export interface OpenStream {
   readonly shard: Shard
+  /** No other topic has it, not even after a restore. */
+  readonly uniqueName: string
+  readonly engineName: string
   /** The name of the topic, unless it was made for this stream. */
   readonly foreignTopic?: string | undefined
   /** The name of the topic, if it was made for this stream. */
@@ -181,6 +184,8 @@ export class StreamTopics {
       let last = settings
       return {
         shard,
+        uniqueName: `${topic.topicId}/${topic.createdAtMs}`,
+        engineName: topic.engine,
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
         mqttFilter: () => handle.latest.mqttFilter,

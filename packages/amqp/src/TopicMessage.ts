@@ -5,6 +5,7 @@
  */
 import { Message } from "@effectmq/messaging/Message"
 import { headersOfProperties, propertiesOfHeaders } from "@effectmq/messaging/MessageHeaders"
+import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
 import { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { type AmqpMessage, framedMessage } from "./AmqpMessage.js"
 import { readProperties, writeProperties } from "./codec/ContentHeader.js"
@@ -32,7 +33,7 @@ export const toTopicMessage = (
   const replyTopic = given.headers?.get(replyTopicHeader)
   const headers = toHeaders(replyTopic?.type === "S" ? { ...given, replyTo: replyTopic.value } : given)
   const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, bytes.subarray(bodyStart, bodyEnd))
-  return new Message(
+  const shared = new Message(
     topic,
     bytes,
     bodyStart,
@@ -45,6 +46,8 @@ export const toTopicMessage = (
     publisher,
     undefined
   )
+  shared.sourceId = message.sourceId
+  return shared
 }
 
 export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
@@ -57,10 +60,12 @@ export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage =
     deliveryMode: persistent ? 2 : 1,
     expiration: expirationMs < 0 ? undefined : String(expirationMs)
   })
-  return framedMessage(sharedExchange, keyOfTopic(message.topic), properties, message.payload, {
+  const taken = framedMessage(sharedExchange, keyOfTopic(message.topic), properties, message.payload, {
     persistent,
     priority: -1,
     expirationMs,
     publishedAtMs: nowMs
   })
+  taken.sourceId = sourceIdOfMessage(message)
+  return taken
 }

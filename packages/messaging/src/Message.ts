@@ -4,6 +4,7 @@
  * Immutable once published. The payload is a range of `bytes`, often of the chunk the socket received: nothing is copied
  * until a destination's output or the log takes it.
  */
+import type { SourceId } from "@effectmq/eventsource/SourceId"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Destinations } from "./core/Destinations.js"
@@ -64,6 +65,8 @@ export class Message {
   shared: Readonly<Record<string, number>> | undefined = undefined
   /** Only in a message that was read from the log of a cluster. */
   destinations: Destinations | undefined = undefined
+  /** See `sourceIdOfMessage`. It is neither stored in the log nor forwarded to other shard groups. */
+  sourceId: SourceId | undefined = undefined
 
   constructor(
     readonly topic: string,
@@ -115,6 +118,7 @@ export class Message {
       origin
     )
     changed.shared = this.shared
+    if (origin === this.origin) changed.sourceId = this.sourceId
     return changed
   }
 
@@ -154,6 +158,7 @@ export class Message {
       this.bytes.copy(bytes, 0, this.payloadStart, this.payloadEnd)
       this.compacted = new Message(topic, bytes, 0, size, qos, retain, properties, publishedAtMs, expiresAtMs, publisher, origin)
       this.compacted.shared = this.shared
+      this.compacted.sourceId = this.sourceId
     }
     return this.compacted
   }

@@ -27,6 +27,11 @@ export interface Acknowledger {
    * not mind: they get it at once.
    */
   deliverLater?(token: number, deliver: () => void): void
+  /**
+   * Asked before a message with an origin is written to bound topics and queues. `write` is to be called once a retry after a crash would have
+   * the same origin. Without this method, that is so already.
+   */
+  whenOriginDurable?(token: number, write: () => void): void
   /** Told before, where an exchange or a stream behind `amq.topic` does not accept the payload, or where a retained message is over a limit of its owner. */
   refused?(token: number, reason: string, isOverLimit?: boolean): void
   /** Told before the failure of a QoS 2 publish that some places have stored. A retry with the same origin skips those places. */
@@ -64,6 +69,11 @@ export class PendingPublish implements LogEntry {
   /** A will has no publisher who could be told of a refusal. */
   get isWill(): boolean {
     return this.acknowledger?.isWill === true
+  }
+
+  whenOriginDurable(write: () => void): void {
+    if (this.acknowledger?.whenOriginDurable === undefined) write()
+    else this.acknowledger.whenOriginDurable(this.token, write)
   }
 
   refused(reason: string, isOverLimit?: boolean): void {

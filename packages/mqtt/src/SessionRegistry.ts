@@ -132,7 +132,8 @@ export class SessionRegistry {
     session.address = request.address
     session.will = request.will
     this.tellWill(session)
-    session.connection++
+    // It follows the clock, so that a restore from a backup does not bring back the origin of an earlier will.
+    session.connection = Math.max(session.connection + 1, Math.floor(nowMs))
     session.willDueMs = 0
     session.disconnectedAtMs = 0
     session.connectedAtMs = nowMs

@@ -2,8 +2,10 @@
  * A QoS 2 publish that is stored in some of its destinations and fails in another, and the client's retry of it [MQTT-4.3.3-10].
  */
 import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
+import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { generate, type IPublishPacket } from "mqtt-packet"
 import { beforeEach, expect, it } from "vitest"
 import { MqttWorld } from "./support/MqttWorld.js"
 
@@ -123,4 +125,46 @@ it("a message that was held back learns that it would overtake a retry, and the 
   held[0][0].acknowledged(held[0][1], refusal, 0, -1, -1)
   publish(4)
   expect([wouldOvertake(1), wouldOvertake(2)]).toEqual([true, false])
+})
+
+/** Binds a queue that notes the source ids which it is given, and answers only if `isAnswering`. */
+const bindQueue = (to: MqttWorld, sourceIds: Array<string | undefined>, isAnswering: boolean) =>
+  to.tenant.space.routes.bindStream({
+    topic: "queue",
+    filter: "queued",
+    taker: {
+      take: (message, pending) => {
+        sourceIds.push(sourceIdOfMessage(message))
+        if (isAnswering) pending?.done(undefined)
+      }
+    }
+  })
+
+it("a retry after a crash has the source id of the first attempt, and the next use of its identifier has another", async () => {
+  const sourceIds: Array<string | undefined> = []
+  bindQueue(world, sourceIds, false)
+  world.connect("p", persistent).publish("queued", "x", { qos: 2, messageId: 1 })
+  // The second crash follows a write of the session's progress.
+  const between = await world.crash()
+  between.connect("p", persistent).subscribe("other", { qos: 1 })
+  const again = await between.crash()
+  bindQueue(again, sourceIds, true)
+  const client = again.connect("p", persistent)
+  for (let count = 0; count < 2; count++) {
+    client.publish("queued", "x", { qos: 2, messageId: 1 })
+    client.ask({ cmd: "pubrel", messageId: 1 })
+  }
+  again.connect("p", { ...persistent, clean: true }).publish("queued", "x", { qos: 2, messageId: 1 })
+  expect(sourceIds.map((sourceId) => sourceIds.indexOf(sourceId))).toEqual([0, 0, 2, 3])
+})
+
+it("no queue gets a message before its origin is durable, or a later message of its publisher before it", () => {
+  const sourceIds: Array<string | undefined> = []
+  bindQueue(world, sourceIds, true)
+  const client = world.connect("p", persistent)
+  const packets = [2, 1].map((qos) => ({ cmd: "publish", topic: "queued", payload: "x", qos, messageId: qos }) as IPublishPacket)
+  client.raw(Buffer.concat(packets.map((packet) => generate(packet, { protocolVersion: 5 }))))
+  expect(sourceIds).toEqual([])
+  world.settle()
+  expect(sourceIds).toEqual([expect.any(String), undefined])
 })

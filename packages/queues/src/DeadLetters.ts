@@ -3,7 +3,11 @@
  *
  * At most once: a letter is handed over and forgotten. At least once: it stays in the queue, and counts in its length, until every queue
  * that it came to has it; what is refused is tried again. Between shard groups a letter of the first kind stays too, and is tried again after a failure.
+ * A letter that can be sent again has a source id, so a queue stores it once.
  */
+import { randomUUID } from "node:crypto"
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import { type SourceId, sourceIdOf } from "@effectmq/eventsource/SourceId"
 import type { Time } from "./Time.js"
 import type { QueueMessage } from "./QueueMessage.js"
 import { type DeathReason, mayEnter } from "./Death.js"
@@ -41,6 +45,10 @@ interface Letter {
   readonly entry: Entry | undefined
   message: QueueMessage | undefined
   readonly reason: DeathReason
+  /** Of the store that has the entry. */
+  readonly storeName?: string | undefined
+  /** The same for every attempt. */
+  sourceId?: SourceId | undefined
   progress?: Progress
   /** Of a message that never entered: its publisher, who keeps it until it hears of the letter. */
   readonly refusal?: Publisher | undefined
@@ -78,9 +86,9 @@ export class DeadLetters implements Publisher {
     return this.waitingCount < waitingMax
   }
 
-  add(entry: Entry, reason: DeathReason): void {
+  add(entry: Entry, reason: DeathReason, storeName?: string): void {
     entry.state = entryState.dying
-    this.waiting.push({ entry, message: entry.message, reason })
+    this.waiting.push({ entry, message: entry.message, reason, storeName })
     this.owner.wake()
   }
 
@@ -121,11 +129,20 @@ export class DeadLetters implements Publisher {
         letter.progress.hasFailed = false
         this.sentByTag.set(++this.nextTag, letter)
       }
+      letter.sourceId ??= this.sourceIdOf(letter, letter.message, isAwaited)
       this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
       if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
       work.units += workUnits.rewrite
       if (this.waiting.length > 0 && this.waiting.length < postponedMax && this.postpones()) return
     }
+  }
+
+  /** A stored message dies again if a crash loses its settlement. An offset is used again if its message was lost, but not at the same time. */
+  private sourceIdOf({ entry, storeName }: Letter, message: QueueMessage, isRetried: boolean): SourceId | undefined {
+    if (entry === undefined) return message.sourceId && sourceIdOf("refused", this.owner.name, message.sourceId)
+    if (entry.offset === -1 || storeName === undefined) return isRetried ? sourceIdOf("dead-letter", randomUUID()) : undefined
+    const checksum = crc32c(message.bytes, message.bodyStart, message.bodyEnd)
+    return sourceIdOf("dead-letter", storeName, entry.offset, entry.arrivedAtMs, checksum)
   }
 
   private postpones(): boolean {
@@ -145,7 +162,7 @@ export class DeadLetters implements Publisher {
     return this.isBehind
   }
 
-  private hand(message: QueueMessage, { progress, reason, refusal }: Letter, timeMs: number, tag: number): void {
+  private hand(message: QueueMessage, { progress, reason, refusal, sourceId }: Letter, timeMs: number, tag: number): void {
     const { deadLetterExchange, deadLetterRoutingKey: routingKey } = this.owner.settings
     const publisher = tag === 0 ? refusal : this
     if (deadLetterExchange === undefined) {
@@ -154,6 +171,7 @@ export class DeadLetters implements Publisher {
     }
     const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
     const { message: buried, routingKeys, deaths } = this.owner.formats.bury(message, death)
+    buried.sourceId = sourceId
     const barred = deaths.map(({ queue }) => queue).filter((queue) => !mayEnter(deaths, queue))
     const isAtMostOnce = !this.owner.settings.deadLetterAtLeastOnce
     const letter = {

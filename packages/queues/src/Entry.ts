@@ -29,6 +29,7 @@ export class Entry implements Delivery, Claim<QueueSubscription> {
     readonly order: number,
     readonly bodySize: number,
     /** Infinity: never. */
-    readonly expiresAtMs: number
+    readonly expiresAtMs: number,
+    readonly arrivedAtMs = 0
   ) {}
 }

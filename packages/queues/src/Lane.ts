@@ -100,10 +100,13 @@ export class Lane implements LaneStoreOwner {
     let entry: Entry | undefined
     if (fits) {
       const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
-      entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs)
+      entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs, arrivedAtMs)
       this.enter(entry, message)
     }
-    if (store === undefined || (fits && !mustStore)) return false
+    if (store === undefined || (fits && !mustStore)) {
+      if (message.sourceId !== undefined) store?.sources?.()?.remember(message.sourceId)
+      return false
+    }
     const offset = store.append(message, arrivedAtMs, entry, publisher, tag)
     if (!fits) {
       work.units += workUnits.spill
@@ -294,7 +297,7 @@ export class Lane implements LaneStoreOwner {
 
   private enterStored({ message, offset, arrivedAtMs, failures, wasGivenOut }: StoredMessage): void {
     const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
-    const entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs)
+    const entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs, arrivedAtMs)
     entry.offset = offset
     entry.failures = failures
     if (wasGivenOut) entry.deliveryCount = Math.max(1, failures)

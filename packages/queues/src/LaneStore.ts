@@ -1,6 +1,7 @@
 /**
  * What a lane needs of its store: a log of messages with dense offsets that knows which of them are settled.
  */
+import type { DestinationSources } from "@effectmq/eventsource/DestinationSources"
 import type { QueueMessage } from "./QueueMessage.js"
 import type { Entry } from "./Entry.js"
 import type { Publisher } from "./Queue.js"
@@ -19,6 +20,10 @@ export interface StoredMessage {
 export type ReadCallback = (found: ReadonlyArray<StoredMessage>, nextOffset: number) => void
 
 export interface LaneStore {
+  /** No other store has this name, not even that of a later queue with the same name. */
+  readonly name?: string
+  /** The source ids of the messages that it has stored. `append` adds that of its message, which must not be a repeat. */
+  sources?(): DestinationSources | undefined
   /**
    * Puts the message behind all others, at the end of the tick; answers its offset, which `entry` gets too. The publisher is told when it
    * is durable, or refused.

@@ -40,6 +40,7 @@ import { restMsOf, RestingEntries } from "./RestingEntries.js"
 import type { Turns, TurnTaker } from "./Turns.js"
 import { work, workUnits } from "./Work.js"
 import { Claims } from "./core/Claims.js"
+import { answerRepeat, isFull, lanePriorityOf } from "./internal/admission.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
 import { hasExpired, timeToLiveMs } from "./internal/messageExpiry.js"
@@ -130,18 +131,17 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
     this.wake()
     if (this.isRemoved) this.receipts.add(publisher, tag, true)
+    else if (this.isRepeat(message, publisher, tag)) return
     else if (this.late.length > 0 || this.refuses(message)) this.late.push({ message, publisher, tag })
     else this.enter(message, publisher, tag)
   }
 
   private refuses(message: QueueMessage): boolean {
-    const { overflow, lengthMax, lengthBytesMax } = this.settings
-    if (overflow === "drop-head") return false
-    const count = this.readyCount + this.deadLetters.keptCount
-    return (
-      (lengthMax !== undefined && count + 1 > lengthMax) ||
-      (lengthBytesMax !== undefined && this.readyBytes + message.bodySize > lengthBytesMax)
-    )
+    return isFull(this.settings, this.readyCount + this.deadLetters.keptCount, this.readyBytes, message)
+  }
+
+  private isRepeat(message: QueueMessage, publisher: Publisher | undefined, tag: number): boolean {
+    return message.sourceId !== undefined && answerRepeat(this.laneOf(message.priority), message, this.receipts, publisher, tag)
   }
 
   private enter(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
@@ -156,8 +156,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private laneOf(priority: number): Lane {
     const { priorityMax } = this.settings
     if (priorityMax === 0 && this.lanes.length === 1) return this.lanes[0] as Lane
-    if (this.kind === "quorum") return this.lane(priority < 0 ? 4 : Math.min(priority, priorityMax))
-    return this.lane(Math.max(0, Math.min(priority, priorityMax)))
+    return this.lane(lanePriorityOf(this.kind, priorityMax, priority))
   }
 
   private lane(priority: number): Lane {
@@ -291,8 +290,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     }
   }
 
-  private admit(late: Late, nowMs: number): void {
-    const { message, publisher, tag } = late
+  private admit({ message, publisher, tag }: Late, nowMs: number): void {
+    if (this.isRepeat(message, publisher, tag)) return
     if (!this.refuses(message)) {
       this.enter(message, publisher, tag)
       if (this.late.length > 0 || this.consumers.count > 0) this.serve(nowMs)
@@ -439,7 +438,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   private bury(entry: Entry, reason: DeathReason): void {
     if (this.settings.deadLetterExchange === undefined) this.settle(entry)
-    else this.deadLetters.add(entry, reason)
+    else this.deadLetters.add(entry, reason, this.laneWith(entry).store?.name)
   }
 
   /** Reads the message of an entry that nobody holds and that is not ready. */

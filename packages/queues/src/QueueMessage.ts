@@ -3,6 +3,7 @@
  *
  * Only its `format` gives the ranges a meaning. What every queue needs of them (persistent, priority, expiration) was read on arrival.
  */
+import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 
 /** Of a framed message: the bytes of its frames before the properties, and behind the body. */
@@ -16,6 +17,8 @@ export class QueueMessage {
   private compacted: QueueMessage | undefined = undefined
   /** A queue of this broker wrote the history of its deaths: one that a client publishes is not believed. */
   hasDied = false
+  /** Set if the broker may publish the message again. A queue that has stored it then recognises the repeat. Consumers never see it. */
+  sourceId: SourceId | undefined = undefined
 
   constructor(
     readonly exchange: string,
@@ -90,6 +93,7 @@ export class QueueMessage {
       this.format
     )
     message.hasDied = this.hasDied
+    message.sourceId = this.sourceId
     return message
   }
 
@@ -99,6 +103,15 @@ export class QueueMessage {
     const facts = { format, persistent, priority, expirationMs, publishedAtMs }
     const message = packedMessage(exchange, routingKey, properties, [this.body], facts)
     message.hasDied = this.hasDied
+    message.sourceId = this.sourceId
+    return message
+  }
+
+  /** For a message that is published anew, and must not be taken for a repeat. */
+  withoutSourceId(): QueueMessage {
+    if (this.sourceId === undefined) return this
+    const message = this.movedTo(this.bytes, 0)
+    message.sourceId = undefined
     return message
   }
 }

@@ -238,5 +238,5 @@ export class QueueServer implements SessionServer {
 
 const attach = (session: ServedSession, { call, handle }: Attach, queue: Queue | undefined): void => {
   if (queue !== undefined) session.queuesByHandle.set(handle, queue)
-  session.answer(call, { isDone: true, state: queue && stateOf(queue) })
+  session.answer(call, { isDone: true, state: queue && stateOf(queue), takesSourceIds: true })
 }

@@ -6,6 +6,7 @@
  * - A publish is never sent twice: one that is under way when the link ends is refused.
  * - `counts` are those of the last answer, so they are exact in the callback of `whenCurrent`.
  */
+import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { type LinkedQueueState, type QueueNotice, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import { type Answered, LinkedDelivery, type LinkSession, publishBytes } from "./internal/LinkSession.js"
@@ -327,6 +328,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
       session.wire.control({ is: "letter-routed", letter, isAccepted, hasFailed: progress.hasFailed, reached: names })
     }
     if (progress.hasFailed || message === undefined) return settled(0, false)
+    if (isSourceId(notice.sourceId)) message.sourceId = notice.sourceId
     const mayEnter = (name: string) => !barred.includes(name)
     manager.host.deadLetter({ message, routingKeys, progress, isAtMostOnce, mayEnter }, { settled }, 0)
   }

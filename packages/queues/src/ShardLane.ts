@@ -7,10 +7,13 @@
  * - A `SplitMessage` is committed when its last part is.
  * - `unsettledBytes` counts bodies from the lowest unsettled message to the end.
  */
+import type { DestinationSources, SourcedAppend } from "@effectmq/eventsource/DestinationSources"
+import type { SourceId } from "@effectmq/eventsource/SourceId"
+import type { SourceTable } from "@effectmq/eventsource/SourceTable"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { QueueMessage } from "./QueueMessage.js"
 import type { Entry } from "./Entry.js"
@@ -48,6 +51,8 @@ export interface ShardLanePorts {
   changed(lane: ShardLane): void
   run(effect: Effect.Effect<void>): void
   after(delayMs: number, task: () => void): void
+  /** Without it, repeats are stored. `engineName` is that of the lane's shard. */
+  readonly sources?: { readonly table: SourceTable; readonly engineName: string } | undefined
 }
 
 /** Messages of one batch, and who is told of them. */
@@ -61,7 +66,12 @@ class Batch {
   bytes = 0
   /** Of a `SplitMessage`: its offset. */
   splitOffset: number | undefined
+  sourceIds: Array<SourceId> | undefined
+  /** Set when the batch is complete, if it has source ids. */
+  sourced: SourcedAppend | undefined
 }
+
+const notSent = new StorageError({ reason: "io", message: "the queue did not store the message", isOutcomeUnknown: false })
 
 const answer = ({ publishers, tags }: Batch, accepted: boolean): void => {
   for (let index = 0; index < publishers.length; index++)
@@ -93,6 +103,7 @@ export class ShardLane implements LaneStore, TickWriter {
   private splitEnd = 0
   private reads: Array<{ readonly fromOffset: number; readonly bytesMax: number; readonly callback: ReadCallback }> = []
   private shard: Shard | undefined
+  private destination: DestinationSources | undefined
   owner: LaneStoreOwner | undefined
   settled = new SettledOffsets()
   unsettledBytes = 0
@@ -126,6 +137,10 @@ export class ShardLane implements LaneStore, TickWriter {
 
   get isOpen(): boolean {
     return this.shard !== undefined
+  }
+
+  sources(): DestinationSources | undefined {
+    return (this.destination ??= this.ports.sources?.table.destination(this.name))
   }
 
   /** Its shard is there: a new one, or the one whose state has been restored. */
@@ -173,6 +188,11 @@ export class ShardLane implements LaneStore, TickWriter {
     if (publisher !== undefined) {
       gathered.publishers.push(publisher)
       gathered.tags.push(tag)
+    }
+    if (message.sourceId !== undefined && this.sources() !== undefined) {
+      this.destination?.claim(message.sourceId)
+      gathered.sourceIds ??= []
+      gathered.sourceIds.push(message.sourceId)
     }
     if (isLarge) this.sealLarge(message, arrivedAtMs)
     else if (this.builder.sizeBytes >= batchBytesMax) this.seal()
@@ -226,7 +246,13 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   private enqueue(count: number, sizeBytes: number, encode: () => Buffer, batch: Batch | undefined): void {
-    this.outgoing.push({ baseOffset: this.endOffset(), count, sizeBytes, encode, batch })
+    const baseOffset = this.endOffset()
+    const bytes = batch?.sourceIds && encode()
+    if (bytes !== undefined && batch?.sourceIds !== undefined) {
+      const ready = (error: StorageError | undefined) => (error === undefined ? this.send() : this.refuseAll())
+      batch.sourced = this.destination?.begin(batch.sourceIds, bytes, baseOffset, this.ports.sources?.engineName ?? "", ready)
+    }
+    this.outgoing.push({ baseOffset, count, sizeBytes, encode: bytes === undefined ? encode : () => bytes, batch })
     this.outgoingCount += count
     this.ports.pressure.add(sizeBytes)
   }
@@ -241,12 +267,14 @@ export class ShardLane implements LaneStore, TickWriter {
     const { pressure } = this.ports
     // Where the offsets differ, the shard has refused a batch and is about to say so.
     while (shard !== undefined && !this.waitsForEngine && outgoing.at(0)?.baseOffset === shard.endOffset()) {
-      const { batch, count, encode, sizeBytes } = outgoing.at(0) as Outgoing
+      const { baseOffset, batch, count, encode, sizeBytes } = outgoing.at(0) as Outgoing
+      if (batch?.sourced?.isReady === false) return
       this.waitsForEngine = !pressure.beginAppend(sizeBytes, this.sendAgain)
       if (this.waitsForEngine) return
       outgoing.shift()
       this.outgoingCount -= count
       shard.append(encode(), (error) => {
+        if (batch?.sourced !== undefined) this.destination?.end(batch.sourced, error, baseOffset + count)
         if (error !== undefined) this.refuse(batch, shard.committedOffset())
         else if (batch !== undefined) this.stored(batch)
         pressure.endAppend(sizeBytes)
@@ -267,6 +295,10 @@ export class ShardLane implements LaneStore, TickWriter {
     this.builder.clear()
     this.outgoingCount = 0
     this.ports.after(0, () => this.ports.pressure.remove(bytes))
+    for (const { sourced, sourceIds } of batches) {
+      if (sourced !== undefined) this.destination?.end(sourced, notSent, -1)
+      else if (sourceIds !== undefined) this.destination?.release(sourceIds, notSent)
+    }
     return batches
   }
 
@@ -426,6 +458,7 @@ export class ShardLane implements LaneStore, TickWriter {
     const runs = settled.outstandingCount <= stayingMax ? settled.settledRuns() : settled.wholeRuns()
     const committed = shard.committedOffset()
     return () => {
+      this.destination?.flush()
       for (const [first, to] of runs) {
         // The message before the run may have its later parts in it.
         const from = Math.max(first, Math.min(first + partsMax, this.splitEnd))
@@ -440,6 +473,7 @@ export class ShardLane implements LaneStore, TickWriter {
       const { shard } = this
       const to = Math.min(this.settled.lowest, shard?.committedOffset() ?? 0)
       if (to === this.settled.lowest) this.settledBytes = 0
+      this.destination?.flush()
       return shard === undefined || to <= shard.startOffset() ? Effect.void : shard.trim(to)
     })
   }

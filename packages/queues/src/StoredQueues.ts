@@ -6,6 +6,7 @@
  * under its old name begins with new ones. Those of queues that do not outlive the process begin with `__amqp-passing.`, and go at the start.
  * If the queue has an id, the name ends in `_<hash of the id>`, and a queue with another id does not get these shards.
  */
+import { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { Time } from "./Time.js"
 import type { Live } from "@effectmq/schemas/config/Live"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
@@ -79,7 +80,9 @@ export class StoredQueues {
 
   private constructor(
     private readonly options: StoredQueuesOptions,
-    private readonly journal: SettledJournal
+    private readonly journal: SettledJournal,
+    /** By which the queues and streams recognise repeats. */
+    readonly sources: SourceTable
   ) {
     const { engine, pressure, run, turns } = options
     this.found = new FoundShards(engine, journal, run)
@@ -104,7 +107,9 @@ export class StoredQueues {
       )
       const barrier = yield* open(barrierTopic, { durability: "fsync", cleanup: "compact" })
       const journal = yield* Effect.orDie(SettledJournal.open(shard, barrier, turns.time as Time, run))
-      const stored = new StoredQueues(options, journal)
+      const sources = yield* SourceTable.open({ engine, of: "queues", time: turns.time, run })
+      for (const { name } of sources.destinations()) if (name.includes(`/${passingPrefix}`)) sources.remove(name)
+      const stored = new StoredQueues(options, journal, sources)
       yield* stored.found.find(options.engines ?? [])
       return stored
     })
@@ -202,13 +207,15 @@ export class StoredQueues {
   }
 
   private newLane({ engine, id }: FoundShard, keepsAll: boolean): ShardLane {
-    return new ShardLane(shardIdToString(id), { ...this.ports, pressure: this.pressureOf(engine.name) }, keepsAll)
+    const sources = { table: this.sources, engineName: engine.name }
+    return new ShardLane(shardIdToString(id), { ...this.ports, sources, pressure: this.pressureOf(engine.name) }, keepsAll)
   }
 
   private restore(found: FoundShard, { keepsAll, options }: Layout): Effect.Effect<ShardLane, StorageError> {
     return Effect.gen(this, function* () {
       const shard = yield* found.engine.open(found.id, options)
       const lane = this.newLane(found, keepsAll)
+      if (this.sources.find(lane.name) !== undefined) yield* lane.sources()?.recover(shard) ?? Effect.void
       const head = this.journal.hand(lane, shard)
       if (unsettledCount(lane, shard.endOffset()) > 0) lane.unsettledBytes = yield* takeStock(lane, shard, head)
       lane.open(shard)
@@ -256,6 +263,7 @@ export class StoredQueues {
       remove: Effect.suspend(() => {
         const lanes = [...lanesByPriority.values()]
         for (const lane of lanes) lane.discard()
+        for (const { name } of lanes) this.sources.remove(name)
         if (!lanes.some((lane) => lane.isOpen)) return Effect.void
         const shards = [...lanesByPriority.keys()].map((partition) => ({ engine, id: { ...id, partition } }))
         return this.found.remove(shards, lanes)

@@ -4,11 +4,13 @@
  * Each consumer has a place of its own. An acknowledgement makes room for another message and says nothing else; what a consumer gives
  * back it has had.
  */
+import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
+import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { QueueMessage } from "./QueueMessage.js"
@@ -116,6 +118,8 @@ export class StreamQueue implements Queue, TurnTaker {
   private readonly refused = new Receipts()
   private publishers: Array<Publisher> = []
   private tags: Array<number> = []
+  /** By the index of the record in the builder. Absent while none has a source id. */
+  private sourceIds: Array<SourceId | undefined> | undefined
   private isMarked = false
   private isRemoved = false
   private readonly stopListening: () => void
@@ -123,7 +127,7 @@ export class StreamQueue implements Queue, TurnTaker {
   constructor(
     private readonly formats: MessageFormats,
     declaration: QueueDeclaration,
-    private readonly shard: Shard,
+    private readonly shard: SourcedShard,
     private readonly turns: Turns,
     private readonly run: (effect: Effect.Effect<void>) => void,
     private readonly removeShard: Effect.Effect<void, StorageError>,
@@ -170,6 +174,10 @@ export class StreamQueue implements Queue, TurnTaker {
     // If the shard refuses it for its size, that must hit no others.
     if (message.bodySize >= batchBytesMax) this.flush()
     this.more.pressure?.touch()
+    if (message.sourceId !== undefined) {
+      this.sourceIds ??= []
+      this.sourceIds[this.builder.count] = message.sourceId
+    }
     this.writer.append(this.builder, message, this.turns.now())
     if (publisher !== undefined) {
       this.publishers.push(publisher)
@@ -181,7 +189,8 @@ export class StreamQueue implements Queue, TurnTaker {
 
   private flush(): void {
     if (this.builder.count === 0) return
-    const { publishers, tags } = this
+    const { publishers, sourceIds, tags } = this
+    this.sourceIds = undefined
     this.publishers = []
     this.tags = []
     this.writer.forget()
@@ -197,13 +206,15 @@ export class StreamQueue implements Queue, TurnTaker {
     const { pressure } = this.more
     const { length } = batch
     pressure?.add(length)
-    this.shard.append(batch, (error) => {
+    const done: AppendCallback = (error) => {
       pressure?.remove(length)
       // The next messages get the offsets of the refused ones, and a consumer that began after those must not skip them.
       if (error !== undefined)
         for (const reader of this.readers) reader.nextOffset &&= Math.min(reader.nextOffset, this.committedOffset())
       tell(error === undefined)
-    })
+    }
+    if (sourceIds === undefined) this.shard.append(batch, done)
+    else this.shard.append(batch, done, sourceIds)
   }
 
   wake(): void {

@@ -7,6 +7,7 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
@@ -15,6 +16,7 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import { ForwardedAppends } from "./internal/ForwardedAppends.js"
+import type { Deduplicate } from "./internal/PartitionSources.js"
 import type { ShardEnds } from "./RemoteShard.js"
 
 type PartitionId = typeof Ends.payloadSchema.Type
@@ -46,7 +48,9 @@ const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Ef
 
 export const localPartitions = Effect.gen(function* () {
   const metadata = yield* Metadata
-  const groups = yield* register(({ ownership }) => Effect.map(ShardEngines, (engines) => ({ engines, ownership })))
+  const groups = yield* register(({ groupId, ownership }) =>
+    Effect.map(ShardEngines, (engines) => ({ engines, groupId, ownership }))
+  )
   const appends = new ForwardedAppends()
   const readersByShard = new WeakMap<Shard, CommittedReader>()
   const inTurn = inTurns(readsAtOnceMax)
@@ -69,7 +73,7 @@ export const localPartitions = Effect.gen(function* () {
   const using = <A>(
     { partition, tenant, topic: name, topicId }: PartitionId,
     consistency: Consistency | ((shard: Shard) => Consistency),
-    use: (shard: Shard) => Effect.Effect<A, StorageError | OffsetOutOfRange>
+    use: (shard: Shard, topic: Topic, groupId: number) => Effect.Effect<A, StorageError | OffsetOutOfRange>
   ): Effect.Effect<A, PartitionRefused> =>
     Effect.suspend(() => {
       const image = metadata.image()
@@ -86,13 +90,19 @@ export const localPartitions = Effect.gen(function* () {
         const needed = typeof consistency === "function" ? consistency(shard) : consistency
         if (needsProof(group.ownership, needed))
           yield* Effect.mapError(requireOwnership(group.ownership, needed, { isShared }), unconfirmed)
-        return yield* Effect.mapError(use(shard), refusalOf)
+        return yield* Effect.mapError(use(shard, topic, group.groupId), refusalOf)
       })
     })
   return {
     // An append reads nothing that could be outdated, and waiting for a proof could change the order of appends.
-    Append: (call: typeof Append.payloadSchema.Type) =>
-      using(call, "outdated", (shard) => Effect.map(appends.append(shard, call), (baseOffsets) => ({ baseOffsets }))),
+    Append: (call: typeof Append.payloadSchema.Type, deduplicateByGroup?: ReadonlyMap<number, Deduplicate>) =>
+      using(call, "outdated", (shard, topic, groupId) =>
+        Effect.gen(function* () {
+          const deduplicate = call.sourceIds && deduplicateByGroup?.get(groupId)
+          const target = deduplicate === undefined ? shard : yield* deduplicate(topic, call.partition, shard)
+          return { baseOffsets: yield* appends.append(target, call) }
+        })
+      ),
     Ends: (id: PartitionId) =>
       using(id, "confirmed", (shard) =>
         Effect.succeed<ShardEnds>({

@@ -4,6 +4,7 @@
  * Invariant: the appends to a partition are stored in the order of their calls, also if the topic changes or an append is refused
  * between them. So only one writer of a partition has appends under way.
  */
+import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -26,12 +27,15 @@ export type Appended = (error: StorageError | undefined, offset: number) => void
 interface Append {
   readonly records: ReadonlyArray<LogRecord>
   readonly done: Appended
+  readonly sourceId: SourceId | undefined
 }
 
 /** The appends to a partition that use one version of its topic. */
 interface Lane {
   /** The appends that wait while the partition opens, then its writer. */
   target: Array<Append> | ShardWriter<Append>
+  /** Whether the last append that the writer got has a source id. */
+  isSourced: boolean
   /** A count, because a refusal may come before the answers to earlier appends. */
   unansweredCount: number
   /** An append has failed, so the partition is opened anew once all appends are answered. */
@@ -42,6 +46,14 @@ interface Lane {
 
 const encode = (builder: RecordBatchBuilder, { records }: Append): void => {
   for (const { headers, key, timestampMs, value } of records) builder.append(timestampMs, key, value, headers)
+}
+
+/** A batch has source ids for all its records or for none, because the callers of the others need their offsets. */
+const write = (lane: Lane, writer: ShardWriter<Append>, append: Append): void => {
+  const isSourced = append.sourceId !== undefined
+  if (isSourced !== lane.isSourced) writer.flush()
+  lane.isSourced = isSourced
+  writer.append(append)
 }
 
 const keyOf = ({ topicId }: Topic, partition: number): number => topicId * 2 ** 20 + partition
@@ -57,8 +69,9 @@ export class PartitionWriters {
     private readonly run: (effect: Effect.Effect<void>) => void
   ) {}
 
-  /** There must be at least one record. */
-  append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
+  /** There must be at least one record, and exactly one with `sourceId`. Such a record is stored once, and its offset is not reported. */
+  append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended, sourceId?: SourceId): void {
+    const append: Append = { records, done, sourceId }
     const key = keyOf(topic, partition)
     const busy = this.busyByPartition.get(key)
     const lanes = this.lanesByTopic.get(topic) ?? []
@@ -67,12 +80,12 @@ export class PartitionWriters {
       // A caller may still have an earlier version of the topic, whose lane would overtake the unanswered appends.
       const lane = busy ?? known
       if (lane.unansweredCount++ === 0) this.busyByPartition.set(key, lane)
-      if (lane.target instanceof ShardWriter) lane.target.append({ records, done })
-      else lane.target.push({ records, done })
+      if (lane.target instanceof ShardWriter) write(lane, lane.target, append)
+      else lane.target.push(append)
       return
     }
-    const waiting = [{ records, done }]
-    const lane: Lane = { target: waiting, unansweredCount: 1, hasFailed: false, openNext: undefined }
+    const waiting = [append]
+    const lane: Lane = { target: waiting, isSourced: false, unansweredCount: 1, hasFailed: false, openNext: undefined }
     lanes[partition] = lane
     this.lanesByTopic.set(topic, lanes)
     this.busyByPartition.set(key, lane)
@@ -81,9 +94,9 @@ export class PartitionWriters {
     else busy.openNext = () => this.open(topic, partition, lane, waiting)
   }
 
-  appendOne(topic: Topic, partition: number, record: LogRecord): Effect.Effect<void, StorageError> {
+  appendOne(topic: Topic, partition: number, record: LogRecord, sourceId?: SourceId): Effect.Effect<void, StorageError> {
     return Effect.async((resume) =>
-      this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
+      this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)), sourceId)
     )
   }
 
@@ -111,9 +124,17 @@ export class PartitionWriters {
       Effect.match(this.openShard(topic, partition), {
         onFailure: (error) => finish(waiting, -1, error),
         onSuccess: (shard) => {
-          const writer = new ShardWriter(withinReserve(shard), systemTime, encode, finish)
+          const writer = new ShardWriter(
+            withinReserve(shard),
+            systemTime,
+            encode,
+            finish,
+            undefined,
+            undefined,
+            ({ sourceId }) => sourceId
+          )
           lane.target = writer
-          for (const append of waiting) writer.append(append)
+          for (const append of waiting) write(lane, writer, append)
         }
       })
     )
@@ -126,7 +147,12 @@ export const makePartitionWriters = Effect.gen(function* () {
   const isLocal = partitions === allLocal || (yield* ClusterContext).isStandalone
   const open = (topic: Topic, partition: number) =>
     isLocal
-      ? Effect.flatMap(latestOf(topic), (latest) => openPartition(engines, latest, partition))
+      ? Effect.flatMap(latestOf(topic), (latest) =>
+          Effect.flatMap(
+            openPartition(engines, latest, partition),
+            (shard) => partitions.deduplicate?.(latest, partition, shard) ?? Effect.succeed(shard)
+          )
+        )
       : Effect.sync(() => partitions.appender(topic, partition))
   return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>())
 })

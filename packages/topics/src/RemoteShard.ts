@@ -7,9 +7,11 @@
  *   again, so it fails alone.
  * - Offsets are those that were given when it was made; nobody follows it.
  */
+import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
+import type { BatchSourceIds } from "@effectmq/eventsource/SourceId"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
-import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, ReadOptions, ReadResult } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 
@@ -23,7 +25,10 @@ export interface ShardEnds {
 
 /** What is asked of the node that has it. */
 export interface RemoteCalls {
-  append(batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError>
+  append(
+    batches: ReadonlyArray<Uint8Array>,
+    sourceIds?: ReadonlyArray<BatchSourceIds>
+  ): Effect.Effect<ReadonlyArray<number>, StorageError>
   read(fromOffset: number, options: Pick<ReadOptions, "bytesMax" | "keyPatterns">): Effect.Effect<ReadResult, StorageError>
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError>
 }
@@ -31,6 +36,7 @@ export interface RemoteCalls {
 interface Waiting {
   readonly batch: Uint8Array
   readonly done: AppendCallback
+  readonly sourceIds: BatchSourceIds | undefined
 }
 
 const waitingBytesMax = 32 * 1024 * 1024
@@ -42,7 +48,7 @@ const acceptedBytes = batchLimitsOf({}).sharedBytesMax
 /** Of one answer. */
 const readBytesMax = 4 * 1024 * 1024
 
-export class RemoteShard implements Shard {
+export class RemoteShard implements SourcedShard {
   private waiting: Array<Waiting> = []
   private waitingBytes = 0
   private isSending = false
@@ -82,7 +88,7 @@ export class RemoteShard implements Shard {
     return this.waitingBytes > congestedBytes
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
+  append(batch: Uint8Array, done: AppendCallback, sourceIds?: BatchSourceIds): number {
     if (this.waitingBytes + batch.length > waitingBytesMax) {
       const error = new StorageError({ reason: "full", message: "too many messages are waiting for another node" })
       this.run(
@@ -94,7 +100,7 @@ export class RemoteShard implements Shard {
       return -1
     }
     this.waitingBytes += batch.length
-    this.waiting.push({ batch, done })
+    this.waiting.push({ batch, done, sourceIds })
     if (!this.isSending) {
       this.isSending = true
       this.run(Effect.zipRight(Effect.yieldNow(), this.sendAll))
@@ -130,7 +136,13 @@ export class RemoteShard implements Shard {
         if (mayBeTooLarge) break
       }
       const sent = this.waiting.splice(0, count)
-      const answer = yield* Effect.either(this.calls.append(sent.map(({ batch }) => batch)))
+      const sourceIds = sent.some((one) => one.sourceIds !== undefined) ? sent.map((one) => one.sourceIds ?? []) : undefined
+      const answer = yield* Effect.either(
+        this.calls.append(
+          sent.map(({ batch }) => batch),
+          sourceIds
+        )
+      )
       this.waitingBytes -= bytes
       if (answer._tag === "Left") {
         const failsAlone = count === 1 && answer.left.reason === "too-large"

@@ -5,9 +5,11 @@
  * - `onCommitted` is called once for every batch, in the order of appending, with its items in offset order.
  * - Items share a batch only within the engine's limit. So an item is refused as too large only if its own records are.
  */
+import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
+import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import { asLent } from "@effectmq/storage/FrameMemory"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/queues/Time"
@@ -21,14 +23,16 @@ export class ShardWriter<T> {
   private readonly flushTask = () => this.flush()
 
   constructor(
-    readonly shard: Shard,
+    readonly shard: SourcedShard,
     private readonly time: Time,
     private readonly encode: (builder: RecordBatchBuilder, item: T) => void,
     private readonly onCommitted: (items: ReadonlyArray<T>, baseOffset: number, error: StorageError | undefined) => void,
     /** Told at once which offsets a batch was given; -1 where it was refused. */
     private readonly onAppended?: (items: ReadonlyArray<T>, baseOffset: number) => void,
     /** What every batch says of itself. */
-    private readonly batchOptions?: FinishOptions
+    private readonly batchOptions?: FinishOptions,
+    /** An item with a source id must be one record, and must share its batch only with other single records. */
+    private readonly sourceIdOf?: (item: T) => SourceId | undefined
   ) {}
 
   append(item: T): void {
@@ -57,7 +61,10 @@ export class ShardWriter<T> {
     this.items = []
     this.limits = undefined
     const batch = asLent(records, this.shard)
-    const given = this.shard.append(batch, (error, baseOffset) => this.onCommitted(items, baseOffset, error))
+    const done: AppendCallback = (error, baseOffset) => this.onCommitted(items, baseOffset, error)
+    const { shard, sourceIdOf } = this
+    const hasSourceIds = sourceIdOf !== undefined && items.some((item) => sourceIdOf(item) !== undefined)
+    const given = hasSourceIds ? shard.append(batch, done, items.map(sourceIdOf)) : shard.append(batch, done)
     this.onAppended?.(items, given)
   }
 }

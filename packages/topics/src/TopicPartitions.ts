@@ -3,7 +3,8 @@
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
-import { perGroup } from "@effectmq/cluster/ShardGroups"
+import { type ActiveGroup, perGroup } from "@effectmq/cluster/ShardGroups"
+import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { isEveryNodeAtLeast, topicWithId } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
@@ -26,6 +27,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
+import { activateSources, type Deduplicate } from "./internal/PartitionSources.js"
 import { localPartitions } from "./LocalPartitions.js"
 import { type RemoteCalls, RemoteShard } from "./RemoteShard.js"
 
@@ -47,7 +49,9 @@ export interface TopicPartitionsService {
    * A shard whose appends go to the owner of the partition. While `needsOutcome` returns true, an append that may have been stored
    * is repeated without a time limit, instead of failing with an unknown outcome.
    */
-  appender(topic: Topic, partition: number, needsOutcome?: () => boolean): Shard
+  appender(topic: Topic, partition: number, needsOutcome?: () => boolean): SourcedShard
+  /** For a partition of which `has` is true: its open shard as one that leaves out repeats. Without this member, repeats are stored. */
+  deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
   look(topic: Topic, partition: number): Effect.Effect<Shard, StorageError>
   /** Reads for consumers from the owner of a shard group. undefined while the owner is offline or a node runs 0.6.0. */
@@ -118,13 +122,25 @@ const connect = (options?: NodeRpc.NodeRpcClientOptions) =>
   }))
 
 const make = Effect.gen(function* () {
-  if ((yield* ClusterContext).isStandalone) return allLocal
+  if ((yield* ClusterContext).isStandalone) {
+    return yield* perGroup(
+      TopicPartitions,
+      (group) => Effect.map(activateSources(group), (deduplicate): TopicPartitionsService => ({ ...allLocal, deduplicate })),
+      (instances) => ({
+        ...allLocal,
+        deduplicate: (topic, partition, shard) =>
+          instances.all()[0]?.deduplicate?.(topic, partition, shard) ?? Effect.succeed(shard)
+      })
+    )
+  }
   const metadata = yield* Metadata
   const runFork = Runtime.runFork(yield* Effect.runtime<never>())
   const run = (effect: Effect.Effect<void>) => void runFork(effect)
-  const local = yield* localPartitions
+  const deduplicateByGroup = new Map<number, Deduplicate>()
+  const plain = yield* localPartitions
+  const local: Local = { ...plain, Append: (call) => plain.Append(call, deduplicateByGroup) }
   const handlers = PartitionRpcs.toLayer({
-    "partitions1.Append": local.Append,
+    "partitions1.Append": (call) => local.Append(call),
     "partitions1.Ends": local.Ends,
     "partitions1.Read": local.Read,
     "partitions1.Fetch": local.Fetch,
@@ -158,7 +174,7 @@ const make = Effect.gen(function* () {
     let sequence = 0
     let attempt = 0
     let end = { offset: 0, atMs: Number.NEGATIVE_INFINITY }
-    return (batches) => {
+    return (batches, sourceIds) => {
       // A local shard gives the memory of a stored batch back for reuse. If a later batch fails, all of them are sent again.
       if (batches.length > 1) keep(batches)
       for (const batch of batches) {
@@ -187,13 +203,14 @@ const make = Effect.gen(function* () {
           ...id,
           batches: repeatedFrom === undefined ? batches : batches.map((batch) => Buffer.from(batch)),
           attempt: ++attempt,
-          repeatedFrom
+          repeatedFrom,
+          sourceIds: sourceIds?.map((ids) => ids.map((sourceId) => sourceId ?? ""))
         }
         repeatedFrom ??= end.offset
         const answer = yield* Effect.either(call(id, (calls) => calls.Append(sent)))
         mayBeStored ||= answer._tag === "Left" && (answer.left instanceof Interrupted || answer.left.isOutcomeUnknown === true)
         const { baseOffsets } = yield* answer
-        end = { offset: baseOffsets.at(-1) ?? end.offset, atMs: performance.now() }
+        end = { offset: Math.max(end.offset, ...baseOffsets), atMs: performance.now() }
         return baseOffsets
       }).pipe(
         Effect.retry({ while: (error) => mayRepeat(error) && performance.now() < untilMs, schedule: Schedule.spaced(retryMs) }),
@@ -226,15 +243,20 @@ const make = Effect.gen(function* () {
       )
     }
   }
-  const ofGroup = (groupId: number): TopicPartitionsService => ({
-    ...service,
-    has: (topic, partition) => has(metadata.image(), groupId, topic, partition)
-  })
-  return yield* perGroup(
-    TopicPartitions,
-    ({ groupId }) => Effect.succeed(ofGroup(groupId)),
-    () => service
-  )
+  const activate = (group: ActiveGroup) =>
+    Effect.gen(function* () {
+      const { groupId } = group
+      const deduplicate = yield* activateSources(group)
+      deduplicateByGroup.set(groupId, deduplicate)
+      yield* Effect.addFinalizer(() => Effect.sync(() => deduplicateByGroup.delete(groupId)))
+      const ofGroup: TopicPartitionsService = {
+        ...service,
+        has: (topic, partition) => has(metadata.image(), groupId, topic, partition),
+        deduplicate
+      }
+      return ofGroup
+    })
+  return yield* perGroup(TopicPartitions, activate, () => service)
 })
 
 export const layer: Layer.Layer<TopicPartitions, never, Metadata | ShardEngines> = Layer.scoped(TopicPartitions, make)

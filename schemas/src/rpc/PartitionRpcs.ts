@@ -29,8 +29,11 @@ export const Append = Rpc.make("Append", {
     /** Rises with each call of the sender, whom the producer id of the batches names. Since 0.6. */
     attempt: Schema.optional(Schema.Int),
     /** An earlier call may have appended the batches, at or after this offset. */
-    repeatedFrom: Schema.optional(Schema.Int)
+    repeatedFrom: Schema.optional(Schema.Int),
+    /** For each batch, the source id of each record, or "" if it has none. Repeats are left out. Releases before 0.7.1 ignore this. */
+    sourceIds: Schema.optional(Schema.Array(Schema.Array(Schema.String)))
   },
+  /** The base offset is -1 for a batch from which a repeat was left out. */
   success: Schema.Struct({ baseOffsets: Schema.Array(Schema.Int) }),
   error: PartitionRefused
 })

@@ -5,6 +5,7 @@
  * | --------- | ------ | -------------------------------------------------------------------------- |
  * | control   | both   | size, JSON of a `QueueRequest` or `QueueNotice`, 1 and a message or 0      |
  * | publish   | user   | handle, message. Publishes are numbered from 0                             |
+ * | sourced   | user   | 16 bytes of a source id, then as `publish`. Only after `takesSourceIds`    |
  * | settle    | user   | `QueueSettlement`, delivery                                                |
  * | credit    | user   | consumer, deliveries taken, most deliveries, most bytes: all since it began |
  * | receipts  | server | first publish, count, `QueueReceipt`                                       |
@@ -20,7 +21,7 @@ import { kind, orLaterKinds, SentNumber } from "../CheckedJson.js"
 
 export const queueLinkChannel = "queues/1"
 
-export const QueueOperation = { control: 0, publish: 1, settle: 2, credit: 3, receipts: 4, deliver: 5 } as const
+export const QueueOperation = { control: 0, publish: 1, settle: 2, credit: 3, receipts: 4, deliver: 5, sourced: 6 } as const
 /** A node of release 0.6.0 takes `countedRelease` for `release`. */
 export const QueueSettlement = { ack: 0, reject: 1, release: 2, fail: 3, countedRelease: 4 } as const
 export const QueueReceipt = { accepted: 0, refusedByRule: 1, failed: 2 } as const
@@ -168,6 +169,8 @@ const QueueAnswer = Schema.Struct({
   /** Messages purged, or left behind a get; the position of a stream's consumer. */
   count: Limit,
   delivery: Schema.optional(LinkedDelivery),
+  /** Of an attach: the server knows the operation `sourced`. Since 0.7.1. */
+  takesSourceIds: OptionalFlag,
   /** Of a peek. */
   hasMore: OptionalFlag,
   isRedelivered: OptionalFlag
@@ -188,7 +191,9 @@ export const QueueNotice = orLaterKinds(
       routingKeys: Texts,
       barred: Texts,
       reached: Texts,
-      isAtMostOnce: Schema.Boolean
+      isAtMostOnce: Schema.Boolean,
+      /** Since 0.7.1. */
+      sourceId: OptionalText
     })
   )
 )

@@ -179,7 +179,8 @@ export class Router {
   }
 
   /** A message that an exchange has remembered goes to one that is bound to it now. */
-  replay(exchange: Exchange, message: AmqpMessage): void {
+  replay(exchange: Exchange, remembered: AmqpMessage): void {
+    const message = remembered.withoutSourceId()
     this.replays.run(() => {
       const admission = this.forwarding(message)
       const options = { admission, rights: this.ports.anybody }
@@ -192,7 +193,7 @@ export class Router {
   /** The same for a queue, at once. */
   replayTo(queue: Queue, message: AmqpMessage): void {
     const admission = this.forwarding(message)
-    if (admitsQueue(admission, queue)) queue.publish(message, undefined, 0)
+    if (admitsQueue(admission, queue)) queue.publish(message.withoutSourceId(), undefined, 0)
     admission?.finish()
   }
 

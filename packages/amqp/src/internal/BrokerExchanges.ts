@@ -1,6 +1,7 @@
 /**
  * The virtual hosts of this node for the broker's own publishers and consumers: rules, shovels and dead letters of schemas.
  */
+import { isSourceId } from "@effectmq/eventsource/SourceId"
 import {
   BrokerPublisher,
   type Content,
@@ -48,7 +49,14 @@ const messageOf = ({ exchange, routingKey }: ExchangeDestination, content: Conte
 }
 
 /** @throws where the message is not valid, or the exchange or queue is missing */
-const publish = (host: VirtualHost, context: Context, sender: Sender, given: AmqpMessage, done: PublishDone): void => {
+const publish = (
+  host: VirtualHost,
+  context: Context,
+  sender: Sender,
+  given: AmqpMessage,
+  { sourceId }: Content,
+  done: PublishDone
+): void => {
   const { clientId, permissions, tenant, user } = sender
   const exchange = host.exchangeNamed(given.exchange)
   const rights =
@@ -67,6 +75,7 @@ const publish = (host: VirtualHost, context: Context, sender: Sender, given: Amq
   if (refusal !== undefined) return settleRefusal(refusal, done)
   trace?.end(undefined)
   if (exchange.name === "") host.queueNamed(message.routingKey, nobody)
+  if (isSourceId(sourceId)) message.sourceId = sourceId
   const settled = (_: number, accepted: boolean) => done(accepted ? undefined : unavailable("a queue refused the message"))
   if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) settled(0, host.router.mayDropUnroutable)
 }
@@ -122,7 +131,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
     const exchanges: Exchanges = {
       publish: (sender, destination, content, done) =>
         withHost(sender.tenant, done, (host) =>
-          publish(host, context, sender, messageOf(destination, content, context.nowMs()), done)
+          publish(host, context, sender, messageOf(destination, content, context.nowMs()), content, done)
         ),
       consume: (tenant, queue, consumer) => {
         let isCancelled = false

@@ -104,7 +104,7 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
             const { delivery, message } = letter
             room.count--
             room.bytes -= message.bodySize
-            const original = message.withProperties(message.properties, death.exchange, death.routingKey)
+            const original = message.withProperties(message.properties, death.exchange, death.routingKey).withoutSourceId()
             const settle = (isAccepted: boolean): void => {
               // A queue that is being deleted confirms what it drops.
               if (isAccepted && host.topology.queue(target.name) === target) {

@@ -1,6 +1,7 @@
 /**
  * Opens the queues of a node on its storage engine.
  */
+import { DeduplicatingShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { Durability } from "@effectmq/storage/Shard"
@@ -135,8 +136,13 @@ export class NodeQueues {
     if (streams !== undefined) {
       let queue: Queue | undefined
       const ended = () => queue !== undefined && host.ended(queue)
-      return Effect.map(streams.open(tenant, name, settings, engine.name, ended), (topic) => {
-        queue = new StreamQueue(declaration, topic.shard, turns, run, topic.remove, { pressure, topic })
+      return Effect.gen(this, function* () {
+        const topic = yield* streams.open(tenant, name, settings, engine.name, ended)
+        const { sources } = this.stored
+        const destination = sources.destination(`stream/${topic.uniqueName}`)
+        const shard = yield* DeduplicatingShard.open(topic.shard, topic.engineName, destination)
+        const remove = Effect.tap(topic.remove, () => sources.remove(destination.name))
+        queue = new StreamQueue(declaration, shard, turns, run, remove, { pressure, topic })
         return queue
       })
     }

@@ -19,7 +19,13 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { batchIsTransactional, batchRecordCount, sealBatch, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import {
+  batchBaseTimestampMs,
+  batchIsTransactional,
+  batchRecordCount,
+  sealBatch,
+  validateBatch
+} from "@effectmq/schemas/record/RecordBatch"
 import { actorPorts } from "@effectmq/security/Actor"
 import { decompressBatchAsync, repackBatch, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -160,7 +166,8 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
         const nowMs = systemTime.nowMs()
         const hold = ({ delayMs, draft }: Delay) => {
           const headers = draft.headers.filter(({ name }) => name !== delayHeader)
-          const record = packRecord({ timestampMs: nowMs, key: draft.key, value: draft.payload, headers })
+          // A retry must have the same bytes, which are part of the source id. The record gets a new timestamp when it is due.
+          const record = packRecord({ timestampMs: batchBaseTimestampMs(batch), key: draft.key, value: draft.payload, headers })
           const id = `${batchId}/${draft.offsetDelta}`
           return held.hold({ ...placeOf(topic, partition), id, record, dueMs: nowMs + delayMs, user: user ?? "", owner })
         }

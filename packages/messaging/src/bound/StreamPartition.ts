@@ -26,6 +26,7 @@ import { appendForClients } from "../MessageRecord.js"
 import type { Acknowledger, PendingPublish } from "../Publish.js"
 import { ShardFollower } from "@effectmq/topics/ShardFollower"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
+import { sourceIdOfMessage } from "../sourceIdOfMessage.js"
 import { streamKeyOf, streamMessage } from "./StreamRecord.js"
 import type { Time } from "../Time.js"
 
@@ -121,7 +122,8 @@ export class StreamPartition implements Acknowledger {
       encodeAppend,
       (appends, baseOffset, error) => this.appended(appends, baseOffset, error),
       undefined,
-      { attributes: routedAttribute }
+      { attributes: routedAttribute },
+      sourceIdOfAppend
     )
   }
 
@@ -274,5 +276,7 @@ export class StreamPartition implements Acknowledger {
     }
   }
 }
+
+const sourceIdOfAppend = ({ message }: Append) => sourceIdOfMessage(message)
 
 const encodeAppend = (builder: RecordBatchBuilder, append: Append): void => appendForClients(builder, append.message)

@@ -84,7 +84,8 @@ export class Streams {
     private readonly time: Time,
     readonly following?: StreamFollowing,
     /** Partitions that other nodes have. */
-    private readonly elsewhere?: Pick<TopicPartitionsService, "has" | "appender"> & Partial<Pick<TopicPartitionsService, "look">>
+    private readonly elsewhere?: Pick<TopicPartitionsService, "has" | "appender"> &
+      Partial<Pick<TopicPartitionsService, "look" | "deduplicate">>
   ) {
     this.takers = new Takers(routes)
   }
@@ -346,7 +347,8 @@ export class Streams {
           opened.push({ shard: this.elsewhere.appender(topic, index, needsOutcome), isRemote: true })
           continue
         }
-        const shard = yield* openPartitionIn(engine, topic, index)
+        const plain = yield* openPartitionIn(engine, topic, index)
+        const shard = yield* this.elsewhere?.deduplicate?.(topic, index, plain) ?? Effect.succeed(plain)
         const isTakenOver = engine.isShared === true && this.boundByTopic.get(topic.name)?.partitions[index]?.isRemote === true
         const replayFrom = isTakenOver ? yield* shard.offsetForTimestamp(this.time.nowMs() - takeoverReplayMs) : undefined
         opened.push({ shard, isRemote: false, replayFrom })

@@ -8,6 +8,8 @@
  *   QoS 2 those who are connected get it only once its removal is durable.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
@@ -25,6 +27,7 @@ import { DueQueue } from "../core/DueQueue.js"
 import { Message } from "../Message.js"
 import { appendMessage, messageAt } from "../MessageRecord.js"
 import type { Acknowledger } from "../Publish.js"
+import { isNumberedId } from "../sourceIdOfMessage.js"
 import type { Time } from "../Time.js"
 
 export interface DelayedLimits {
@@ -97,6 +100,8 @@ export class Delayed {
   mayPublish: ((message: Message, scheduling: Scheduling) => boolean) | undefined
   /** Brings this node's metadata up to date. Old metadata would make a new user or a new right look revoked. */
   catchUp: ((done: (isCurrent: boolean) => void) => void) | undefined
+  /** Tells this store from those of other shard groups, which give the same ids. Without it, due messages get no source ids here. */
+  groupId: number | undefined
   /** Due messages that wait for `catchUp`: each publisher's first refused one, and its later ones, which must not overtake it. */
   private readonly doubtedByPublisher = new Map<string, Array<DelayedEntry>>()
   private isCatchingUp = false
@@ -297,6 +302,11 @@ export class Delayed {
       if (isCurrent) this.cancel(id)
       else this.doubtedByPublisher.set(message.publisher, [entry])
       return
+    }
+    if (this.groupId !== undefined && isNumberedId(id)) {
+      // A restore brings numbers back, but not the times.
+      const times = [scheduling?.receivedAtMs ?? 0, entry.dueMs].map(Math.floor)
+      message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
     publish(message, new Firing(this, entry))
     // Nobody answers for QoS 0: it is taken over as it is published.

@@ -2,14 +2,18 @@
  * Records that wait outside their partition, in a `Delayed` of their own: until they are due, or until their producer resolves them.
  *
  * Invariants
- * - A record is removed here only after its partition has it. A crash or a failover between the two appends it twice.
+ * - A record is removed here only after its partition has it. After a crash or a failover between the two it is sent again,
+ *   and the partition recognises it by its source id.
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
   type AnswerOf,
@@ -69,6 +73,8 @@ export const mayWriteHeld =
 
 const countMax = 1_000_000
 const committedMin = 10_000
+/** Far fewer than a partition remembers, so that it recognises all those whose removal a crash loses. */
+const appendingMax = 10_000
 const answerBytesMax = 2 * 1024 * 1024
 
 /** The target is stored in place of the delayed message's topic. The payload is the packed record. */
@@ -79,6 +85,7 @@ export class HeldRecords {
   private readonly checks = new Map<string, { readonly producer: string; atMs: number }>()
   /** Ids of those that are being appended. */
   private readonly leaving = new Set<string>()
+  private readonly inTurn = inTurns(appendingMax)
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
@@ -196,7 +203,7 @@ export class HeldRecords {
     if (this.leaving.has(id)) return again({ message: "it is being resolved" })
     if (!this.checks.delete(id)) {
       const appended = Effect.zipRight(this.confirmOwnership(), this.append(message))
-      return this.ports.run(Effect.match(this.leave(id, appended), { onFailure: again, onSuccess: () => done() }))
+      return this.ports.run(Effect.match(this.leave(id, this.inTurn(appended)), { onFailure: again, onSuccess: () => done() }))
     }
     const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
     this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, topic: targetOf(message).topic }))
@@ -222,7 +229,8 @@ export class HeldRecords {
         const line = Effect.logInfo("a delayed message is dropped, because its sender has lost the right to the topic")
         return yield* Effect.annotateLogs(line, { tenant: this.tenant, topic: name, user: owner?.user })
       }
-      yield* writers.appendOne(topic, partition, { ...record, timestampMs: systemTime.nowMs() })
+      const sourceId = sourceIdOf("held", message.origin ?? "", crc32c(message.payload))
+      yield* writers.appendOne(topic, partition, { ...record, timestampMs: systemTime.nowMs() }, sourceId)
     }).pipe(Effect.mapError(unavailable))
   }
 }

@@ -6,7 +6,8 @@
  *   counts as proof that the message was received, so a retry is acknowledged without writing anything.
  * - The messages of a topic enter the log in the order of publishing [MQTT-4.6.0-6]. A copy that takes long holds up no other topic.
  * - A message from another group never waits behind one of this group. That one may be waiting for the other group in turn.
- * - If a QoS 2 publish or a will fails in some places and is stored in others, its retry is written only to those that lack it.
+ * - If a QoS 2 publish or a will fails in some places and is stored in others, its retry is written only to those that lack it. After a crash
+ *   or an unknown outcome, bound topics and queues recognise the retry by its source id.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -20,6 +21,7 @@ import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
 import type { SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../WaitingOrder.js"
+import { HeldCopies } from "./HeldCopies.js"
 import { PublishSequences } from "./PublishSequences.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
@@ -54,6 +56,7 @@ const keepsPlaces = ({ isWill, message }: PendingPublish): boolean => message.qo
 
 export class PublishWrites {
   private readonly sequences = new PublishSequences()
+  private readonly heldCopies = new HeldCopies((publisher, store) => this.streams.noteCongested(publisher, store))
   private readonly placesByFailedPublish = new Map<string, Set<Place>>()
   private readonly ownOrdersByTopic: Orders = new Map()
   private readonly receivedOrdersByTopic: Orders = new Map()
@@ -80,16 +83,21 @@ export class PublishWrites {
     }
     const waits = message.qos > 0
     if (message.retain) this.storeRetained(publish)
-    for (const binding of route.streams) {
-      if (waits) publish.waiting++
-      this.streams.append(binding, message, waits ? publish : undefined)
-    }
+    if (waits) publish.waiting += route.streams.length
+    if (route.streams.length > 0 && this.heldCopies.isHolding(message.publisher)) {
+      this.heldCopies.hold(message.publisher, () => this.appendCopies(publish))()
+    } else this.appendCopies(publish)
     route.peers?.send(publish)
   }
 
   /** Whether the disk reserve keeps a retained message out. Removals take no space, and the node's own figures are not stored. */
   lacksRoomToRetain({ payloadEnd, payloadStart, topic }: Message): boolean {
     return this.log.isAtReserve && payloadEnd > payloadStart && !isNodeFigure(topic)
+  }
+
+  private appendCopies(publish: PendingPublish): void {
+    const { message, route } = publish
+    for (const binding of route.streams) this.streams.append(binding, message, message.qos > 0 ? publish : undefined)
   }
 
   private readonly append = (publish: PendingPublish): void => this.log.append(publish.route.source, publish)
@@ -165,9 +173,16 @@ export class PublishWrites {
       this.storeRetained(copy)
       copy.done(undefined)
     }
-    for (const binding of route.streams) {
-      const place = placeOf(binding)
-      if (!places.has(place)) this.streams.append(binding, message, copyFor(place))
+    const writes = route.streams.flatMap((binding) =>
+      places.has(placeOf(binding)) ? [] : [[binding, copyFor(placeOf(binding))] as const]
+    )
+    if (writes.length > 0) {
+      const ready = this.heldCopies.hold(message.publisher, () => {
+        for (const [binding, copy] of writes) this.streams.append(binding, message, copy)
+      })
+      // Rules on a filter do not use the source id.
+      if (writes.some(([{ taker }]) => taker?.isOnEveryNode !== true)) publish.whenOriginDurable(ready)
+      else ready()
     }
     route.peers?.send(message.qos === 1 ? copies : publish)
     copies.done(undefined)

@@ -1,6 +1,7 @@
 /**
  * Appends the broker's own records to stored topics, wherever their partitions are: one batch for each partition and tick.
  */
+import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -54,10 +55,17 @@ export class TopicWriters {
       refusal = pipeline.intercept(source, [record])
     }
     if (refusal !== undefined) return settleRefusal(refusal, done)
-    const usual = record.key === undefined ? this.turn % topic.partitions : keyPartition(record.key, topic.partitions)
+    const sourceId = isSourceId(content.sourceId) ? content.sourceId : undefined
+    // A repeat must reach the partition that has the first copy.
+    const turn = sourceId === undefined ? this.turn : sourceId.charCodeAt(0) * 256 + sourceId.charCodeAt(1)
+    const usual = record.key === undefined ? turn % topic.partitions : keyPartition(record.key, topic.partitions)
     const partition = Number.isInteger(asked) && asked >= 0 && asked < topic.partitions ? asked : usual
-    this.parts.writers.append(topic, partition, [record.result()], (error) =>
-      done(error && { ...unavailable(`topic ${name}: ${error.message}`), isOutcomeUnknown: error.isOutcomeUnknown })
+    this.parts.writers.append(
+      topic,
+      partition,
+      [record.result()],
+      (error) => done(error && { ...unavailable(`topic ${name}: ${error.message}`), isOutcomeUnknown: error.isOutcomeUnknown }),
+      sourceId
     )
   }
 }

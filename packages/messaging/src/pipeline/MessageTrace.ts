@@ -83,6 +83,7 @@ export class PublishTrace {
       inner?.acknowledged(token, error, matched, source, offset)
     }
     const later = inner?.deliverLater?.bind(inner)
+    const whenOriginDurable = inner?.whenOriginDurable?.bind(inner)
     const traced: Acknowledger = {
       isWill: inner?.isWill === true,
       isOfOtherGroup: inner?.isOfOtherGroup === true,
@@ -90,6 +91,7 @@ export class PublishTrace {
       refused: (...refusal) => inner?.refused?.(...refusal),
       storedInPart: (token) => inner?.storedInPart?.(token),
       wouldOvertake: (token) => inner?.wouldOvertake?.(token) === true,
+      ...(whenOriginDurable && { whenOriginDurable }),
       ...(later && { deliverLater: later })
     }
     this.routing()

@@ -47,6 +47,8 @@ export interface Content {
   readonly timestampMs?: number | undefined
   /** For an exchange, in place of `headers` and `isDurable`. */
   readonly amqp?: AmqpProperties | undefined
+  /** From `sourceIdOf`, and the same for every attempt to publish this message. Stored topics and queues then store it once. */
+  readonly sourceId?: string | undefined
 }
 
 export interface Sender {

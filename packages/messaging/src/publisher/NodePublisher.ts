@@ -2,6 +2,7 @@
  * The `BrokerPublisher` of a node. `layer` stands below the protocols and `started` above them.
  */
 import { register } from "@effectmq/cluster/ShardGroups"
+import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -71,6 +72,7 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     if (refused !== undefined) return settleRefusal(refused, done)
     message = draft.result()
   }
+  if (isSourceId(content.sourceId)) message.sourceId = content.sourceId
   const acknowledged = (_: number, error: StorageError | undefined) =>
     done(error && { ...unavailable(error.message), isOutcomeUnknown: error.isOutcomeUnknown })
   space.publish(message, isDurable ? { acknowledged } : undefined)

@@ -7,8 +7,12 @@
  * number that the last durable progress knows neither as pending nor as received is released when it is below
  * `nextUse` of that progress, and received when it is not.
  *
+ * A use is durable before its message is written to bound topics and queues. If a restart finds it pending, the client's retry continues it,
+ * so that they recognise the repeat.
+ *
  * Invariant: at most the receive maximum of identifiers; the caller checks `size` before `begin`.
  */
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { WaitingOrder } from "@effectmq/messaging/WaitingOrder"
 
 export interface StoredUse {
@@ -41,6 +45,10 @@ export interface InboundUse extends StoredUse {
 
 /** Only the last answers can be lost with a connection. */
 const failedUsesMax = 1024
+/** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. Later messages are new ones. */
+const retryWindowMs = 60_000
+/** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
+const usesPerMs = 1000
 
 export class InboundQos2 {
   /** How often a publish has failed that the client will send again. */
@@ -51,6 +59,11 @@ export class InboundQos2 {
   private next = 1
   /** Uses that were answered with a failure, although some places have stored their message. */
   private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
+  /** The uses that were pending at a restart. They do not count towards the receive maximum. */
+  private interruptedByPacketId: Map<number, InboundUse> | undefined
+  private interruptedUntilMs: number | undefined
+  /** Writes that wait until their use is durable, in order. */
+  private readonly waitingWrites = new Fifo<() => void>()
   /** Messages that live subscribers are to get, in the order in which they came. */
   private readonly deliveries = new WaitingOrder<() => void>((deliver) => deliver())
 
@@ -71,13 +84,15 @@ export class InboundQos2 {
    * A PUBLISH with an identifier that is not in use. A duplicate with the same payload continues the identifier's failed use, whose PUBREC the
    * client has missed. So the places that stored the first attempt do not store it again.
    */
-  begin(packetId: number, checksum = 0, isDuplicate = false): InboundUse {
+  begin(packetId: number, checksum = 0, isDuplicate = false, nowMs = 0): InboundUse {
+    const interrupted = this.takeInterrupted(packetId, nowMs)
+    this.next = Math.max(this.next, Math.floor(nowMs) * usesPerMs)
     const failed = isDuplicate ? this.failedUsesByPacketId?.get(packetId) : undefined
     this.failedUsesByPacketId?.delete(packetId)
     const isStoredInPart = failed?.checksum === checksum
     const use: InboundUse = {
       packetId,
-      use: isStoredInPart ? failed.use : this.next++,
+      use: isStoredInPart ? failed.use : (interrupted?.use ?? this.next++),
       isStoredInPart,
       checksum,
       received: false,
@@ -85,6 +100,32 @@ export class InboundQos2 {
     }
     this.usesByPacketId.set(packetId, use)
     return use
+  }
+
+  /** Some clients do not set DUP on a retry, so the flag is not required. */
+  private takeInterrupted(packetId: number, nowMs: number): InboundUse | undefined {
+    if (this.interruptedByPacketId === undefined) return undefined
+    this.interruptedUntilMs ??= nowMs + retryWindowMs
+    if (nowMs > this.interruptedUntilMs) this.interruptedByPacketId = undefined
+    const use = this.interruptedByPacketId?.get(packetId)
+    this.releaseInterrupted(packetId)
+    return use
+  }
+
+  /** Returns whether a use of the identifier was pending at the restart. */
+  releaseInterrupted(packetId: number): boolean {
+    return this.interruptedByPacketId?.delete(packetId) === true
+  }
+
+  /** Returns the function that lets the write begin. If the session ends first, `end` does that. */
+  holdWrite(write: () => void): () => void {
+    this.waitingWrites.push(write)
+    return () => this.waitingWrites.shift()?.()
+  }
+
+  /** The session has ended, so its client cannot send any message again. */
+  end(): void {
+    while (this.waitingWrites.length > 0) this.waitingWrites.shift()?.()
   }
 
   /** Live subscribers get the message of a use once it is settled, and after those that came before. */
@@ -135,11 +176,16 @@ export class InboundQos2 {
   /** The log has been read: what is still pending never reached it, so the client sends it again. */
   settle(): void {
     for (const use of this.usesByPacketId.values()) {
-      if (!use.received) this.usesByPacketId.delete(use.packetId)
+      if (use.received) continue
+      this.usesByPacketId.delete(use.packetId)
+      this.interruptedByPacketId ??= new Map()
+      this.interruptedByPacketId.set(use.packetId, use)
     }
   }
 
-  values(): IterableIterator<InboundUse> {
-    return this.usesByPacketId.values()
+  /** The uses that a restart must know. */
+  *values(): IterableIterator<InboundUse> {
+    yield* this.usesByPacketId.values()
+    if (this.interruptedByPacketId !== undefined) yield* this.interruptedByPacketId.values()
   }
 }

@@ -133,6 +133,12 @@ export class PublishAnswers implements Acknowledger, AckSender {
     return retriesBefore !== undefined && retriesBefore !== inbound?.retryCount
   }
 
+  whenOriginDurable(_token: number, write: () => void): void {
+    const { owner } = this.publisher
+    if (owner?.durable === true && !owner.ended) owner.whenDurable(owner.inbound.holdWrite(write))
+    else write()
+  }
+
   deliverLater(token: number, deliver: () => void): void {
     this.publisher.owner?.inbound.deliverLater(this.queue.packetId(token), deliver)
   }

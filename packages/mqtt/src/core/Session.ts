@@ -418,6 +418,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.outbound.end()
     if (this.durable) this.context.journal.ended(this, [...(this.keptByFilter?.keys() ?? [])])
     this.gates = []
+    this.inboundUses?.end()
     this.leaveAll()
     this.context.space.log.release(this)
   }

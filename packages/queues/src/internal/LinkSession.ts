@@ -76,6 +76,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
   private firstSent = 0
   private readonly calls = new Map<number, Answered>()
   private lastCall = 0
+  private takesSourceIds = false
 
   constructor(
     stream: NodeLink,
@@ -90,7 +91,10 @@ export class LinkSession implements WireHandler<QueueNotice> {
     const bytes = message.sizeBytes + publishBytes
     this.sent.push({ publisher, tag, bytes })
     this.pressure.add(bytes)
-    this.wire.begin(QueueOperation.publish).varlong(handle)
+    const sourceId = this.takesSourceIds ? message.sourceId : undefined
+    const writer = this.wire.begin(sourceId === undefined ? QueueOperation.publish : QueueOperation.sourced)
+    if (sourceId !== undefined) writer.bytes(Buffer.from(sourceId, "latin1"))
+    writer.varlong(handle)
     this.wire.writeMessage(message)
   }
 
@@ -101,6 +105,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
 
   control(notice: QueueNotice, message: QueueMessage | undefined): void {
     if (notice.is === "answer") {
+      this.takesSourceIds ||= notice.takesSourceIds === true
       const answered = this.calls.get(notice.call)
       if (notice.hasMore !== true) this.calls.delete(notice.call)
       answered?.(notice, message)

@@ -3,6 +3,7 @@
  */
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
+import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import {
   type LetterOutcome,
@@ -123,14 +124,21 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
 
   sendLetter(handle: number, letter: DeadLetter, reached: ReadonlyArray<string>, routed: (outcome: LetterOutcome) => void): void {
     const { barred = [], isAtMostOnce = false, message, routingKeys } = letter
+    const { sourceId } = message
     this.letters.set(++this.lastId, routed)
-    this.wire.control({ is: "letter", handle, letter: this.lastId, routingKeys, barred, reached, isAtMostOnce }, message)
+    this.wire.control(
+      { is: "letter", handle, letter: this.lastId, routingKeys, barred, reached, isAtMostOnce, sourceId },
+      message
+    )
   }
 
   operation(operation: number, reader: ByteReader): void {
-    if (operation === QueueOperation.publish) {
+    if (operation === QueueOperation.publish || operation === QueueOperation.sourced) {
+      const sourceId = operation === QueueOperation.sourced ? reader.bytes(sourceIdBytes).toString("latin1") : undefined
       const queue = this.queueOf(reader.varlong())
-      queue.publish(this.wire.readMessage(), this, this.publishCount++)
+      const message = this.wire.readMessage()
+      message.sourceId = sourceId
+      queue.publish(message, this, this.publishCount++)
     } else if (operation === QueueOperation.settle) this.settle(reader.varlong(), reader.varlong())
     else if (operation === QueueOperation.credit)
       this.credit(reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())

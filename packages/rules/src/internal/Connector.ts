@@ -110,6 +110,8 @@ export interface Sink {
   readonly gatherMs?: number
   /** While it is behind, the next batch is read as this one is sent. Not for a sink with `turns` or `ranges`. */
   readonly readsAhead?: boolean
+  /** The position is stored after each batch, so that a crash repeats far fewer records than their destinations remember. */
+  readonly savesEachBatch?: boolean
   /** Large batches: this lets only some of the node's be in memory at once. */
   readonly turns?: FairQueue
   /** Succeeds once the other side has all but those that it rejects. After an outage it is given the same batch. */

@@ -138,7 +138,8 @@ export class Job {
     { headers, key, value }: Letter,
     source: string,
     reason: string,
-    summary = "the destination rejected a message"
+    summary = "the destination rejected a message",
+    sourceId?: string
   ): Promise<void> {
     const { deadLetterTopic: topic } = this.settings
     const { clientId, tenant } = this.sender
@@ -148,7 +149,7 @@ export class Job {
       await this.host.createTopic(tenant, topic, isOwn ? this.name : undefined)
       const why = Object.entries({ by: `${this.kind} ${this.name}`, source, reason: reason.slice(0, 1000) })
       const all = [...headers, ...why.map(([name, value]) => ({ name: `dead-letter-${name}`, value }))]
-      const content = { payload: value, headers: all, isDurable: true }
+      const content = { payload: value, headers: all, isDurable: true, sourceId }
       const sender: Sender = { ...(isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
       const failure = await this.publish({ to: "topic", topic, key }, content, sender)
       if (failure !== undefined) throw new Outage(`a dead letter cannot be stored: ${failure.reason}`)

@@ -4,7 +4,10 @@
  * Invariants
  * - A message is answered only when all its outputs are stored, or are given up for good and counted.
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
+ * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -26,6 +29,8 @@ export interface Origin {
   readonly letter: Letter
   /** For its dead letter. */
   readonly source: string
+  /** Identifies a record of a stored topic, which is read again after a crash. The source ids of its outputs are derived from it. */
+  readonly recordId?: string | undefined
   readonly chain: Chain
   /** It is stored, and nobody can be refused any more. */
   readonly isAccepted: boolean
@@ -90,7 +95,7 @@ export class RunningRule {
     this.waitingBytes += bytes
     try {
       const refusals =
-        typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one) => this.send(one, origin)))
+        typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
       const refusal = refusals.find((one) => one !== undefined)
       if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
     } finally {
@@ -122,13 +127,14 @@ export class RunningRule {
 
   /** For its stored topics, and for its queues. */
   connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean): Connector {
-    const take = (letter: Letter, fields: Fields, source: string): Promise<void> | undefined => {
+    const take = (letter: Letter, fields: Fields, source: string, place?: string): Promise<void> | undefined => {
       const input = new StoredInput(letter.value, letter.headers, fields)
       const frame = this.frameOf(input)
       const evaluated = this.evaluate(frame)
       if (evaluated === undefined) return undefined
       const chain = this.job.chainOf(input.header(chainHeader), letter.value)
-      return this.act(frame, evaluated, { letter, source, chain, isAccepted: true, isAbandoned })
+      const recordId = place && `${this.job.settings.run}/${place}/${letter.value === undefined ? "" : crc32c(letter.value)}`
+      return this.act(frame, evaluated, { letter, source, recordId, chain, isAccepted: true, isAbandoned })
     }
     const consume = (queue: string) =>
       consumeQueue(this.job, queue, 256, async ({ content: { headers, payload }, exchange, routingKey }) => {
@@ -139,12 +145,15 @@ export class RunningRule {
       sink: {
         recordsMax: 1000,
         bytesMax: 1024 * 1024,
-        send: ({ name, records }) =>
+        savesEachBatch: true,
+        send: ({ logId, name, records }) =>
           attempt(async (signal) => {
             let open: Array<Promise<void>> = []
             let sinceMs = performance.now()
             for (const record of records) {
-              const taken = take(record, fieldsOf(record), `${name}/${record.partition}/${record.offset}`)
+              const source = `${name}/${record.partition}/${record.offset}`
+              // An offset is used again if its record was lost, for example by a restore.
+              const taken = take(record, fieldsOf(record), source, `${logId}/${source}/${record.timestampMs}`)
               if (taken !== undefined) open.push(taken)
               if (!this.isCongested() && performance.now() - sinceMs < turnMsMax) continue
               await Promise.all([...open, new Promise((resolve) => setImmediate(resolve))])
@@ -171,7 +180,7 @@ export class RunningRule {
     return new Frame(input, this.job.environment)
   }
 
-  private async reject({ chain, letter, source }: Origin, reason: string, summary: string): Promise<void> {
+  private async reject({ chain, letter, recordId, source }: Origin, reason: string, summary: string): Promise<void> {
     const { job } = this
     const mark = rejectionBy(this.compiled.mark)
     // A dead letter that the rule reads and rejects again must not go round.
@@ -184,7 +193,8 @@ export class RunningRule {
       { ...letter, headers: [...letter.headers.filter(({ name }) => name !== chainHeader), signed] },
       source,
       reason,
-      summary
+      summary,
+      recordId && sourceIdOf("rule", recordId, "dead-letter")
     )
   }
 
@@ -197,9 +207,12 @@ export class RunningRule {
   }
 
   /** Answers why the destination will never take it. */
-  private async send(outgoing: Outgoing, origin: Origin): Promise<string | undefined> {
+  private async send(outgoing: Outgoing, index: number, origin: Origin): Promise<string | undefined> {
     const { job } = this
-    const { content, destination, isFixed, isForConnector } = outgoing
+    const { destination, isFixed, isForConnector } = outgoing
+    const { recordId } = origin
+    const content =
+      recordId === undefined ? outgoing.content : { ...outgoing.content, sourceId: sourceIdOf("rule", recordId, index) }
     const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
     const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
     for (let [failures, waitedMs] = [0, 0]; ; failures++) {

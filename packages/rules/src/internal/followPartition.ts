@@ -206,6 +206,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         )
         yield* Effect.all(rejected, { concurrency: "unbounded", discard: true })
         if (records.length === 0 || rejections.length > 0) pass()
+        if (isFull && sink.savesEachBatch === true) saveNow()
         return isFull
       })
       working()

@@ -4,10 +4,12 @@
  * A sender numbers its batches as an idempotent producer does, and has one call under way. When it does not know the outcome it sends the call again, and
  * says from where on the partition may have it. The partition itself is the record, so this holds over a change of owner.
  */
+import { DeduplicatingShard, type SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
+import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { Append } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { replayShard } from "@effectmq/storage/replayShard"
-import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
@@ -16,31 +18,44 @@ import * as Effect from "effect/Effect"
 const sendersMax = 10_000
 const overtaken = new StorageError({ reason: "io", message: "a later try of this append has arrived first" })
 
-/** Answers their base offsets. Nothing is appended behind a batch that is refused. If only some are stored, the outcome of the call is unknown. */
-const appendAll = (shard: Shard, batches: ReadonlyArray<Uint8Array>): Effect.Effect<ReadonlyArray<number>, StorageError> =>
-  Effect.async((resume) => {
-    if (batches.length > 0 && isAtReserve(shard)) return resume(Effect.fail(reserveReached))
-    const baseOffsets: Array<number> = []
-    let isCutShort = false
-    const done: AppendCallback = (error, baseOffset) => {
-      if (error !== undefined) resume(Effect.fail(isCutShort || baseOffsets.length > 0 ? withUnknownOutcome(error) : error))
-      else if (baseOffsets.push(baseOffset) === batches.length) resume(Effect.succeed(baseOffsets))
-    }
-    isCutShort = batches.findIndex((batch) => shard.append(batch, done) < 0) > 0
-    if (batches.length === 0) resume(Effect.succeed(baseOffsets))
-  })
+type Forwarded = Pick<typeof Append.payloadSchema.Type, "attempt" | "batches" | "repeatedFrom" | "sourceIds">
 
-type Forwarded = Pick<typeof Append.payloadSchema.Type, "attempt" | "batches" | "repeatedFrom">
+/**
+ * Appends the batches that are not among `stored`, and returns the base offsets of all. Nothing is appended behind a batch that is refused.
+ * If only some are stored, the outcome of the call is unknown.
+ */
+const appendAll = (
+  shard: SourcedShard,
+  { batches, sourceIds }: Forwarded,
+  stored: ReadonlyArray<number | undefined> = []
+): Effect.Effect<ReadonlyArray<number>, StorageError> =>
+  Effect.async((resume) => {
+    const baseOffsets = batches.map((_, index) => stored[index] ?? -1)
+    const indexes = [...batches.keys()].filter((index) => stored[index] === undefined)
+    if (indexes.length > 0 && isAtReserve(shard)) return resume(Effect.fail(reserveReached))
+    let storedCount = 0
+    let isCutShort = false
+    for (const index of indexes) {
+      const done: AppendCallback = (error, baseOffset) => {
+        if (error !== undefined) return resume(Effect.fail(isCutShort || storedCount > 0 ? withUnknownOutcome(error) : error))
+        baseOffsets[index] = baseOffset
+        if (++storedCount === indexes.length) resume(Effect.succeed(baseOffsets))
+      }
+      const ids = sourceIds?.[index]?.map((id) => (isSourceId(id) ? id : undefined)) ?? []
+      const given = ids.length === 0 ? shard.append(batches[index], done) : shard.append(batches[index], done, ids)
+      isCutShort = given < 0 && index !== indexes[0]
+      if (given < 0) return
+    }
+    if (indexes.length === 0) resume(Effect.succeed(baseOffsets))
+  })
 
 export class ForwardedAppends {
   private readonly attemptsBySender = new Map<number, number>()
 
-  append(
-    shard: Shard,
-    { attempt, batches, repeatedFrom }: Forwarded
-  ): Effect.Effect<ReadonlyArray<number>, StorageError | OffsetOutOfRange> {
+  append(shard: SourcedShard, call: Forwarded): Effect.Effect<ReadonlyArray<number>, StorageError | OffsetOutOfRange> {
+    const { attempt, batches, repeatedFrom } = call
     const [first] = batches
-    if (attempt === undefined || first === undefined) return appendAll(shard, batches)
+    if (attempt === undefined || first === undefined) return appendAll(shard, call)
     const { attemptsBySender } = this
     const { producerId } = readBatchHeader(first)
     return Effect.gen(function* () {
@@ -48,19 +63,21 @@ export class ForwardedAppends {
       attemptsBySender.delete(producerId)
       attemptsBySender.set(producerId, newest)
       if (attemptsBySender.size > sendersMax) attemptsBySender.delete(attemptsBySender.keys().next().value as number)
-      const stored: Array<number> = []
+      const stored: Array<number | undefined> = []
       if (repeatedFrom !== undefined) {
+        if (shard instanceof DeduplicatingShard) yield* shard.drain
         const end = shard.endOffset()
         while (shard.committedOffset() < Math.min(end, shard.endOffset())) yield* Effect.sleep(5)
         const sequences = batches.map((batch) => readBatchHeader(batch).baseSequence)
         yield* replayShard(shard, Math.max(repeatedFrom, shard.startOffset()), (batch) => {
           const header = readBatchHeader(batch)
-          if (header.producerId === producerId && header.baseSequence === sequences[stored.length]) stored.push(header.baseOffset)
+          const index = header.producerId === producerId ? sequences.indexOf(header.baseSequence) : -1
+          if (index >= 0) stored[index] = header.baseOffset
         })
       }
       if ((attemptsBySender.get(producerId) ?? 0) > attempt) return yield* Effect.fail(overtaken)
-      const rest = appendAll(shard, batches.slice(stored.length))
-      return [...stored, ...(yield* stored.length > 0 ? Effect.mapError(rest, withUnknownOutcome) : rest)]
+      const rest = appendAll(shard, call, stored)
+      return yield* stored.length > 0 ? Effect.mapError(rest, withUnknownOutcome) : rest
     })
   }
 }

@@ -90,7 +90,7 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
   // A retry has the origin of the first attempt, so the places that have stored that one are skipped.
   if (known !== undefined) known.awaitsRetry = false
   const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
-  const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup)
+  const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup, session.durable ? machine.context.nowMs() : 0)
   attempt.retriesBefore = session.inbound.retryCount
   let origin: string | undefined
   if (session.durable) {

@@ -13,7 +13,13 @@ export const handlePubrel = (machine: ConnectionMachine, packetId: number): void
   const use = session.inboundCount === 0 ? undefined : session.inbound.get(packetId)
   if (use === undefined) {
     // Unknown, or released before the connection broke: complete all the same [MQTT-4.3.3-12].
-    encodePubcomp(machine.connection, machine.version, packetId, ReasonCode.packetIdentifierNotFound)
+    const complete = () => {
+      if (machine.state === "connected")
+        encodePubcomp(machine.connection, machine.version, packetId, ReasonCode.packetIdentifierNotFound)
+    }
+    // The next message with this identifier must not continue a use that a restart has found pending.
+    if (session.inbound.releaseInterrupted(packetId)) session.whenDurable(complete)
+    else complete()
     return
   }
   if (!use.settled) {

@@ -1,0 +1,220 @@
+/**
+ * The source ids of the latest messages that one destination has stored: a partition, a stream, or one priority of a queue.
+ *
+ * A writer claims the id of each message that is not a repeat, calls `begin` right before it appends their batch, and `end` with the
+ * outcome. `DeduplicatingShard` does all that for a writer that does not need to know offsets in advance.
+ *
+ * Invariants
+ * - The ids of a batch are durable no later than the batch, together with its checksum and its lowest possible offset.
+ * - An id counts as stored only if the append has succeeded, or `recover` has found the batch in the shard. So a failed write never
+ *   makes its retry look like a repeat.
+ */
+import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import type { Shard } from "@effectmq/storage/Shard"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import type { SourceBatch } from "./internal/SourceBatch.js"
+import type { SourceId } from "./SourceId.js"
+import type { Written } from "./StateTable.js"
+
+/** What a destination needs of its `SourceTable`. */
+export interface SourceStore {
+  /** Whether a write now is durable no later than a following append to a shard of this engine. */
+  precedes(engineName: string): boolean
+  nextNumber(): number
+  /** undefined removes the batch. */
+  write(destination: string, number: number, batch: SourceBatch | undefined, done?: Written): void
+  flush(): void
+  /** The destination has grown by this weight, or has shrunk. */
+  resized(change: number): void
+  /** Evicts old ids if a limit is exceeded. */
+  keepWithinLimits(destination: DestinationSources): void
+}
+
+/** An append whose ids have been handed to the table. */
+export interface SourcedAppend {
+  readonly number: number
+  readonly batch: SourceBatch
+  /** Whether the records may be appended now. */
+  isReady: boolean
+}
+
+/** In memory, a batch costs about as much as this many ids. */
+const batchWeight = 2
+const volatileIdsMax = 1024
+/** Other writers can append between `begin` and the batch, but only for as long as one commit takes. */
+const searchedBytesMax = 64 * 1024 * 1024
+
+const weightOf = ({ sourceIds }: SourceBatch): number => sourceIds.length + batchWeight
+
+/** The offset that follows the first batch with this checksum, or undefined if there is none. */
+const findBatch = (shard: Shard, fromOffset: number, crc: number): Effect.Effect<number | undefined, StorageError> =>
+  Effect.gen(function* () {
+    let offset = Math.max(fromOffset, shard.startOffset())
+    for (let bytes = 0; offset < shard.committedOffset() && bytes < searchedBytesMax; ) {
+      const { batches, nextOffset } = yield* shard.read(offset, { bytesMax: 256 * 1024 })
+      const found = batches.find((batch) => readBatchHeader(batch).crc === crc)
+      if (found !== undefined) return batchEndOffset(found)
+      for (const { length } of batches) bytes += length
+      offset = nextOffset
+    }
+    return undefined
+  }).pipe(Effect.catchTag("OffsetOutOfRange", () => Effect.succeed(undefined)))
+
+export class DestinationSources {
+  /** Oldest first. */
+  readonly batchesByNumber = new Map<number, SourceBatch>()
+  /** The number of ids, plus `batchWeight` for each batch. */
+  weight = 0
+  private readonly storedIds = new Set<SourceId>()
+  /** The ids that are claimed, with the repeats that wait for the outcome of their append. */
+  private readonly waitersById = new Map<SourceId, Array<Written> | undefined>()
+  private volatile: SourceBatch | undefined
+
+  constructor(
+    readonly name: string,
+    private readonly store: SourceStore
+  ) {}
+
+  get hasDoubts(): boolean {
+    for (const { state } of this.batchesByNumber.values()) if (state === "doubtful") return true
+    return false
+  }
+
+  /** Whether a message with this id is stored, or is being stored. */
+  isRepeat(sourceId: SourceId): boolean {
+    return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)
+  }
+
+  isStored(sourceId: SourceId): boolean {
+    return this.storedIds.has(sourceId)
+  }
+
+  /** For a repeat: calls `done` with the outcome of the first copy, at once if that is stored already. */
+  whenStored(sourceId: SourceId, done: Written): void {
+    if (!this.waitersById.has(sourceId)) return done(undefined)
+    const waiters = this.waitersById.get(sourceId)
+    if (waiters === undefined) this.waitersById.set(sourceId, [done])
+    else waiters.push(done)
+  }
+
+  /** The message is about to be stored. Either `begin` or `release` must follow. */
+  claim(sourceId: SourceId): void {
+    this.waitersById.set(sourceId, undefined)
+  }
+
+  /** Ends the claims, and passes the outcome to the repeats that wait. */
+  release(sourceIds: ReadonlyArray<SourceId>, error: StorageError | undefined): void {
+    for (const sourceId of sourceIds) {
+      const waiters = this.waitersById.get(sourceId)
+      this.waitersById.delete(sourceId)
+      // A waiter may append again, which must not happen in the middle of the caller's work.
+      if (waiters !== undefined) for (const waiter of waiters) queueMicrotask(() => waiter(error))
+    }
+  }
+
+  /** For a message that does not outlive the process. */
+  remember(sourceId: SourceId): void {
+    if (this.volatile === undefined || this.volatile.sourceIds.length >= volatileIdsMax) {
+      this.volatile = { state: "volatile", offset: 0, crc: 0, sourceIds: [] }
+      this.put(this.store.nextNumber(), this.volatile)
+    }
+    this.volatile.sourceIds.push(sourceId)
+    this.storedIds.add(sourceId)
+    this.resize(1)
+    this.store.keepWithinLimits(this)
+  }
+
+  /**
+   * Writes the ids of `records`, which will be appended to a shard of the given engine at or after `fromOffset`. Unless the result is ready
+   * at once, `ready` is called later, with an error if the records must not be appended. In every case `end` must follow.
+   */
+  begin(sourceIds: Array<SourceId>, records: Uint8Array, fromOffset: number, engineName: string, ready: Written): SourcedAppend {
+    const batch: SourceBatch = { state: "writing", offset: fromOffset, crc: readBatchHeader(records).crc, sourceIds }
+    const append: SourcedAppend = { number: this.store.nextNumber(), batch, isReady: this.store.precedes(engineName) }
+    const written: Written = (error) => {
+      append.isReady = error === undefined
+      if (batch.state === "writing") ready(error)
+    }
+    this.put(append.number, batch)
+    this.store.write(this.name, append.number, batch, append.isReady ? undefined : written)
+    this.store.flush()
+    return append
+  }
+
+  /** `endOffset`: the offset that follows the batch, if it was stored. */
+  end({ batch, number }: SourcedAppend, error: StorageError | undefined, endOffset: number): void {
+    if (error === undefined) this.confirm(number, batch, endOffset)
+    else {
+      batch.state = "doubtful"
+      if (error.isOutcomeUnknown !== true) this.remove(number)
+    }
+    this.release(batch.sourceIds, error)
+  }
+
+  /** To be called before records are removed from the shard, where `recover` would no longer find them. */
+  flush(): void {
+    this.store.flush()
+  }
+
+  /** Decides the appends whose outcome is unknown. To be run when the shard has been opened, before the next message is claimed. */
+  recover(shard: Shard): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      // Two batches can have the same bytes, so each search begins after the batch before.
+      let endOffset = 0
+      for (const [number, batch] of this.hasDoubts ? [...this.batchesByNumber] : []) {
+        if (batch.state === "doubtful") {
+          const found = yield* findBatch(shard, Math.max(batch.offset, endOffset), batch.crc)
+          const isStillDoubtful = batch.state === "doubtful" && this.batchesByNumber.has(number)
+          if (isStillDoubtful && found !== undefined) this.confirm(number, batch, found)
+          else if (isStillDoubtful) this.remove(number)
+        }
+        if (batch.state === "stored") endOffset = batch.offset
+      }
+      this.flush()
+    })
+  }
+
+  /** Removes the oldest batches until the rest weigh no more than this. */
+  shrinkTo(weightMax: number): void {
+    for (const number of this.batchesByNumber.keys()) {
+      if (this.weight <= weightMax) return
+      this.remove(number)
+    }
+  }
+
+  /** Changes only the memory. undefined removes the batch. */
+  put(number: number, batch: SourceBatch | undefined): void {
+    const before = this.batchesByNumber.get(number)
+    if (batch === undefined) this.batchesByNumber.delete(number)
+    else this.batchesByNumber.set(number, batch)
+    if (before !== undefined && before !== batch && (before.state === "stored" || before.state === "volatile")) {
+      for (const sourceId of before.sourceIds) this.storedIds.delete(sourceId)
+      if (before === this.volatile) this.volatile = undefined
+    }
+    if (batch?.state === "stored") for (const sourceId of batch.sourceIds) this.storedIds.add(sourceId)
+    this.resize((batch === undefined ? 0 : weightOf(batch)) - (before === undefined ? 0 : weightOf(before)))
+  }
+
+  private confirm(number: number, batch: SourceBatch, endOffset: number): void {
+    batch.state = "stored"
+    batch.offset = endOffset
+    // The batch is missing if the destination was removed, or the batch was evicted, during the append.
+    if (!this.batchesByNumber.has(number)) return
+    this.put(number, batch)
+    this.store.write(this.name, number, batch)
+    this.store.keepWithinLimits(this)
+  }
+
+  private remove(number: number): void {
+    const batch = this.batchesByNumber.get(number)
+    if (batch === undefined) return
+    this.put(number, undefined)
+    if (batch.state !== "volatile") this.store.write(this.name, number, undefined)
+  }
+
+  private resize(change: number): void {
+    this.weight += change
+    this.store.resized(change)
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * A destination recognises the repeats of what it has stored, and of nothing else.
+ */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { DeduplicatingShard } from "../src/DeduplicatingShard.js"
+import { sourceIdOf } from "../src/SourceId.js"
+import { type SourceLimits, SourceTable } from "../src/SourceTable.js"
+
+const tableId = { tenant: "default", topic: "__effectmq_sources_partitions", partition: 0 }
+const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
+
+const open = async (ids = new ManualShard(tableId), data = new ManualShard(), engineName = "file", limits?: SourceLimits) => {
+  const time = new ManualTime()
+  const engine = {
+    name: "file",
+    list: Effect.succeed([tableId]),
+    open: () => Effect.succeed(ids)
+  } as unknown as ShardEngineService
+  const table = await Effect.runPromise(SourceTable.open({ engine, of: "partitions", time, run: Effect.runFork, limits }))
+  const shard = await Effect.runPromise(DeduplicatingShard.open(data, engineName, table.destination("t")))
+  const answers: Array<string> = []
+  /** A value in upper case has no source id. All other values are stored as the same bytes if `isAlike`. */
+  const append = (values: string, isAlike = false) => {
+    const builder = new RecordBatchBuilder()
+    for (const value of values) builder.append(1, undefined, Buffer.from(isAlike ? "x" : value))
+    const sourceIds = [...values].map((value) => (value === value.toUpperCase() ? undefined : sourceIdOf(value)))
+    shard.append(builder.finish(), (error) => answers.push(`${values} ${error === undefined ? "stored" : "failed"}`), sourceIds)
+  }
+  const settle = async () => {
+    for (let round = 0; round < 3; round++) {
+      time.endTick()
+      ids.commit()
+      data.commit()
+      await nextTurn()
+    }
+  }
+  const values = () => {
+    let text = ""
+    for (const batch of Effect.runSync(data.read(data.startOffset(), { bytesMax: 1e6 })).batches)
+      forEachRecord(batch, ({ value }) => void (text += String(value)))
+    return text
+  }
+  return { answers, append, data, ids, settle, table, time, values }
+}
+
+it("a repeat is left out of its batch, and is answered only when its first copy is stored", async () => {
+  const { answers, append, settle, values } = await open()
+  append("ab")
+  append("b")
+  append("aXc")
+  await nextTurn()
+  expect(answers).toEqual([])
+  await settle()
+  expect([values(), answers.sort()]).toEqual(["abXc", ["aXc stored", "ab stored", "b stored"]])
+})
+
+it("a refused write fails its repeats, and does not make the retry a repeat", async () => {
+  const { answers, append, data, settle, values } = await open()
+  append("a")
+  append("a")
+  data.fail()
+  await settle()
+  append("a")
+  await settle()
+  expect([values(), answers]).toEqual(["a", ["a failed", "a failed", "a stored"]])
+})
+
+it.each([
+  [0, 0],
+  [1, 0],
+  [2, 0],
+  [2, 1],
+  [2, 2]
+])("after a crash that keeps the ids of %i batches and the records of %i, retries store each once", async (idCount, count) => {
+  const before = await open()
+  before.append("a", true)
+  before.append("b", true)
+  const after = await open(before.ids.afterCrash(idCount), before.data.afterCrash(count))
+  after.append("ab")
+  await after.settle()
+  expect(after.values()).toBe(["ab", "xb", "xx"][count])
+})
+
+it("another record at the offset of a lost batch does not pass for it", async () => {
+  const before = await open()
+  before.append("a")
+  const lost = await open(new ManualShard(tableId), before.data.afterCrash(0))
+  lost.append("X")
+  await lost.settle()
+  const after = await open(before.ids.afterCrash(1), lost.data)
+  after.append("a")
+  await after.settle()
+  expect(after.values()).toBe("Xa")
+})
+
+it("the next owner decides an unknown outcome", async () => {
+  const before = await open()
+  before.append("a")
+  const survivor = before.data.afterCrash(1)
+  before.data.failure = withUnknownOutcome(before.data.failure)
+  before.data.fail()
+  await before.settle()
+  const after = await open(before.ids.afterCrash(0), survivor)
+  after.append("a")
+  await after.settle()
+  expect([after.values(), after.answers]).toEqual(["a", ["a stored"]])
+})
+
+it("ids outlast their records, a restart and a move", async () => {
+  const first = await open()
+  first.append("a")
+  await first.settle()
+  await Effect.runPromise(first.data.trim(1))
+  const restarted = await open(first.ids.afterCrash(0), first.data.afterCrash(0))
+  const moved = await open(undefined, restarted.data)
+  const imported = Effect.runPromise(moved.table.import("t", restarted.table.export("t")))
+  await moved.settle()
+  await imported
+  const last = await open(moved.ids.afterCrash(0), moved.data.afterCrash(0))
+  last.append("ab")
+  await last.settle()
+  expect(last.values()).toBe("b")
+})
+
+it("in another engine, a batch and those behind it wait until its ids are durable, and fail if they are refused", async () => {
+  const { answers, append, data, ids, settle, values } = await open(undefined, undefined, "s3")
+  append("a")
+  append("X")
+  expect(data.endOffset()).toBe(0)
+  await settle()
+  append("b")
+  append("Y")
+  ids.fail()
+  append("b")
+  await settle()
+  expect([values(), answers]).toEqual(["aXb", ["a stored", "X stored", "b failed", "Y failed", "b stored"]])
+})
+
+it("a destination keeps its latest ids, and a busy one does not displace those of a quiet one", async () => {
+  const limits = { destinationWeightMax: 30, groupWeightMax: 60 }
+  const { append, data, ids, settle, table } = await open(undefined, undefined, "file", limits)
+  for (const value of "abcdefghijklmnop") {
+    append(value)
+    await settle()
+  }
+  const { weight } = table.destination("t")
+  const restarted = (await open(ids.afterCrash(0), data.afterCrash(0))).table.destination("t")
+  expect([restarted.isRepeat(sourceIdOf("a")), restarted.isRepeat(sourceIdOf("p")), restarted.weight]).toEqual([
+    false,
+    true,
+    weight
+  ])
+  table.destination("quiet").remember(sourceIdOf("quiet"))
+  for (let number = 0; number < 1000; number++) table.destination(`busy${number % 5}`).remember(sourceIdOf(number))
+  expect(table.destination("quiet").isRepeat(sourceIdOf("quiet"))).toBe(true)
+  expect(table.destinations().reduce((sum, one) => sum + one.weight, 0)).toBeLessThanOrEqual(66)
+})

@@ -1,0 +1,119 @@
+/**
+ * A queue stores a message with a source id once, and gives its dead letters ids that a restart does not change.
+ */
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { liveOf } from "@effectmq/schemas/config/Live"
+import { shardIdToString } from "@effectmq/schemas/ShardId"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import type { QueueDeclaration } from "../src/Queue.js"
+import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
+import { StoredQueues } from "../src/StoredQueues.js"
+import { WritePressure } from "../src/WritePressure.js"
+import { type MessageOptions, messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+const start = async (settings: Partial<QueueSettings> = {}, shards = new Map<string, ManualShard>()) => {
+  const world = new QueueWorld()
+  const engine: ShardEngineService = {
+    name: "file",
+    open: (id) =>
+      Effect.sync(() => {
+        const shard = shards.get(shardIdToString(id)) ?? new ManualShard(id)
+        shards.set(shardIdToString(id), shard)
+        return shard
+      }),
+    list: Effect.sync(() => Array.from(shards.values(), ({ id }) => id)),
+    remove: (id) => Effect.sync(() => void shards.delete(shardIdToString(id))),
+    clean: Effect.void,
+    fenced: () => undefined
+  }
+  const settle = async () => {
+    for (let round = 0; round < 6; round++) {
+      world.time.endTick()
+      for (const shard of shards.values()) shard.commit()
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+  }
+  const run = async <A, E>(effect: Effect.Effect<A, E>) => (await Promise.all([Effect.runPromise(effect), settle()]))[0]
+  const options = { engine, turns: world.turns, durability: liveOf("fsync" as const), pressure: new WritePressure() }
+  const stored = await run(StoredQueues.open({ ...options, run: Effect.runFork }))
+  const declaration: QueueDeclaration = { name: "q", kind: "classic", durable: true, autoDelete: false, settings: plainSettings }
+  const declare = async () => world.queue(settings, {}, await run(stored.storageOf("default", declaration)))
+  const node = {
+    world,
+    queue: await declare(),
+    settle,
+    publish: (id: number, more?: MessageOptions) =>
+      node.queue.publish(Object.assign(messageOf(id, more), { sourceId: sourceIdOf(id) }), world, id),
+    consume: async () => {
+      const consumer = new TestConsumer()
+      node.queue.consume(consumer, plainConsume)
+      await settle()
+      return consumer
+    },
+    recreate: async () => {
+      await run(node.queue.remove().done)
+      node.queue = await declare()
+    },
+    /** `extra`: how many of each shard's unanswered appends reached the disk. */
+    crash: (extra = 0) => start(settings, new Map(Array.from(shards, ([name, shard]) => [name, shard.afterCrash(extra)])))
+  }
+  return node
+}
+
+it.each([{}, { persistent: false }, { bodySize: 3_000_000 }])("a repeat of %o is confirmed and not stored", async (options) => {
+  const node = await start()
+  for (const id of [1, 1, 2]) node.publish(id, options)
+  await node.settle()
+  node.publish(2, options)
+  await node.settle()
+  expect([node.queue.counts().ready, node.world.accepted.sort()]).toEqual([2, [1, 1, 2, 2]])
+})
+
+it("a repeat is not refused by a queue that its first copy has filled", async () => {
+  const node = await start({ lengthMax: 1, overflow: "reject-publish" })
+  for (const id of [1, 1, 2]) node.publish(id)
+  await node.settle()
+  expect([node.world.accepted, node.world.refused]).toEqual([[1, 1], [2]])
+})
+
+it.each([0, 1])("after a crash that keeps %i unanswered appends, each message is delivered once", async (extra) => {
+  const before = await start()
+  before.publish(1)
+  await before.settle()
+  before.queue.ack((await before.consume()).take(1))
+  before.world.time.advance(100)
+  await before.settle()
+  before.queue.purge()
+  before.publish(2)
+  before.world.time.endTick()
+  const after = await before.crash(extra)
+  for (const id of [1, 2]) after.publish(id)
+  expect((await after.consume()).ids).toEqual([2])
+})
+
+it("a queue that is declared again has no ids", async () => {
+  const node = await start()
+  node.publish(1)
+  await node.settle()
+  await node.recreate()
+  node.publish(1)
+  expect((await node.consume()).ids).toEqual([1])
+})
+
+it("a message that dies again after a crash has the same source id, and an equal message has another", async () => {
+  const before = await start({ deadLetterExchange: "dead", messageTtlMs: 10, deadLetterAtLeastOnce: true })
+  const expire = async (node: typeof before) => {
+    node.world.onLetter = () => {}
+    node.world.time.advance(100)
+    await node.settle()
+    return node.world.letters.map(({ message }) => message.sourceId)
+  }
+  for (const tag of [1, 2]) before.queue.publish(messageOf(7), undefined, tag)
+  await before.settle()
+  const sourceIds = await expire(before)
+  expect(new Set(sourceIds).size).toBe(2)
+  expect(await expire(await before.crash())).toEqual(sourceIds)
+})

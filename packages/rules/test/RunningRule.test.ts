@@ -1,0 +1,33 @@
+import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { CompiledRule } from "../src/core/CompiledRule.js"
+import { Tally } from "../src/core/Tally.js"
+import type { LogRecord } from "../src/internal/Connector.js"
+import type { Job } from "../src/internal/Job.js"
+import { RunningRule } from "../src/internal/RunningRule.js"
+
+/** The source ids of the two outputs for one record. */
+const sourceIdsOf = async (run: string, logId: string, offset: number, timestampMs: number) => {
+  const sourceIds: Array<string | undefined> = []
+  const publish = async (_: unknown, { sourceId }: Content) => void sourceIds.push(sourceId)
+  const job = { settings: { run }, tally: new Tally(), environment: {}, chainOf: () => [], publish } as unknown as Job
+  const action = { to: "topic", topic: "out" } as const
+  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT * FROM "$topics/in"', actions: [action, action], run }))
+  const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
+  const batch = { name: "in", logId, partition: 0, from: offset, records: [record] }
+  await Effect.runPromise(rule.connector([], () => false).sink?.send(batch) ?? Effect.void)
+  return sourceIds
+}
+
+it("the outputs for a record that is read again have the same source ids, and all other outputs have their own", async () => {
+  const first = await sourceIdsOf("a", "1", 0, 5)
+  expect(await sourceIdsOf("a", "1", 0, 5)).toEqual(first)
+  const others = [
+    sourceIdsOf("b", "1", 0, 5),
+    sourceIdsOf("a", "2", 0, 5),
+    sourceIdsOf("a", "1", 1, 5),
+    sourceIdsOf("a", "1", 0, 6)
+  ]
+  expect(new Set([...first, ...(await Promise.all(others)).flat()]).size).toBe(10)
+})
