@@ -18,7 +18,9 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
     "amqp confirms",
     "amqp settlements",
     "amqp 1.0 confirms",
-    "amqp 1.0 settlements"
+    "amqp 1.0 settlements",
+    "later records",
+    "messages passed on to a queue"
   ]
   for (const name of [...counted, "shards compared"]) expect(sum(name), name).toBeGreaterThan(10 * seeds)
   for (const name of ["kafkajs", "mqttjs", "amqplib", "rhea"]) expect(sum(`acknowledged to ${name}`), name).toBeGreaterThan(seeds)

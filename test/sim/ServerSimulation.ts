@@ -30,7 +30,7 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
   }
   const hasRealClients = only === undefined && seed % 4 === 2
   const application = hasRealClients ? (await import("./realClients.js")).realClients({ onAcknowledged }) : undefined
-  const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp"] as const) }
+  const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp", "hops"] as const) }
   const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, scenario, options)
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
 }

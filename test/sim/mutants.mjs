@@ -456,6 +456,13 @@ export const mutants = {
     replace: "Number.isFinite(leftMs - rightMs)",
     seed: 1
   },
+  "a destination stores a message that the broker passes on again": {
+    suite: "server",
+    path: "packages/eventsource/src/DestinationSources.ts",
+    find: "return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)",
+    replace: "return false",
+    seed: 1
+  },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
     path: "packages/cluster/src/internal/LocalGroup.ts",

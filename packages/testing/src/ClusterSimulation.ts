@@ -8,6 +8,7 @@ import type { Application } from "./Application.js"
 import { ApplicationRun, withHostNames } from "./internal/application/ApplicationRun.js"
 import { amqpWorkload } from "./internal/cluster/amqpWorkload.js"
 import { compareReplicas } from "./internal/cluster/compareReplicas.js"
+import { hopWorkload } from "./internal/cluster/hopWorkload.js"
 import { kafkaWorkload } from "./internal/cluster/kafkaWorkload.js"
 import { mqttWorkload } from "./internal/cluster/mqttWorkload.js"
 import { Nemesis } from "./internal/cluster/Nemesis.js"
@@ -18,14 +19,20 @@ import { type ApplicationScenario, processFaultsOf } from "./ProcessFault.js"
 import type { Scenario } from "./Scenario.js"
 import type { Composition } from "./SimulatedMachine.js"
 
-const workloads = { mqtt: mqttWorkload, kafka: kafkaWorkload, amqp: amqpWorkload, transactions: transactionWorkload }
+const workloads = {
+  mqtt: mqttWorkload,
+  kafka: kafkaWorkload,
+  amqp: amqpWorkload,
+  transactions: transactionWorkload,
+  hops: hopWorkload
+}
 
 export type Protocol = keyof typeof workloads
 
 export interface ClusterSimulationOptions {
   /**
    * The protocols for which the simulation runs its own clients. Default: MQTT, Kafka and AMQP, or none with an `application`.
-   * `transactions` adds transactional Kafka clients.
+   * `transactions` adds transactional Kafka clients. `hops` adds dead letters and delayed messages of AMQP and Kafka.
    */
   readonly protocols?: ReadonlyArray<Protocol> | undefined
   /** Your own processes, with their invariants and goals. */

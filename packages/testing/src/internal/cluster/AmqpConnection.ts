@@ -20,6 +20,16 @@ const persistent = [int16(0x1000), int8(2)]
 const field = (name: string, type: string, value: Bytes) => concat(text8(name), Buffer.from(type), value)
 const clientProperties = sized(int32, field("capabilities", "F", sized(int32, field("consumer_cancel_notify", "t", int8(1)))))
 
+type Table = Readonly<Record<string, string | number>>
+
+const tableOf = (table: Table) =>
+  sized(
+    int32,
+    Object.entries(table).map(([name, value]) =>
+      typeof value === "number" ? field(name, "I", int32(value)) : field(name, "S", sized(int32, Buffer.from(value)))
+    )
+  )
+
 const frame = (type: number, channel: number, ...payload: ReadonlyArray<Bytes>) =>
   concat(int8(type), int16(channel), sized(int32, payload), int8(0xce))
 
@@ -51,14 +61,14 @@ export class AmqpConnection {
     return connection
   }
 
-  async declare(queue: string, type: string, { autoDelete = false, durable = true } = {}): Promise<void> {
-    const table = sized(int32, field("x-queue-type", "S", sized(int32, Buffer.from(type))))
+  async declare(queue: string, type: string, { autoDelete = false, durable = true, more = {} as Table } = {}): Promise<void> {
+    const table = tableOf({ "x-queue-type": type, ...more })
     await this.call(id(50, 10), reserved, text8(queue), int8((durable ? 2 : 0) | (autoDelete ? 8 : 0)), table)
   }
 
-  /** Declares a durable auto-delete exchange. */
-  async declareExchange(exchange: string): Promise<void> {
-    await this.call(id(40, 10), reserved, text8(exchange), text8("direct"), int8(2 | 4), noTable)
+  /** Declares a durable exchange, which is direct and auto-delete unless the options say otherwise. */
+  async declareExchange(exchange: string, { autoDelete = true, more = {} as Table, type = "direct" } = {}): Promise<void> {
+    await this.call(id(40, 10), reserved, text8(exchange), text8(type), int8(2 | (autoDelete ? 4 : 0)), tableOf(more))
   }
 
   async deleteQueue(queue: string): Promise<void> {
@@ -73,10 +83,11 @@ export class AmqpConnection {
     await this.call(id(85, 10), int8(0))
   }
 
-  publish(key: string, text: string, exchange = ""): void {
+  publish(key: string, text: string, exchange = "", headers?: Table): void {
     const body = Buffer.from(text)
+    const properties = headers === undefined ? persistent : [int16(0x3000), tableOf(headers), int8(2)]
     this.send(id(60, 40), reserved, text8(exchange), text8(key), int8(0))
-    this.socket.write(concat(frame(2, 1, int16(60), reserved, int64(body.length), persistent), frame(3, 1, body)))
+    this.socket.write(concat(frame(2, 1, int16(60), reserved, int64(body.length), properties), frame(3, 1, body)))
   }
 
   async confirmed(): Promise<{ readonly tag: number; readonly isMultiple: boolean; readonly isAck: boolean }> {

@@ -1,25 +1,25 @@
 /**
- * A Kafka topic that takes in the plain messages of the MQTT clients, wherever they are published. A message that was published once is there once,
- * however often its group had to forward it.
+ * A Kafka topic that takes in the plain messages of the MQTT clients, wherever they are published. Each message is there once,
+ * however often its group had to forward it, and however often its publisher had to send it at QoS 2.
  */
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { Disconnected } from "./ClientSocket.js"
-import { batchesOf, KafkaConnection } from "./KafkaConnection.js"
+import { batchesOf, KafkaConnection, type Partition } from "./KafkaConnection.js"
 import { Receiver } from "./Ledger.js"
 import type { Run } from "./Run.js"
 
-const partition = { topic: "bound", index: 0 }
 /** Until all nodes know of the topic. */
 const spreadMs = 1_000
 
-export const boundTopic = (run: Run): Receiver => {
+/** Creates a topic with one partition, and reads the messages for `destination` from it. None may be there twice. */
+export const topicReader = (run: Run, partition: Partition, destination: string, mqttFilter?: string): Receiver => {
   const { ledger, world } = run
-  const receiver = new Receiver(ledger, "topic bound", ["plain"])
+  const receiver = new Receiver(ledger, `topic ${partition.topic}`, [destination])
   const seen = new Set<string>()
   let position = 0
-  run.client("reader of bound", async (client) => {
+  run.client(`reader of ${partition.topic}`, async (client) => {
     if (!receiver.isSubscribed) {
-      await new KafkaConnection(client).createTopic(partition.topic, 1, -1, "plain/#")
+      await new KafkaConnection(client).createTopic(partition.topic, 1, -1, mqttFilter)
       await world.sleep(spreadMs)
       receiver.subscribed()
     }
@@ -32,15 +32,16 @@ export const boundTopic = (run: Run): Receiver => {
         forEachRecord(batch, ({ offset, value }) => {
           if (offset < position) return
           const label = String(value)
-          // Only the publisher of QoS 2 sends a message again.
-          if (seen.has(label) && ledger.messages.get(label)?.isOnce !== true) run.violation(`topic bound has ${label} twice`)
+          if (seen.has(label)) run.violation(`topic ${partition.topic} has ${label} twice`)
           seen.add(label)
           receiver.arrive(label)
           position = offset + 1
-          client.succeeded("bound records")
+          client.succeeded(`${partition.topic} records`)
         })
       }
     }
   })
   return receiver
 }
+
+export const boundTopic = (run: Run): Receiver => topicReader(run, { topic: "bound", index: 0 }, "plain", "plain/#")

@@ -92,14 +92,18 @@ const exactPublisher = (run: Run, name: string): void => {
   run.client(name, async (client) => {
     if (!run.isWriting && open.size === 0) return
     const connection = await connect(client)
-    const send = (id: number, { isAcknowledged, label }: Message, isAgain: boolean) =>
+    const send = (id: number, { destination, isAcknowledged, label }: Message, isAgain: boolean) =>
       isAcknowledged
         ? connection.acknowledge(packetTypes.pubrel, id)
-        : connection.publish(id, `plain/${name}`, label, { qos: 2, isAgain })
+        : connection.publish(id, `${destination === "delayed" ? "$delayed/2/" : ""}${destination}/${name}`, label, {
+            qos: 2,
+            isAgain
+          })
     for (const [id, message] of open) send(id, message, true)
     do {
       for (let left = run.isWriting ? random.int(1, 3) : 0; left > 0 && open.size < 5; left--) {
-        const message = ledger.send(name, { destination: "plain", sequence: name, isOnce: true })
+        const way = random.chance(0.2) ? { destination: "delayed", delayMs: 2000 } : { destination: "plain", sequence: name }
+        const message = ledger.send(name, { ...way, isOnce: true })
         open.set(++lastId, message)
         send(lastId, message, false)
       }
