@@ -1,5 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import { type ActiveGroup, ShardGroups } from "@effectmq/cluster/ShardGroups"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -14,6 +15,7 @@ import { shardOptionsOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { vi } from "vitest"
+import { makePartitionWriters } from "../src/PartitionWriters.js"
 import * as TopicPartitions from "../src/TopicPartitions.js"
 
 /** One group that is always active, so that appends take the path between groups. */
@@ -125,4 +127,18 @@ it.live("an append that is repeated after its topic was deleted does not reach t
     done(new StorageError({ reason: "not-owner", message: "a new epoch" }), -1)
     expect(yield* Effect.promise(() => answer)).toContain("topic t was deleted")
   }).pipe(Effect.provide(services))
+)
+
+it.live("a record with a source id is stored once, and the records beside it get their offsets", () =>
+  Effect.gen(function* () {
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t", engine: "memory" })
+    const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+    const writers = yield* makePartitionWriters
+    const record = { timestampMs: 1, key: undefined, value: Buffer.from("the same"), headers: [] }
+    const append = (sourceId?: string) =>
+      new Promise((resolve) => writers.append(topic, 0, [record], (error, offset) => resolve(error ?? offset), sourceId))
+    yield* writers.appendOne(topic, 0, record, sourceIdOf(1))
+    const answers = yield* Effect.promise(() => Promise.all([append(sourceIdOf(1)), append(), append(sourceIdOf(2)), append()]))
+    expect([answers[1], answers[3]]).toEqual([1, 3])
+  }).pipe(Effect.scoped, Effect.provide(services))
 )
