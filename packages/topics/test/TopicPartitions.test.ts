@@ -1,4 +1,5 @@
 import { expect, it } from "@effect/vitest"
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { type ActiveGroup, ShardGroups } from "@effectmq/cluster/ShardGroups"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -21,7 +22,7 @@ import * as TopicPartitions from "../src/TopicPartitions.js"
 /** One group that is always active, so that appends take the path between groups. */
 const oneGroup = Layer.succeed(ShardGroups, {
   register: (controller) =>
-    Effect.map(controller({ groupId: 1, provide: () => {} } as unknown as ActiveGroup), (value) => ({
+    Effect.map(controller({ groupId: 1, ownership: soleOwnership, provide: () => {} } as unknown as ActiveGroup), (value) => ({
       get: () => value,
       all: () => [value]
     })),
