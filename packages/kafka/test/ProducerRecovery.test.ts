@@ -112,6 +112,20 @@ it.each([{ retentionMs: 1000 }, { retentionBytes: 100 }])(
   }
 )
 
+it.each(["commit", "fail"] as const)("retention waits for the snapshot, until that ends by %s", async (outcome) => {
+  let keptFrom = () => 0
+  await restart({ holdRetention: (given) => (keptFrom = given) })
+  table.retention = { retentionBytes: 100 }
+  await append(batchOf(["v"]))
+  expect(keptFrom()).toBe(none)
+  await append(idempotent(1, 0))
+  snapshots.commit()
+  time.endTick()
+  expect(keptFrom()).toBe(1)
+  snapshots[outcome]()
+  expect(keptFrom()).toBe(none)
+})
+
 it("a batch with a long retention gets its snapshot a quarter of an hour before its end", async () => {
   const batch = idempotent(1, 0)
   table.retention = { retentionMs: time.nowMs() - batchMaxTimestampMs(batch) + 3_600_000 }

@@ -88,6 +88,10 @@ export class ForwardingShard implements Shard {
     this.shard.drop?.(from, to)
   }
 
+  holdRetention(keptFrom: () => number): void {
+    this.shard.holdRetention?.(keptFrom)
+  }
+
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
     return this.shard.offsetForTimestamp(timestampMs)
   }

@@ -153,6 +153,11 @@ export interface Shard {
    * it can, and readers skip the gap. Without this member, the records stay until the start offset passes them.
    */
   drop?(from: number, to: number): void
+  /**
+   * From now on, retention keeps the records from the offset that `keptFrom` returns, until the process ends or another function is given.
+   * Without this member, retention does not wait.
+   */
+  holdRetention?(keptFrom: () => number): void
   /** First offset whose record is not older than `timestampMs`; the end offset where there is none. */
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError>
 }

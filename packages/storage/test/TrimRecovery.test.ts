@@ -68,3 +68,17 @@ describe("a trimmed shard of the file engine", () => {
     await third.close()
   })
 })
+
+it("retention of the file engine waits for a hold", async () => {
+  const running = await startBare(new SimulatedDisk(() => 0.9))
+  const shard = await run(running.engine.open(idOf("t"), { durability: "fsync", cleanup: "delete", retentionBytes: 0 }))
+  let keptFrom = 0
+  shard.holdRetention?.(() => keptFrom)
+  await append(shard, records("a", "b"))
+  await run(running.engine.clean)
+  expect(shard.startOffset()).toBe(0)
+  keptFrom = Number.POSITIVE_INFINITY
+  await run(running.engine.clean)
+  expect(shard.startOffset()).toBe(2)
+  await running.close()
+})

@@ -43,6 +43,11 @@ class GatedShard extends ForwardingShard {
     if (!this.gate.isClosed) super.drop(from, to)
   }
 
+  override holdRetention(keptFrom: () => number): void {
+    const { gate } = this
+    if (!gate.isClosed) super.holdRetention(() => (gate.isClosed ? Number.POSITIVE_INFINITY : keptFrom()))
+  }
+
   override onCommitted(listener: (committedOffset: number) => void): () => void {
     if (this.gate.isClosed) return () => {}
     const stop = super.onCommitted(listener)

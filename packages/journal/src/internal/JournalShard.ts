@@ -37,6 +37,7 @@ export type ShardCopy = Pick<
   | "tieredEndOffset"
   | "tieredTimestampMsMax"
   | "sizeBytes"
+  | "holdRetention"
   | "read"
   | "offsetForTimestamp"
 >
@@ -87,6 +88,11 @@ export class JournalShard implements Shard {
 
   tieredEndOffset(): number {
     return this.copy.tieredEndOffset?.() ?? 0
+  }
+
+  /** Only the primary applies retention, and the other replicas follow it. */
+  holdRetention(keptFrom: () => number): void {
+    this.copy.holdRetention?.(keptFrom)
   }
 
   sizeBytes(): number {

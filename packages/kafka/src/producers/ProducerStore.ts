@@ -10,7 +10,7 @@
  * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given. If the newest mark cannot
  *   be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
  * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since the last `maintain`.
- * - A snapshot covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
+ * - Retention waits for the snapshot. A snapshot also covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
  *   written as soon as the batch has committed.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -191,7 +191,7 @@ export class ProducerStore implements ProducerTableHost {
       const { table } = kept
       table.sequences.expire(nowMs)
       table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
-      if (table.isKept ? isSnapshotDue(kept) : table.isExpiring) due.push(table)
+      if ((table.isKept || Number.isFinite(table.unsavedTimestampMs)) && isSnapshotDue(kept)) due.push(table)
     }
     this.save(due)
   }
@@ -274,7 +274,10 @@ export class ProducerStore implements ProducerTableHost {
       if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
       this.keptByKey.set(key, { table, offset: snapshot?.offset ?? 0, unfinished })
       // The replay does not tell how old its batches were.
-      if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) table.unsavedTimestampMs = 0
+      if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) {
+        table.unsavedTimestampMs = 0
+        table.uncover(snapshot?.offset ?? 0)
+      }
       this.snapshotsByKey.delete(key)
       const isOwnValid = own !== undefined && own.offset <= shard.committedOffset()
       if (!isOwnValid && (newest !== undefined || sequences.size > 0)) this.begins(table)
@@ -304,7 +307,7 @@ export class ProducerStore implements ProducerTableHost {
 
   /** With `done`, the round is an urgent one. It leaves out the copies in shared stores, which are too slow to rewrite so often. */
   private save(tables: ReadonlyArray<ProducerTable>, done?: (sizeBytes: number) => void): void {
-    let written: Array<ProducerTable> = []
+    let written: Array<readonly [table: ProducerTable, offset: number]> = []
     let sizeBytes = 0
     let openCount = 1
     const finish = () => {
@@ -317,7 +320,10 @@ export class ProducerStore implements ProducerTableHost {
       sizeBytes += this.builder.sizeBytes
       openCount++
       this.shard.append(this.builder.finish(), (error) => {
-        if (error !== undefined) for (const table of batch) table.isKept = false
+        for (const [table, offset] of batch) {
+          if (error !== undefined) table.isKept = false
+          table.cover(offset)
+        }
         finish()
       })
     }
@@ -333,7 +339,7 @@ export class ProducerStore implements ProducerTableHost {
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
       if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
-      written.push(table)
+      written.push([table, snapshot.offset])
       if (this.builder.sizeBytes >= batchBytesMax) append()
     }
     append()

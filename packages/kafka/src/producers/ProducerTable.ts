@@ -47,6 +47,8 @@ export class ProducerTable {
   unsavedTimestampMs = Number.POSITIVE_INFINITY
   /** That of the topic, as it is now. */
   retention: Pick<Topic, "retentionBytes" | "retentionMs"> = {}
+  /** The offsets between which there may be batches of producers that no stored snapshot covers. Retention waits for them. */
+  private uncovered: { from: number; to: number } | undefined
   /** Set while the tier is needed to find out which transactions are open from this offset on. */
   unrecoveredOffset: number | undefined
   /** Duplicates whose first copy is on its way, by its offset. */
@@ -66,7 +68,25 @@ export class ProducerTable {
     /** There is a snapshot to go on from after a restart. */
     public isKept: boolean,
     public transactions = new TransactionIndex(shard.committedOffset())
-  ) {}
+  ) {
+    // No snapshot can be taken until the recovery is complete.
+    shard.holdRetention?.(
+      () => (this.unrecoveredOffset === undefined ? this.uncovered?.from : undefined) ?? Number.POSITIVE_INFINITY
+    )
+  }
+
+  /** The log may have batches of producers from this offset to its end that no stored snapshot covers. */
+  uncover(from: number): void {
+    this.uncovered ??= { from, to: from }
+    this.uncovered.to = this.shard.endOffset()
+  }
+
+  /** A snapshot up to this offset is stored, or was refused. Retention goes on in both cases, because it may have to free a full disk. */
+  cover(offset: number): void {
+    if (this.uncovered === undefined) return
+    if (offset >= Math.min(this.uncovered.to, this.shard.endOffset())) this.uncovered = undefined
+    else this.uncovered.from = Math.max(this.uncovered.from, offset)
+  }
 
   /** Up to where the table has taken in what is durable. */
   get settledOffset(): number {
@@ -80,8 +100,8 @@ export class ProducerTable {
   }
 
   /**
-   * Whether retention may remove a batch that no snapshot covers while its producer can still send it again. Every replica applies retention
-   * by itself, also during a failover, so the snapshot must be ahead of it by a wide margin.
+   * Whether retention may remove a batch that no snapshot covers while its producer can still send it again. Retention waits for the snapshot
+   * only while this table is open. After a crash it does not, so the snapshot must be ahead of it by a wide margin.
    */
   get isExpiring(): boolean {
     if (this.unsavedTimestampMs === Number.POSITIVE_INFINITY) return false
@@ -150,12 +170,16 @@ export class ProducerTable {
       }
       return -1
     }
-    if (!this.isKept) this.host.begins(this)
+    if (!this.isKept) {
+      this.host.begins(this)
+      // That snapshot does not cover this batch.
+      this.bytesSinceSnapshot = batch.length
+    }
     let given = -1
     given = this.store(batch, header, (error, baseOffset) => {
       if (error?.isOutcomeUnknown === true) this.uncertainty = error
       if (error !== undefined && given >= 0) this.refused(header, given)
-      if (error === undefined) this.committed(header.maxTimestampMs)
+      if (given >= 0) this.answered(header.maxTimestampMs)
       done(error, baseOffset)
       if (this.waitingByOffset.size > 0) this.settle(given, error)
     })
@@ -163,6 +187,7 @@ export class ProducerTable {
       this.expect(header)
       return given
     }
+    this.uncover(given)
     this.sequences.appended(header, given, this.host.nowMs())
     if (header.transactional) this.transactions.begin(header.producerId, given)
     return given
@@ -188,13 +213,15 @@ export class ProducerTable {
     const given = this.shard.append(batch, (error, offset) => {
       this.markerOffsets.delete(given)
       if (error === undefined) this.transactions.end(producerId, offset, !isCommit)
-      if (error === undefined) this.committed(nowMs)
+      if (given >= 0) this.answered(nowMs)
       done(error, offset)
     })
-    if (given >= 0) this.markerOffsets.add(given)
+    if (given < 0) return
+    this.markerOffsets.add(given)
+    this.uncover(given)
   }
 
-  private committed(timestampMs: number): void {
+  private answered(timestampMs: number): void {
     this.unsavedTimestampMs = Math.min(this.unsavedTimestampMs, timestampMs)
     if (this.isExpiring) this.host.expires?.(this)
   }

@@ -22,6 +22,8 @@ export abstract class BaseShard {
   end = 0
   removed = false
   tombstonesDueMs: number | undefined
+  /** See `Shard.holdRetention`. */
+  keptFrom: (() => number) | undefined
   #notified = -1
   #listeners: ReadonlyArray<(committedOffset: number) => void> = []
 
@@ -51,6 +53,10 @@ export abstract class BaseShard {
 
   appendBytesMax(): number {
     return this.batchBytesMax
+  }
+
+  holdRetention(keptFrom: () => number): void {
+    this.keptFrom = keptFrom
   }
 
   append(batch: Uint8Array, done: AppendCallback): number {

@@ -29,7 +29,7 @@ const retain = async (log: CleaningHost, shard: FileShard): Promise<void> => {
   const { retentionMs, retentionBytes } = shard.options
   if (retentionMs === undefined && retentionBytes === undefined) return
   const nowMs = log.hooks.now()
-  const cut = retentionCut(shard.committedRuns(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
+  const cut = retentionCut(shard.committedRuns(), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs }, shard.keptFrom?.())
   const growing = shard.segments.at(-1)
   if (growing !== undefined && !growing.sealed) {
     // A segment that grows slowly is sealed early, so that it can be removed when its retention ends.

@@ -127,7 +127,7 @@ export class Upkeep {
       if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined) || shard.removed) return undefined
       if (shard.isReleased) return undefined
       const runs = shard.runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
-      const cut = retentionCut(runs, shard.sizeBytes(), { retentionMs, retentionBytes, nowMs })
+      const cut = retentionCut(runs, shard.sizeBytes(), { retentionMs, retentionBytes, nowMs }, shard.keptFrom?.())
       if (cut === undefined) return undefined
       return new Promise<StorageError | undefined>((resolve) => shard.moveStart(cut, resolve))
     })

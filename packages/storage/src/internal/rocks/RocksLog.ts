@@ -189,7 +189,7 @@ export class RocksLog implements RocksHost {
   retain(shard: RocksShard): void {
     const { cleanup, retentionBytes, retentionMs } = shard.options
     if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return
-    const cut = retentionCut(shard.runs, shard.bytes, { retentionMs, retentionBytes, nowMs: this.now() })
+    const cut = retentionCut(shard.runs, shard.bytes, { retentionMs, retentionBytes, nowMs: this.now() }, shard.keptFrom?.())
     if (cut !== undefined) shard.moveStart(cut)
   }
 

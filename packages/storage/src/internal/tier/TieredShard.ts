@@ -59,6 +59,10 @@ export class TieredShard implements Shard {
     return this.runs[this.runs.length - 1]?.endOffset ?? 0
   }
 
+  holdRetention(keptFrom: () => number): void {
+    this.local.holdRetention?.(keptFrom)
+  }
+
   tieredTimestampMsMax(): number {
     const localStart = this.local.startOffset()
     if (this.newestTiered.localStart !== localStart) {
