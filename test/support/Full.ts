@@ -102,6 +102,7 @@ export const longest = [
   "test/chaos/encryption.test.ts",
   "test/chaos/formerLeader.test.ts",
   "test/chaos/full-disk-cluster.test.ts",
+  "test/chaos/full-disk-way-out.test.ts",
   "test/chaos/serving.test.ts",
   "test/chaos/fuzzCluster.test.ts",
   "test/chaos/keyAdmission.test.ts",

@@ -14,6 +14,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { Diverted } from "@effectmq/schemas/state/DelayedState"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -199,6 +200,7 @@ class Joined implements SharedTopics {
           : forwarding.finish(given, isAcknowledged ? this.keeperOf(host, message, taken, message) : undefined)
       if (isDue || given?.isWill === true) this.deliverDelayed(message, taken, route, pending)
       else if (pending?.isAccepted === true) this.handOver(taken, route.queues, pending)
+      else if (route.queues.length > 0 && this.pressure?.isAtReserve === true) pending?.done(reserveReached)
       else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
       const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
       if (high !== undefined) this.space.streams.noteCongested(message.publisher, { isCongested: () => high.isHigh })

@@ -2,6 +2,7 @@ import { expect, it } from "vitest"
 import type { AmqpMessage } from "../src/AmqpMessage.js"
 import { QueueHandover } from "../src/internal/QueueHandover.js"
 import type { Publisher, Queue } from "../src/queue/Queue.js"
+import { WritePressure } from "../src/queue/WritePressure.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string) => {
@@ -76,4 +77,29 @@ it("ends a tick by the clock if its work is slower than the budget assumes", () 
   deliverInOneTick(Array(1000).fill(fast.queue))
   deliverInOneTick(Array(1000).fill(slow.queue), () => slow.given.length / 100)
   expect([fast.given.length, slow.given.length]).toEqual([8250, 750])
+})
+
+it("holds messages back while a disk is at its reserve", () => {
+  const timers: Array<() => void> = []
+  const after = (_: number, task: () => void) => {
+    timers.push(task)
+    return () => {}
+  }
+  const { numbers, queue } = queueOf("jobs")
+  const pressure = new WritePressure()
+  const time = { nowMs: () => 0, uptimeMs: () => 0, afterTick: () => {}, after }
+  const handover = new QueueHandover(
+    time,
+    () => queue,
+    () => false,
+    pressure
+  )
+  pressure.isBlocked = true
+  handover.deliver({ bodySize: 1 } as AmqpMessage, [queue], { settled: expect.fail as () => void })
+  timers.shift()?.()
+  expect(numbers()).toEqual([])
+  pressure.isBlocked = false
+  handover.deliver({ bodySize: 2 } as AmqpMessage, [queue], { settled: () => {} })
+  timers.shift()?.()
+  expect(numbers()).toEqual([1, 2])
 })

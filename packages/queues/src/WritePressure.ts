@@ -15,6 +15,8 @@ export class WritePressure {
   alarm: string | undefined = undefined
   /** Of the root: called after each write to any store, so that a disk reserve is noticed before the next timer. */
   onWritten: (() => void) | undefined = undefined
+  /** Of the root: set while a disk reserve blocks this node's publishers. */
+  isBlocked = false
   /** Of the root: for each shard group, what publishers may still write to its disks. */
   private readonly rooms = new Set<() => number>()
   /** Of the root: the smallest room, as of the last `measureRoom`. */
@@ -32,6 +34,11 @@ export class WritePressure {
 
   get isHigh(): boolean {
     return this.bytes > this.highBytes
+  }
+
+  /** Whether messages from other protocols must be kept out of the queues, because a disk has reached its reserve. */
+  get isAtReserve(): boolean {
+    return this.root.isBlocked
   }
 
   /** Publishers can be blocked only after their messages were taken, so fewer may be under way near a disk reserve. */

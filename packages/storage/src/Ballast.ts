@@ -103,6 +103,7 @@ export class Ballast {
   private async grow(): Promise<void> {
     // A file system that compresses would store zeros in no space.
     const noise = randomBytes(growthStepBytes)
+    this.disk.makeDirectory(dirname(this.path))
     while (this.canGrow) {
       const piece = noise.subarray(0, Math.min(noise.length, this.missingBytes))
       this.withFile("write", (file) => writevFully(this.disk, file, [piece], this.disk.sizeBytes(file)))

@@ -48,7 +48,8 @@ export class PublisherBlock {
   readonly update = (): void => {
     const isAtReserve = this.pressure.measureRoom() === 0
     const reasonForNodes = isAtReserve ? atReserve : this.alarm
-    const reason = this.alarm ?? (isAtReserve || this.pressure.hasAlarm(atReserve) ? lowOnDisk : undefined)
+    this.pressure.isBlocked = isAtReserve || this.pressure.hasAlarm(atReserve)
+    const reason = this.alarm ?? (this.pressure.isBlocked ? lowOnDisk : undefined)
     if (reason === this.reason && reasonForNodes === this.reasonForNodes) return
     this.reason = reason
     this.reasonForNodes = reasonForNodes

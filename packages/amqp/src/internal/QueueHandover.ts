@@ -57,7 +57,7 @@ export class QueueHandover {
     private readonly time: Time,
     private readonly queueNamed: (name: string) => Queue | undefined,
     private readonly isStopped: () => boolean,
-    pressure?: WritePressure
+    private readonly pressure?: WritePressure
   ) {
     this.tasks = new PacedTasks(time, isStopped, pressure)
   }
@@ -76,7 +76,7 @@ export class QueueHandover {
   }
 
   private give(queue: Queue, handover: Handover, index: number): void {
-    if (this.failedNames.has(queue.name)) this.retryLater(handover, index)
+    if (this.failedNames.has(queue.name) || this.pressure?.isAtReserve === true) this.retryLater(handover, index)
     else queue.publish(handover.message, handover, index)
   }
 

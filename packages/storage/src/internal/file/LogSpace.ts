@@ -9,8 +9,6 @@ import type { EngineSpace } from "../../ShardEngine.js"
 import type { FileLog } from "./FileLog.js"
 import { isNoSpace } from "./StorageFailure.js"
 
-const tailBytesMin = 1024 * 1024
-
 class LogSpace implements DiskUser, EngineSpace {
   #tailBytes = 0
   #isFlushing = false
@@ -41,7 +39,7 @@ class LogSpace implements DiskUser, EngineSpace {
   /** Tails are an estimate, since their large batches are on the disk already, and other processes on this disk cannot see them. */
   measured(): void {
     const { isExhausted, roomBytes } = this.reserve
-    if (this.#isFlushing || isExhausted || this.#tailBytes <= Math.max(inFlightBytesFor(roomBytes), tailBytesMin)) return
+    if (this.#isFlushing || isExhausted || this.#tailBytes <= inFlightBytesFor(roomBytes)) return
     this.#isFlushing = true
     setImmediate(() => void this.log.checkpoint().then(() => (this.#isFlushing = false)))
   }
