@@ -9,7 +9,7 @@ it("a store that arrives after a later call of the same holder changes nothing",
   let stored: OffsetCommit["committed"] | undefined
   const group = { modern: { type: "share" }, offsets: { get: () => stored } }
   const home = {
-    topics: { get: () => ({ topicId: 7, createdAtMs: 0 }) },
+    topics: { latest: () => ({ topicId: 7, createdAtMs: 0 }) },
     groups: {
       has: () => true,
       group: () => group,
