@@ -454,7 +454,7 @@ export const mutants = {
     path: "schemas/src/time/Agreement.ts",
     find: "Math.abs(leftMs - rightMs) <= toleranceMs",
     replace: "Number.isFinite(leftMs - rightMs)",
-    seed: 1
+    seed: 20
   },
   "a destination stores a message that the broker passes on again": {
     suite: "server",

@@ -58,7 +58,7 @@ const service = (log: FileLog, cleanSoon: Effect.Effect<void>, reports: ScrubRep
         try: () => log.open(id, options),
         catch: (cause) => toStorageError("opening a shard", cause)
       })
-      const isSet = before?.retentionMs !== options.retentionMs || before?.retentionBytes !== options.retentionBytes
+      const isSet = (["retentionMs", "retentionBytes", "segmentMs"] as const).some((name) => before?.[name] !== options[name])
       return before !== undefined && isSet ? Effect.tap(opening, cleanSoon) : opening
     }),
   list: Effect.sync(() => [...log.shardsByNumber.values()].map((shard) => shard.id)),

@@ -14,6 +14,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ownDeadLetterTopicOf, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { Actor } from "@effectmq/security/Actor"
 import { mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/Rights"
@@ -82,7 +83,7 @@ export class Job {
   refusalToRead(what: string, may: (permissions: Permissions) => boolean): string | undefined {
     const { permissions, user } = this.sender
     if (permissions === undefined) return undefined
-    return this.actor?.refusal(Date.now()) ?? (may(permissions) ? undefined : `user ${user} may not read ${what}`)
+    return this.actor?.refusal(agreedNowMs()) ?? (may(permissions) ? undefined : `user ${user} may not read ${what}`)
   }
 
   /** A connector needs no right to what rules have given it. */
@@ -97,7 +98,7 @@ export class Job {
 
   mayDeclare(queue: string): boolean {
     const { actor } = this
-    return actor === undefined || (actor.loss(Date.now()) === undefined && mayUseName(actor.permissions, "configure", queue))
+    return actor === undefined || (actor.loss(agreedNowMs()) === undefined && mayUseName(actor.permissions, "configure", queue))
   }
 
   chainOf(header: string | undefined, payload: Buffer | undefined): Chain {
@@ -125,7 +126,7 @@ export class Job {
   }
 
   publish(destination: Destination, content: Content, sender = this.sender): Promise<PublishFailure | undefined> {
-    const reason = sender.user === undefined ? undefined : this.actor?.refusal(Date.now())
+    const reason = sender.user === undefined ? undefined : this.actor?.refusal(agreedNowMs())
     if (reason !== undefined) return Promise.resolve({ code: "unavailable", reason })
     return new Promise((resolve) => this.host.publisher.publish(sender, destination, content, resolve))
   }

@@ -17,12 +17,17 @@ export interface CleaningHost {
   seal(growing: Segment): Promise<void>
 }
 
-/** Seals a segment that has grown for as long as its shard allows. */
+/** Cleaning must go on if the disk is too full for the seal. */
+const sealIfRoom = (log: CleaningHost, growing: Segment): Promise<void> =>
+  log.seal(growing).catch((error) => (isNoSpace(error) ? undefined : Promise.reject(error)))
+
+/** Seals a segment that has grown for as long as its shard allows, or whose records have all been trimmed, so that its space can be freed. */
 const sealAged = async (log: CleaningHost, shard: FileShard): Promise<void> => {
   const growing = shard.segments.at(-1)
   const { segmentMs } = shard.options
   if (segmentMs === undefined || growing === undefined || growing.sealed) return
-  if (log.hooks.now() - growing.openedAtMs > segmentMs) await log.seal(growing)
+  const isTrimmed = growing.endOffset > growing.baseOffset && shard.startOffset() >= growing.endOffset
+  if (isTrimmed || log.hooks.now() - growing.openedAtMs > segmentMs) await sealIfRoom(log, growing)
 }
 
 const retain = async (log: CleaningHost, shard: FileShard): Promise<void> => {
@@ -34,9 +39,7 @@ const retain = async (log: CleaningHost, shard: FileShard): Promise<void> => {
   if (growing !== undefined && !growing.sealed) {
     // A segment that grows slowly is sealed early, so that it can be removed when its retention ends.
     const isOld = retentionMs !== undefined && nowMs - growing.openedAtMs > retentionMs / 4
-    // Retention must go on if the disk is too full for the seal.
-    if (isOld || (cut !== undefined && cut >= growing.endOffset))
-      await log.seal(growing).catch((error) => (isNoSpace(error) ? undefined : Promise.reject(error)))
+    if (isOld || (cut !== undefined && cut >= growing.endOffset)) await sealIfRoom(log, growing)
   }
   if (cut !== undefined && !shard.removed) shard.moveStart(cut)
 }
