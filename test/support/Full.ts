@@ -150,6 +150,7 @@ export const longest = [
   "test/scale/storms.test.ts",
   "test/scale/subscriptions.test.ts",
   "test/sim/HangingDisk.test.ts",
+  "test/sim/WrongClock.test.ts",
   "test/sim/Mutants.test.ts",
   "test/sim/NodeMutants.test.ts",
   "test/sim/Postgres.test.ts",
