@@ -48,6 +48,13 @@ const handshake = { frame: Buffer.alloc(0) }
 export const finished = { end: "FIN" }
 const clientPort = 49_152
 
+/** Node holds an HTTP parser until its socket closes, which that of a killed process never does. It would keep the whole run in memory. */
+const closeHttpParser = (socket: Socket & { parser?: { remove?(): void; close(): void } | null }): void => {
+  socket.parser?.remove?.()
+  socket.parser?.close()
+  socket.parser = null
+}
+
 export class SimulatedSocket {
   /** Whether it keeps its process running. */
   isReferenced = true
@@ -68,6 +75,7 @@ export class SimulatedSocket {
     this.describe = describeTraffic(peer.protocol)
     this.takeOver()
     owner.sockets.add(this)
+    if (peer.protocol === "service" || peer.protocol === "registry") owner.world.finalizers.push(() => closeHttpParser(socket))
   }
 
   static connect(owner: SocketOwner, socket: Socket, destination: Destination): void {

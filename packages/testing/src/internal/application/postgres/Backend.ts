@@ -33,10 +33,13 @@ const emptyDatabase = async (pglite: PGliteClass): Promise<Blob> => {
 }
 
 export class Backend {
+  /** An instance takes 200 MB. It is closed when the next one starts, in case a module of the application still refers to its run. */
+  private static latest: Backend | undefined
+
   private constructor(
     private readonly world: VirtualWorld,
     private readonly process: VirtualProcess,
-    private readonly instance: Instance
+    private instance: Instance | undefined
   ) {}
 
   /** Called by the driver. No simulated time passes. */
@@ -52,13 +55,17 @@ export class Backend {
     // PGlite sets the exit code of the real process when a program inside it ends.
     const { exitCode } = hostProcess
     try {
-      const loadDataDir = await inProcess(() => emptyDatabase(pglite))
-      // The timers and the random numbers of the run must not depend on whether it had to run initdb.
+      const loadDataDir = await inProcess(async () => {
+        await Backend.latest?.close()
+        return emptyDatabase(pglite)
+      })
+      // The timers and the random numbers of the run must not depend on what came before it.
       process.kill()
       process.revive()
       const instance = await inProcess(() => create(pglite, { ...options, loadDataDir }))
       if (typeof instance.execProtocolRawStream !== "function") throw new TypeError("this version of PGlite is too old")
-      return new Backend(world, process, instance)
+      Backend.latest = new Backend(world, process, instance)
+      return Backend.latest
     } finally {
       hostProcess.exitCode = exitCode
     }
@@ -66,6 +73,7 @@ export class Backend {
 
   exchange(messages: ReadonlyArray<Message>): ReadonlyArray<Message> {
     const { instance, process, world } = this
+    if (instance === undefined) throw new Error("the database of a run is closed when the next run starts")
     const chunks: Array<Buffer> = []
     const onRawData = (bytes: Uint8Array) => void chunks.push(Buffer.from(bytes))
     // A condition is evaluated after the task of another process.
@@ -75,6 +83,12 @@ export class Backend {
     instance.execProtocolRawStream(encode(messages), { syncToFs: false, onRawData }).catch((error) => world.fail(error))
     world.current = current
     return decode(Buffer.concat(chunks)).messages
+  }
+
+  private async close(): Promise<void> {
+    const { instance } = this
+    this.instance = undefined
+    await instance?.close()
   }
 
   query(sql: string): ReadonlyArray<Message> {
