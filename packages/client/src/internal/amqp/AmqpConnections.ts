@@ -9,6 +9,7 @@ import amqplib, { type Channel, type ChannelModel, type ConfirmChannel } from "a
 import { AccessDenied, Refused, Unavailable } from "../../ClientError.js"
 import { type Classify, type ClientRuntime, classifyTransport, listOf, passwordOf, settledWithin } from "../ClientRuntime.js"
 import { Reopening } from "../Reopening.js"
+import { isUnknownExchangeType } from "./delayQueues.js"
 
 const connectMsMax = 5000
 const closeMsMax = 3000
@@ -22,6 +23,8 @@ export const classifyAmqp: Classify = (cause) => {
   if (message.startsWith("Expected ConnectionOpenOk")) {
     return new Unavailable({ message: "the tenant is offline, does not exist, or is not that of the user", cause })
   }
+  // The next attempt declares the work queue without that exchange.
+  if (isUnknownExchangeType(cause)) return new Unavailable({ message, cause })
   // amqplib throws a TypeError for a field that the protocol cannot carry, such as a name of over 255 bytes.
   const isRefusal = replyCode === 405 || replyCode === 406 || cause instanceof TypeError || cause instanceof RangeError
   return isRefusal ? new Refused({ message, cause }) : classifyTransport(cause)
@@ -45,6 +48,8 @@ export const onChannelEnd = (channel: Channel, ended: (reason: Error) => void): 
 }
 
 export class AmqpConnections {
+  /** Set once the broker has refused to declare one. */
+  lacksDelayedExchanges = false
   private readonly shared: Reopening<ChannelModel>
   private attempts = Math.floor(Math.random() * 1024)
 
@@ -77,7 +82,10 @@ export class AmqpConnections {
       clientProperties: { connection_name: clientId, effectmq_counts_failures_only: true }
     })
     // The event `close` follows, and is handled by the users of the channels.
-    return model.on("error", () => {})
+    return model.on("error", (error) => {
+      // Some versions of RabbitMQ close the whole connection for an unknown type of exchange.
+      this.lacksDelayedExchanges ||= isUnknownExchangeType(error)
+    })
   }
 
   /** A channel of the shared connection. An error closes only its channel, so each queue has its own. */

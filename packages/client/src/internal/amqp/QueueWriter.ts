@@ -5,6 +5,7 @@
  * | --- | --- | --- |
  * | `<name>` | quorum queue | the jobs that are ready |
  * | `<name>.delayed` | delayed exchange | delayed jobs and retries, until they are due |
+ * | `<name>.delayed.<ms>` | quorum queues | the same, on a broker without delayed exchanges |
  * | `<name>.dead` | quorum queue | dead letters |
  */
 import type { Channel, ConfirmChannel, Options } from "amqplib"
@@ -12,6 +13,7 @@ import type * as Effect from "effect/Effect"
 import type { ClientError } from "../../ClientError.js"
 import { Reopening } from "../Reopening.js"
 import { type AmqpConnections, classifyAmqp, onChannelEnd } from "./AmqpConnections.js"
+import { deadLetteringTo, declareDelayQueue, delayQueueOf, isUnknownExchangeType } from "./delayQueues.js"
 
 /** amqplib buffers without a limit while the broker does not read, as during an alarm, and keeps the messages of calls that timed out. */
 const unconfirmedBytesMax = 64 * 1024 * 1024
@@ -21,17 +23,17 @@ const overheadBytes = 512
 export const deadQueueOf = (name: string): string => `${name}.dead`
 const delayedExchangeOf = (name: string): string => `${name}.delayed`
 
-export const declareQueue = async (channel: Channel, name: string): Promise<void> => {
+export const declareQueue = async (amqp: AmqpConnections, channel: Channel, name: string): Promise<void> => {
   await channel.assertQueue(deadQueueOf(name), { arguments: { "x-queue-type": "quorum", "x-delivery-limit": -1 } })
   // The broker itself makes a dead letter of a job that keeps crashing its workers.
-  const deadLettering = {
-    "x-dead-letter-exchange": "",
-    "x-dead-letter-routing-key": deadQueueOf(name),
-    "x-dead-letter-strategy": "at-least-once",
-    "x-overflow": "reject-publish"
+  await channel.assertQueue(name, { arguments: deadLetteringTo(deadQueueOf(name)) })
+  if (amqp.lacksDelayedExchanges) return
+  try {
+    await channel.assertExchange(delayedExchangeOf(name), "x-delayed-message", { arguments: { "x-delayed-type": "direct" } })
+  } catch (error) {
+    amqp.lacksDelayedExchanges ||= isUnknownExchangeType(error)
+    throw error
   }
-  await channel.assertQueue(name, { arguments: { "x-queue-type": "quorum", ...deadLettering } })
-  await channel.assertExchange(delayedExchangeOf(name), "x-delayed-message", { arguments: { "x-delayed-type": "direct" } })
   await channel.bindQueue(name, delayedExchangeOf(name), name)
 }
 
@@ -43,9 +45,18 @@ export interface Outgoing {
 /** A delay in milliseconds, or the queue of dead letters. */
 export type Destination = number | "dead"
 
+interface Route {
+  readonly exchange: string
+  readonly routingKey: string
+  readonly headers?: object
+  readonly options: Options.Publish
+}
+
 interface Link {
   readonly channel: ConfirmChannel
   unconfirmedBytes: number
+  /** The declarations of delay queues on this channel, by name. */
+  readonly delayQueues: Map<string, Promise<unknown>>
   /** Once this is set, no confirm of the channel is trusted. */
   failure?: Error
 }
@@ -61,7 +72,7 @@ export class QueueWriter {
   ) {
     this.action = `publish to ${name}`
     const open = async (discard: () => void) => {
-      const link: Link = { channel: await amqp.channel(), unconfirmedBytes: 0 }
+      const link: Link = { channel: await amqp.channel(), unconfirmedBytes: 0, delayQueues: new Map() }
       const fail = (reason: Error) => {
         link.failure ??= reason
         discard()
@@ -69,7 +80,7 @@ export class QueueWriter {
       onChannelEnd(link.channel, fail)
       // The broker confirms a message that it has returned. The next channel declares the queue again.
       link.channel.on("return", () => fail(new Error(`the queue ${name} was deleted`)))
-      await declareQueue(link.channel, name)
+      await declareQueue(amqp, link.channel, name)
       return link
     }
     this.links = new Reopening(open, ({ channel }) => channel.close())
@@ -84,9 +95,9 @@ export class QueueWriter {
     let unconfirmed = messages
     return this.amqp.runtime.retrying(this.action, classifyAmqp, async () => {
       const link = await this.links.get()
+      const route = await this.routeTo(link, destination)
       if (link.unconfirmedBytes >= unconfirmedBytesMax) throw new Error("the broker has not confirmed the earlier jobs")
-      if (destination !== "dead" && destination > 0) await this.checkQueue(link)
-      unconfirmed = await this.publish(link, destination, unconfirmed)
+      unconfirmed = await this.publish(link, route, unconfirmed)
       if (unconfirmed.length > 0) throw link.failure ?? new Error("the broker has not accepted the message")
     })
   }
@@ -99,18 +110,29 @@ export class QueueWriter {
     return this.checking
   }
 
-  private publish(link: Link, destination: Destination, messages: ReadonlyArray<Outgoing>): Promise<ReadonlyArray<Outgoing>> {
-    const isDelayed = destination !== "dead" && destination > 0
-    const exchange = isDelayed ? delayedExchangeOf(this.name) : ""
-    const routingKey = destination === "dead" ? deadQueueOf(this.name) : this.name
+  private async routeTo(link: Link, destination: Destination): Promise<Route> {
+    const { amqp, name } = this
+    if (destination === "dead" || destination <= 0)
+      return { exchange: "", routingKey: destination === "dead" ? deadQueueOf(name) : name, options: { mandatory: true } }
+    await this.checkQueue(link)
+    if (!amqp.lacksDelayedExchanges)
+      return { exchange: delayedExchangeOf(name), routingKey: name, headers: { "x-delay": destination }, options: {} }
+    const routingKey = delayQueueOf(name, destination)
+    if (!link.delayQueues.has(routingKey)) link.delayQueues.set(routingKey, declareDelayQueue(link.channel, name, destination))
+    await link.delayQueues.get(routingKey)
+    return { exchange: "", routingKey, options: { mandatory: true, expiration: destination } }
+  }
+
+  private publish(link: Link, route: Route, messages: ReadonlyArray<Outgoing>): Promise<ReadonlyArray<Outgoing>> {
+    const { exchange, routingKey } = route
     return new Promise((resolve) => {
       const failed: Array<Outgoing> = []
       let open = messages.length
       if (open === 0) resolve(failed)
       for (const message of messages) {
         const { payload, properties } = message
-        const headers = isDelayed ? { ...properties.headers, "x-delay": destination } : properties.headers
-        const options = { ...properties, headers, persistent: true, mandatory: !isDelayed }
+        const headers = route.headers === undefined ? properties.headers : { ...properties.headers, ...route.headers }
+        const options = { ...properties, ...route.options, headers, persistent: true }
         const sizeBytes = payload.length + overheadBytes
         link.channel.publish(exchange, routingKey, payload, options, (error) => {
           link.unconfirmedBytes -= sizeBytes

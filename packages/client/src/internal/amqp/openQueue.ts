@@ -28,7 +28,7 @@ const firstFailureHeader = "effectmq-first-failure-ms"
 const undecodableHeader = "effectmq-undecodable-since-ms"
 const reasonHeader = "effectmq-reason"
 /** The broker sets these for one delivery, so a copy must not carry them. */
-const deliveryHeaders = ["x-delay", "x-delivery-count", "x-acquired-count"]
+const deliveryHeader = /^x-(delay|delivery-count|acquired-count|death|(first|last)-death-\w+)$/
 
 const reasonCharactersMax = 2000
 /** The range of `x-delay`: about 49 days. */
@@ -60,7 +60,7 @@ export const openQueue = <A, I>(
     if (name === "") return yield* new Refused({ message: "a queue needs a name" })
     const codec = JsonCodec.make(schema)
     const writer = new QueueWriter(amqp, name)
-    const declare = (channel: Channel) => declareQueue(channel, name)
+    const declare = (channel: Channel) => declareQueue(amqp, channel, name)
     yield* writer.declare()
 
     const offerBatch = (iterable: Iterable<A>, { delay = 0 }: OfferOptions = {}) => {
@@ -90,7 +90,7 @@ export const openQueue = <A, I>(
     /** Stores a copy of the job with these headers. While the broker does not take it, the job stays in the queue. */
     const move = ({ content, properties }: ConsumeMessage, destination: Destination, changes: Record<string, unknown>) => {
       const headers = { ...properties.headers, ...changes }
-      for (const header of deliveryHeaders) delete headers[header]
+      for (const header of Object.keys(headers)) if (deliveryHeader.test(header)) delete headers[header]
       const { contentType, correlationId, messageId, type } = properties
       return writer
         .write(destination, [{ payload: content, properties: { contentType, correlationId, messageId, type, headers } }])
@@ -168,7 +168,9 @@ export const openQueue = <A, I>(
       const handle = (message: ConsumeMessage) =>
         Effect.flatMap(Effect.either(codec.decode(message.content)), (value) => {
           const { headers = {}, messageId: id } = message.properties
-          const reason = String(headers[reasonHeader] ?? headers["x-first-death-reason"] ?? "unknown")
+          const reason = String(
+            headers[reasonHeader] ?? headers["x-last-death-reason"] ?? headers["x-first-death-reason"] ?? "unknown"
+          )
           const attempt = numberOf(message, attemptHeader) ?? 1
           return Effect.as(handler({ id, attempt, value, payload: message.content, reason }), "ack" as const)
         })
