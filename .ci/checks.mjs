@@ -17,8 +17,11 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const reports = mkdtempSync(join(tmpdir(), "effectmq-checks-"))
 const countsPathOf = (title) => join(reports, `${title}.json`)
 
-/** Each step is a session, and Linux may share the processor among sessions first. So both the session and the process get a low priority. */
-const atLowPriority = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
+/**
+ * Each step is a session, and Linux may share the processor among sessions first. So both the session and the process get a low priority.
+ * It leaves them about a seventh of a busy machine. With less, a worker of Vitest could miss the deadline of its own messages.
+ */
+const atLowPriority = ["sh", "-c", '{ echo 8 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 8 "$@"', "sh"]
 
 const groupIds = new Set()
 const endGroup = (groupId) => {
@@ -77,9 +80,9 @@ let passed = 0
 const failures = []
 
 /** Runs a script of tests, without repeating the set-up, and counts its tests. */
-const runTests = async (title, [script, ...parts], options) => {
+const runTests = async (title, [script, ...words], options) => {
   const reporters = ["default", "./.ci/CountReporter.mjs", "./.ci/FileTimes.mjs"].map((name) => `--reporter=${name}`)
-  const isOk = await step(title, ["npm", "run", "--ignore-scripts", script, "--", ...parts, ...reporters], options)
+  const isOk = await step(title, ["npm", "run", "--ignore-scripts", script, "--", ...words, ...reporters], options)
   const path = countsPathOf(title)
   const counts = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : { passed: 0, failures: [] }
   passed += counts.passed
@@ -102,10 +105,11 @@ if (!(await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMin
 await runTests("tests", ["test"], { untilMinute: 28 })
 await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 52 })
 
+const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
 const background = async () => {
   await runCheck("lint", "lint", { untilMinute: 60, isBackground: true })
   await runCheck("types", "check", { untilMinute: 70, isBackground: true })
-  await runTests("simulations", ["test:extended", simulations], { untilMinute: 85, isBackground: true })
+  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
 }
 await Promise.all([runTests("chaos", ["test:extended", chaos], { untilMinute: 80 }), background()])
 

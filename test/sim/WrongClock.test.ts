@@ -5,7 +5,7 @@ import { simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import { expect, it } from "vitest"
 import { server } from "./server.example.js"
 
-it.each([1, 2])("a wrong clock among %i nodes deletes nothing", { timeout: 120_000 }, async (count) => {
+it.each([1, 2])("a wrong clock among %i nodes deletes nothing", async (count) => {
   const nodes = Array.from({ length: count }, () => ["meta", "journal", "broker"] as const)
   const faults = [{ kind: "wrongClock", afterMs: 2_500, durationMs: 35_000, node: 0 } as const]
   const { trace, violations } = await simulateCluster(server, { seed: 1, nodes, faults })
