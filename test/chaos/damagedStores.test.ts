@@ -8,7 +8,7 @@ import { type Run, Runbook } from "../support/Runbook.js"
 import { until } from "../support/Until.js"
 
 const nodeIds = [1, 2, 3]
-const waitMsMax = 120_000
+const waitMsMax = 60_000
 
 const logs = (run: Run, text: string, times = 1) =>
   until(
