@@ -5,7 +5,9 @@ import { closeSync, existsSync, openSync, writeFileSync } from "node:fs"
 import { createServer, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join } from "node:path"
+import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { stopChildren } from "../src/internal/stopChildren.js"
 import { bin, launch, outcomeOf, temporaryDirectory } from "./cliProcess.js"
 
 const server = createServer()
@@ -69,4 +71,17 @@ describe("the exit code", { timeout: 60_000 }, () => {
     ;(await nextRequest()).end("[]")
     expect(await outcome).toMatchObject({ code: 1, stderr: expect.stringContaining("ENOSPC") })
   })
+})
+
+it.each([
+  ["stops in order", "process.exit(0)", undefined],
+  ["fails while it stops", "process.exit(3)", "process 1 ended with exit code 3"],
+  ["has to be killed", "", "process 1 was killed (SIGKILL)"]
+])("the stop of a child process that %s", async (_, onSignal, problem) => {
+  const program = `process.on("SIGTERM", () => { ${onSignal} }); setInterval(() => {}, 1000); console.log("ready")`
+  const child = spawn(process.execPath, ["--eval", program])
+  await once(child.stdout, "data")
+  const stop = stopChildren([["process 1", child]], onSignal === "" ? 1 : 60_000)
+  const reported = await Effect.runPromise(Effect.catchAllDefect(stop, (defect) => Effect.succeed((defect as Error).message)))
+  expect(reported).toBe(problem && `the stop was not orderly: ${problem}`)
 })
