@@ -1,6 +1,6 @@
 /**
  * `ClusterSimulation` of the server, by seed. Every fourth seed, from 2 on, also runs real client libraries with faults of their own.
- * Every tenth seed, from 9 on, has a large cluster.
+ * Every tenth seed, from 9 on, has a large cluster. In every eighth, from 3 on, all disks fill up after the other faults.
  */
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import { type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
@@ -10,8 +10,11 @@ import { server } from "./server.example.js"
 export const nodesOf = (count: number): Scenario["nodes"] =>
   Array.from({ length: count }, (_, index) => (index < 3 ? ["meta", "journal", "broker"] : ["journal", "broker"]))
 
-export const serverScenarioOf = (seed: number): Scenario =>
-  seed % 10 === 9 ? scenarioOf(seed, nodesOf(seed % 20 === 9 ? 9 : 7)) : scenarioOf(seed)
+export const serverScenarioOf = (seed: number): Scenario => {
+  const scenario = seed % 10 === 9 ? scenarioOf(seed, nodesOf(seed % 20 === 9 ? 9 : 7)) : scenarioOf(seed)
+  if (seed % 8 !== 3) return scenario
+  return { ...scenario, faults: [...scenario.faults, { kind: "fillDisks", afterMs: 1000, durationMs: 0, node: 0 }] }
+}
 
 /** One node is cut off and then another is paused, each for long enough that its groups fail over while clients still ask it. */
 export const formerOwnerScenarioOf = (seed: number): Scenario => ({

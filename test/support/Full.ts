@@ -149,6 +149,7 @@ export const longest = [
   "test/scale/retained.test.ts",
   "test/scale/storms.test.ts",
   "test/scale/subscriptions.test.ts",
+  "test/sim/FullDisks.test.ts",
   "test/sim/HangingDisk.test.ts",
   "test/sim/WrongClock.test.ts",
   "test/sim/Mutants.test.ts",

@@ -43,7 +43,8 @@ export const moments = [
   "sealed"
 ] as const
 
-export type FaultKind = (typeof faultKinds)[number]
+/** `scenarioOf` never chooses `fillDisks`, which needs a composition with Kafka and a disk reserve. In a scenario with it, all disks are small. */
+export type FaultKind = (typeof faultKinds)[number] | "fillDisks"
 export type Moment = (typeof moments)[number]
 
 export interface Fault {

@@ -11,6 +11,7 @@ import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
+import type { Ballast } from "@effectmq/storage/Ballast"
 import type { Disk } from "@effectmq/storage/Disk"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type * as Layer from "effect/Layer"
@@ -22,7 +23,7 @@ export interface SimulatedMachine {
   /** Clients come to the usual ports: 1883, 9092 and 5672. */
   readonly network: Layer.Layer<Network, never, ConnectionLimits | Meters>
   nodeTransport(): Layer.Layer<NodeTransport>
-  raftStore(): Layer.Layer<RaftStore>
+  raftStore(options?: { readonly ballast?: Ballast | undefined }): Layer.Layer<RaftStore>
   /** For `import()`, which takes real time. */
   load<A>(module: () => Promise<A>): Promise<A>
 }

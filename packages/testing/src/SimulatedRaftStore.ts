@@ -17,6 +17,8 @@ export interface StoreFaults {
   errorChance: number
   /** While true, whatever makes the store larger fails. */
   full: boolean
+  /** Called for each write that makes the store larger. The write fails if it returns false. */
+  takeSpace?: () => boolean
   /** While true, no call completes. */
   isHanging?: boolean
 }
@@ -42,7 +44,8 @@ export const makeFaulty = (contents: MemoryContents, faults: StoreFaults, random
     Effect.gen(function* () {
       if (isFenced) return yield* fenced
       yield* pause
-      if (grows && faults.full) return yield* new RaftStoreError({ reason: "full", message: "no space is left" })
+      if (grows && (faults.full || faults.takeSpace?.() === false))
+        return yield* new RaftStoreError({ reason: "full", message: "no space is left" })
       if (faults.errorChance > 0 && random.chance(faults.errorChance)) {
         isFenced = true
         if (random.chance(0.5)) yield* doIt

@@ -5,7 +5,7 @@ import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { emptyContents } from "@effectmq/raft/MemoryRaftStore"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk, DiskError, type DiskService, writevFully } from "@effectmq/storage/Disk"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Cause from "effect/Cause"
@@ -13,7 +13,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import type { Moment } from "../../Scenario.js"
+import type { Moment, Scenario } from "../../Scenario.js"
 import { SeededRandom } from "../../SeededRandom.js"
 import type { Composition, NodeServices, SimulatedMachine } from "../../SimulatedMachine.js"
 import type { SimulatedNodes } from "../../SimulatedNodeTransport.js"
@@ -28,6 +28,7 @@ export interface NodeSurroundings {
   readonly links: SimulatedNodes
   readonly composition: Composition
   readonly founders: ReadonlyArray<Member>
+  readonly scenario: Pick<Scenario, "faults">
   count(what: string): void
   onMoment(moment: Moment, nodeIds: readonly [number, number]): void
 }
@@ -37,6 +38,28 @@ export const memberOf = (nodeId: number): Member => ({ nodeId, address: `node-${
 const deadlinesMs = 500
 /** The file engine then takes its smallest log files, so that a run goes through several. */
 const freeBytes = () => 8 * 1024 * 1024
+
+/** In a run whose disks fill up. */
+const smallDiskBytes = 64 * 1024 * 1024
+
+/** The Raft store is in memory, so a file beside it takes its space: one page for this many writes. */
+const raftWritesPerPage = 16
+
+const growRaftFile = (disk: DiskService): boolean => {
+  try {
+    disk.makeDirectory("/raft")
+    const file = disk.open("/raft/store", "write")
+    try {
+      writevFully(disk, file, [Buffer.alloc(4096)], disk.sizeBytes(file))
+    } finally {
+      disk.close(file)
+    }
+    return true
+  } catch (error) {
+    if (error instanceof DiskError) return error.code !== "ENOSPC"
+    throw error
+  }
+}
 
 export class ClusterNode {
   readonly process: VirtualProcess
@@ -59,6 +82,7 @@ export class ClusterNode {
     const { world } = around
     this.random = new SeededRandom(world.seed, 500 + nodeId)
     this.disk = new SimulatedDisk(this.random.next)
+    if (around.scenario.faults.some(({ kind }) => kind === "fillDisks")) this.disk.totalBytes = smallDiskBytes
     this.raftFaults.latencyMsMax = this.random.pick([0, 2, 10])
     this.process = world.process(`node ${nodeId}`)
     this.process.kill()
@@ -122,7 +146,7 @@ export class ClusterNode {
   /** Its Raft store is on another disk. */
   loseShards(): void {
     this.kill("lost")
-    this.disk = new SimulatedDisk(this.random.next)
+    this.disk = Object.assign(new SimulatedDisk(this.random.next), { totalBytes: this.disk.totalBytes })
     this.isDamaged = false
   }
 
@@ -143,6 +167,7 @@ export class ClusterNode {
     const { around, nodeId, process, raftFaults, random } = this
     const isHanging = () => raftFaults.isHanging === true
     const disk = new SlowDisk(this.disk, process, random, () => raftFaults.latencyMsMax, isHanging)
+    const sized = this.disk.space() && { space: () => disk.disk.space(), truncate: disk.disk.truncate.bind(disk.disk) }
     const listen = (context: Context.Context<MemoryNetwork.MemoryNetwork>) =>
       Effect.sync(() => {
         const network = Context.get(context, MemoryNetwork.MemoryNetwork)
@@ -151,14 +176,22 @@ export class ClusterNode {
       })
     return {
       isSimulated: true,
-      disk: Layer.succeed(Disk, Object.assign(disk, { freeBytes })),
+      disk: Layer.succeed(Disk, Object.assign(disk, { freeBytes }, sized)),
       network: Layer.tap(MemoryNetwork.layer(), listen),
       nodeTransport: () =>
         Layer.provide(
           watchMoments((moment, from) => around.onMoment(moment, [from, nodeId])),
           around.links.layer(process, nodeId, memberOf(nodeId).address)
         ),
-      raftStore: () => SimulatedRaftStore.layer(this.raftContents, raftFaults, random),
+      raftStore: (options) => {
+        let writesLeft = 0
+        const takeSpace = () => {
+          if (writesLeft === 0 && growRaftFile(options?.ballast?.drawingDisk() ?? disk)) writesLeft = raftWritesPerPage
+          return writesLeft > 0 && writesLeft-- > 0
+        }
+        if (sized !== undefined) raftFaults.takeSpace = takeSpace
+        return SimulatedRaftStore.layer(this.raftContents, raftFaults, random)
+      },
       load: (module) => around.world.outside(module)
     }
   }

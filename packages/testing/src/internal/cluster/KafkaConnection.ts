@@ -15,6 +15,7 @@ export interface KafkaClient {
 }
 
 const none = int16(-1)
+const unknownTopic = 3
 const topicExists = 36
 const timeout = int32(4000)
 const only = ({ index, topic }: Partition) => [int32(1), text16(topic), int32(1), int32(index)]
@@ -72,6 +73,14 @@ export class KafkaConnection {
     skipText(reader)
     const errorCode = reader.int16()
     if (errorCode !== topicExists) check("CreateTopics", errorCode)
+  }
+
+  async deleteTopic(topic: string): Promise<void> {
+    const reader = await this.call(20, 1, int32(1), text16(topic), timeout)
+    reader.skip(8)
+    skipText(reader)
+    const errorCode = reader.int16()
+    if (errorCode !== unknownTopic) check("DeleteTopics", errorCode)
   }
 
   async leaderOf({ index, topic }: Partition): Promise<{ readonly nodeId: number; readonly epoch: number }> {

@@ -8,6 +8,7 @@ import type { Fault, FaultKind } from "../../Scenario.js"
 import { ClusterNode } from "./ClusterNode.js"
 import { DiskDamage } from "./DiskDamage.js"
 import { expectStepDown } from "./expectStepDown.js"
+import { fillDisks } from "./fillDisks.js"
 import { addNode, command, reassignFor, removeNode } from "./operator.js"
 import { Recreation } from "./Recreation.js"
 import type { Run } from "./Run.js"
@@ -48,6 +49,11 @@ export class Nemesis {
     if (isPlanned("damageFile")) this.damage ??= new DiskDamage(run)
     if (isPlanned("recreate")) this.recreation ??= new Recreation(run)
     run.faultsSteadySinceMs = undefined
+    if (kind === "fillDisks") {
+      await run.until("the other faults end", () => this.troubles())
+      await world.sleep(afterMs)
+      return fillDisks(run)
+    }
     // A moment often follows from the fault before.
     if (at === undefined) await world.sleep(afterMs)
     const pair = await new Promise<ReadonlyArray<number>>((resolve) => {

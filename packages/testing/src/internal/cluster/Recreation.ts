@@ -7,24 +7,11 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { AmqpConnection, Missing } from "./AmqpConnection.js"
-import { Disconnected } from "./ClientSocket.js"
 import { batchesOf, KafkaConnection } from "./KafkaConnection.js"
 import type { Client, Run } from "./Run.js"
-import { int32, text16 } from "./wire.js"
 
 const name = "recreated"
 const partitions = 4
-const unknownTopic = 3
-
-class AdminConnection extends KafkaConnection {
-  async deleteTopic(topic: string): Promise<void> {
-    const reader = await this.call(20, 1, int32(1), text16(topic), int32(4000))
-    reader.skip(8)
-    reader.skip(reader.int16())
-    const errorCode = reader.int16()
-    if (errorCode !== 0 && errorCode !== unknownTopic) throw new Disconnected(`DeleteTopics: error ${errorCode}`)
-  }
-}
 
 /** What one client knows about the messages of its topic or queue. */
 class History {
@@ -104,7 +91,7 @@ export class Recreation {
   private async useTopic(client: Client): Promise<void> {
     const { run, topic } = this
     if (!run.isWriting) return
-    const admin = new AdminConnection(client)
+    const admin = new KafkaConnection(client)
     await topic.deleteIfRequested(() => admin.deleteTopic(name))
     await admin.createTopic(name, partitions, -1)
     const partition = { topic: name, index: run.random.int(0, partitions - 1) }

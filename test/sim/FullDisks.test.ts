@@ -1,0 +1,43 @@
+/**
+ * All disks fill up, and an operator deletes a topic: see `fillDisks` of packages/testing.
+ */
+import { simulateCluster } from "@effectmq/testing/ClusterSimulation"
+import type { Scenario } from "@effectmq/testing/Scenario"
+import type { Composition } from "@effectmq/testing/SimulatedMachine"
+import { Disk } from "@effectmq/storage/Disk"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import { server } from "./server.example.js"
+import { nodesOf } from "./ServerSimulation.js"
+
+const faults = [{ kind: "fillDisks", afterMs: 200, durationMs: 0, node: 0 } as const]
+const storelessOwner: Scenario["nodes"] = [["meta", "journal"], ["meta", "journal"], ["meta", "journal"], ["broker"]]
+
+/** A disk that does not know its size gets neither a reserve nor ballast. */
+const withoutReserve: Composition = (machine, node) => {
+  const disk = Layer.tap(machine.disk, (context) =>
+    Effect.sync(() => Object.assign(Context.get(context, Disk), { space: undefined }))
+  )
+  return server({ ...machine, disk }, node)
+}
+
+const cases = [
+  ["a producer", 1, storelessOwner],
+  ["another program", 2, nodesOf(3)]
+] as const
+
+it.each(cases)("an operator frees the disks that %s has filled", async (cause, seed, nodes) => {
+  const { counts, trace, violations } = await simulateCluster(server, { seed, nodes, faults }, { protocols: ["kafka"] })
+  expect(violations, trace.slice(-50).join("\n")).toEqual([])
+  expect(counts).toMatchObject({ [`disks filled by ${cause}`]: 1, "deletions on full disks": 1 })
+})
+
+it.each([
+  [1, /a producer has left only/],
+  [2, /not in time: (a client deletes a topic|the deletion frees space)/]
+])("without a reserve, seed %d traps the operator", async (seed, violation) => {
+  const { violations } = await simulateCluster(withoutReserve, { seed, nodes: nodesOf(1), faults }, { protocols: [] })
+  expect(violations[0]).toMatch(violation)
+})
