@@ -62,8 +62,8 @@ export class SimulatedPostgres implements Postgres, Destination {
   private transaction: { readonly session: Session; readonly sinceMs: number; hasWritten: boolean } | undefined
   /** The session whose settings the backend has. */
   private configuredFor: Session | undefined
-  /** The committed results of the conditions' queries, as JSON. They answer while a transaction is open. */
-  private readonly resultsBySql = new Map<string, string>()
+  /** The committed results of the conditions' queries. They answer while a transaction is open. */
+  private readonly resultsBySql = new Map<string, ReadonlyArray<unknown>>()
   private resultsSinceMs = 0
 
   constructor(
@@ -101,7 +101,7 @@ export class SimulatedPostgres implements Postgres, Destination {
       this.resultsSinceMs = nowMs
     }
     const known = resultsBySql.get(sql)
-    if (known !== undefined) return JSON.parse(known)
+    if (known !== undefined) return [...known] as Array<Row>
     if (transaction !== undefined) {
       this.unansweredQueries++
       throw new Error(`a transaction of ${transaction.session.client.name} is open`)
@@ -112,9 +112,10 @@ export class SimulatedPostgres implements Postgres, Destination {
     const [error] = ofType(answer, "E").map(errorOf)
     if (error?.code === undefinedTable) this.unansweredQueries++
     if (error !== undefined) throw new Error(error.text)
-    const rows = valuesOf(ofType(answer, "D")[0].body)[0] as string
+    // Invariants ask after every task, so the rows are parsed once, shared and frozen.
+    const rows: Array<Row> = JSON.parse(valuesOf(ofType(answer, "D")[0].body)[0] as string, (_, value) => Object.freeze(value))
     resultsBySql.set(sql, rows)
-    return JSON.parse(rows)
+    return [...rows]
   }
 
   readonly accept: Destination["accept"] = (client, toClient) => {
