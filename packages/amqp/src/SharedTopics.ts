@@ -13,7 +13,7 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { Diverted } from "@effectmq/schemas/state/DelayedState"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -69,6 +69,8 @@ const acknowledgerOf = (publisher: Publisher | undefined) => ({
 })
 
 const refusal = new StorageError({ reason: "full", message: "a queue refused the message" })
+/** A queue does not say whether a write that has failed may turn out to be stored. */
+const failure = withUnknownOutcome(refusal)
 
 class Joined implements SharedTopics {
   readonly load = {
@@ -320,7 +322,7 @@ class Joined implements SharedTopics {
     message.sourceId = sourceIdOfWaiting(waiting)
     this.deliverRest(waiting, message, route, (hasFailed, full) => {
       answered(full)
-      if (full === undefined) pending.done(hasFailed ? refusal : undefined)
+      if (full === undefined) pending.done(hasFailed ? failure : undefined)
     })
   }
 
@@ -332,7 +334,7 @@ class Joined implements SharedTopics {
       pending?.done(error)
     }
     this.deliverRest(waiting, message, route, (hasFailed, full) => {
-      if (full === undefined) return done(hasFailed ? refusal : undefined)
+      if (full === undefined) return done(hasFailed ? failure : undefined)
       const { reached } = this.progressByMessage.get(waiting) ?? noProgress()
       const queues = route.queues.filter((queue) => !reached.has(queue))
       const acknowledged = (_: number, error: StorageError | undefined): void => {

@@ -4,7 +4,9 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
@@ -56,4 +58,21 @@ it("a retry after a failed append does not store them again", async () => {
   await valuesUpTo("first")
   expect([await send(0, "first"), await send(1, "last")]).toEqual([ErrorCode.none, ErrorCode.none])
   expect(await valuesUpTo("last")).toEqual(["first", "last"])
+})
+
+it("a delayed record that may have been stored is not reported as not stored", async () => {
+  await send(0, "first")
+  await valuesUpTo("first")
+  const id = { tenant: "default", topic: "__effectmq_delayed", partition: 0 }
+  const held = await world.run(
+    Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")).pipe(
+      Effect.flatMap((engine) => engine.open(id, { durability: "fsync", cleanup: "compact" }))
+    )
+  )
+  const unknown = new StorageError({ reason: "not-owner", message: "moved", isOutcomeUnknown: true })
+  vi.spyOn(held, "append").mockImplementation((_, done) => {
+    queueMicrotask(() => done(unknown, -1))
+    return -1
+  })
+  expect(await send(1, "second")).toBe(ErrorCode.requestTimedOut)
 })

@@ -21,7 +21,11 @@ const PublishToExchange = Rpc.make("PublishToExchange", {
   },
   success: Schema.Struct({
     failure: Schema.optional(
-      Schema.Struct({ code: Schema.Literal("unavailable", "missing", "denied", "invalid"), reason: Schema.String })
+      Schema.Struct({
+        code: Schema.Literal("unavailable", "missing", "denied", "invalid"),
+        reason: Schema.String,
+        isOutcomeUnknown: Schema.optional(Schema.Boolean)
+      })
     )
   })
 })

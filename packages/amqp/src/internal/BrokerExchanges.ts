@@ -11,7 +11,8 @@ import {
   type QueueConsumer,
   type Sender,
   settleRefusal,
-  unavailable
+  unavailable,
+  writeFailed
 } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { binderOf } from "./Binders.js"
 import * as Effect from "effect/Effect"
@@ -76,7 +77,8 @@ const publish = (
   trace?.end(undefined)
   if (exchange.name === "") host.queueNamed(message.routingKey, nobody)
   if (isSourceId(sourceId)) message.sourceId = sourceId
-  const settled = (_: number, accepted: boolean) => done(accepted ? undefined : unavailable("a queue refused the message"))
+  const settled = (_: number, accepted: boolean, isByRule?: boolean) =>
+    done(accepted ? undefined : writeFailed("a queue refused the message", { isOutcomeUnknown: isByRule !== true }))
   if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) settled(0, host.router.mayDropUnroutable)
 }
 

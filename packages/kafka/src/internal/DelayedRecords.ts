@@ -64,6 +64,8 @@ const full = { errorCode: ErrorCode.policyViolation, message: "too many delayed 
 const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "a delayed record is too large for the storage engine" }
 /** Producers retry. */
 const notStored = { errorCode: ErrorCode.kafkaStorageError, message: "a delayed record was not stored" }
+/** librdkafka would take the code above for proof that the batch was not stored, and might give it another sequence. */
+const perhapsStored = { errorCode: ErrorCode.requestTimedOut, message: "it is unknown whether a delayed record was stored" }
 const noMemory = { errorCode: ErrorCode.requestTimedOut, message: "the memory budget has no room for the delayed records" }
 const anyKey = { topicOf: () => "", mayUseKey: () => true }
 
@@ -179,6 +181,7 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
         return undefined
       }).pipe(
         Effect.catchAll((error) => {
+          if ("isOutcomeUnknown" in error && error.isOutcomeUnknown === true) return Effect.succeed(perhapsStored)
           const isOverLimit = error._tag === "ConsumerRefused" && error.reason === "full"
           return Effect.succeed(isOverLimit ? (error.isTooLarge === true ? tooLarge : full) : notStored)
         })

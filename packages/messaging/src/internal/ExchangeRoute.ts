@@ -10,11 +10,24 @@ import { ExchangeRpcs, exchangeChannel } from "@effectmq/schemas/rpc/ExchangeRpc
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
-import { type Content, type Exchanges, type Sender, unavailable } from "../publisher/BrokerPublisher.js"
+import {
+  type Content,
+  type Exchanges,
+  type Sender,
+  type PublishFailure,
+  unavailable,
+  writeFailed
+} from "../publisher/BrokerPublisher.js"
 import { headerBytes } from "../MessageHeaders.js"
 import { permissionsOf } from "../publisher/senderOf.js"
 
 const calls = { callTimeoutMs: 15_000, callsMax: 100_000, backOffMsMax: 100 }
+
+/** A node of 0.7.0 does not say whether the outcome is unknown, so it must be assumed to be. */
+const fromOtherNode = (failure: PublishFailure | undefined): PublishFailure | undefined =>
+  failure?.code === "unavailable"
+    ? writeFailed(failure.reason, { isOutcomeUnknown: failure.isOutcomeUnknown !== false })
+    : failure
 
 export const makeExchangeRoute = (local: () => Exchanges | undefined, authorizer: AuthorizerService) =>
   Effect.gen(function* () {
@@ -50,7 +63,13 @@ export const makeExchangeRoute = (local: () => Exchanges | undefined, authorizer
       const { exchange, routingKey } = destination
       const payload = { sender: from, isLimited: permissions !== undefined, exchange, routingKey, content }
       peers.at({ nodeId: home.nodeId, address: home.rpcAddress })("PublishToExchange", payload, (failure, result) =>
-        done(failure === undefined ? result?.failure : unavailable(`the node that has the virtual host: ${failure.message}`))
+        done(
+          failure === undefined
+            ? fromOtherNode(result?.failure)
+            : writeFailed(`the node that has the virtual host: ${failure.message}`, {
+                isOutcomeUnknown: failure.reason !== "unreachable" && failure.reason !== "overloaded"
+              })
+        )
       )
     }
     return route

@@ -5,13 +5,14 @@ import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { outcomeOf } from "@effectmq/storage/WriteOutcome"
 import {
   type Content,
   type Destination,
   type PublishDone,
   type Sender,
   settleRefusal,
-  unavailable
+  writeFailed
 } from "../publisher/BrokerPublisher.js"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import { RecordDraft } from "../pipeline/RecordDraft.js"
@@ -64,7 +65,7 @@ export class TopicWriters {
       topic,
       partition,
       [record.result()],
-      (error) => done(error && { ...unavailable(`topic ${name}: ${error.message}`), isOutcomeUnknown: error.isOutcomeUnknown }),
+      (error) => done(error && writeFailed(`topic ${name}: ${error.message}`, outcomeOf(error))),
       sourceId
     )
   }

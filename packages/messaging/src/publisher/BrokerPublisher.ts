@@ -118,7 +118,15 @@ export class BrokerPublisher extends Context.Tag("@effectmq/messaging/BrokerPubl
 /** Of a payload for MQTT, for a topic, or for an exchange on another node. */
 export const payloadBytesMax = 10 * 1024 * 1024
 
-export const unavailable = (reason: string): PublishFailure => ({ code: "unavailable", reason })
+/** The failure of a publish that was not written. */
+export const unavailable = (reason: string): PublishFailure => ({ code: "unavailable", reason, isOutcomeUnknown: false })
+
+/** The failure of a publish whose write had begun. The caller must say whether it may turn out to be stored. */
+export const writeFailed = (reason: string, { isOutcomeUnknown }: { readonly isOutcomeUnknown: boolean }): PublishFailure => ({
+  code: "unavailable",
+  reason,
+  isOutcomeUnknown
+})
 
 /** Answers for a message that the pipeline has stopped. One that was diverted is done once it is stored. */
 export const settleRefusal = ({ code, divert, reason }: Refusal, done: PublishDone): void => {

@@ -7,6 +7,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { outcomeOf } from "@effectmq/storage/WriteOutcome"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -20,7 +21,8 @@ import {
   payloadBytesMax,
   type Sender,
   settleRefusal,
-  unavailable
+  unavailable,
+  writeFailed
 } from "./BrokerPublisher.js"
 import { PublishRules } from "../core/PublishRules.js"
 import { makeExchangeRoute } from "../internal/ExchangeRoute.js"
@@ -73,8 +75,7 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     message = draft.result()
   }
   if (isSourceId(content.sourceId)) message.sourceId = content.sourceId
-  const acknowledged = (_: number, error: StorageError | undefined) =>
-    done(error && { ...unavailable(error.message), isOutcomeUnknown: error.isOutcomeUnknown })
+  const acknowledged = (_: number, error: StorageError | undefined) => done(error && writeFailed(error.message, outcomeOf(error)))
   space.publish(message, isDurable ? { acknowledged } : undefined)
   if (!isDurable) done(undefined)
 }
@@ -117,7 +118,7 @@ class GroupSpaces {
   }
 
   leave(): void {
-    for (const done of [...this.open]) done({ ...unavailable("the shard group has left this node"), isOutcomeUnknown: true })
+    for (const done of [...this.open]) done(writeFailed("the shard group has left this node", { isOutcomeUnknown: true }))
   }
 }
 

@@ -16,7 +16,11 @@ import * as Effect from "effect/Effect"
 
 /** A try can arrive after a later one only for as long as a broken link is still read. */
 const sendersMax = 10_000
-const overtaken = new StorageError({ reason: "io", message: "a later try of this append has arrived first" })
+const overtaken = new StorageError({
+  reason: "io",
+  message: "a later try of this append has arrived first",
+  isOutcomeUnknown: true
+})
 
 type Forwarded = Pick<typeof Append.payloadSchema.Type, "attempt" | "batches" | "repeatedFrom" | "sourceIds">
 
