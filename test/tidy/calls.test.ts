@@ -106,8 +106,8 @@ describe("calls", () => {
       // Shared code that also runs without a broker around it.
       "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
-      "packages/amqp/src/Queues.ts": "Metadata",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
+      "packages/cluster/src/ShardGroups.ts": "Metadata",
       "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",
       "packages/messaging/src/BrokerNodes.ts": "Metadata",
       "packages/metadata/src/MetadataMember.ts": "NodeTransport",
@@ -125,6 +125,11 @@ describe("calls", () => {
       return callsOf([source], pattern, "use ClusterContext, or require the service and give it a layerNone (see OptionalParts)")
     })
     expect(wrong).toEqual([])
+  })
+
+  it("every StorageError says whether the outcome of its write is unknown", () => {
+    const pattern = /\bnew StorageError\((?!\{[^}]*\bisOutcomeUnknown\b)/g
+    expect(callsOf(product, pattern, "name isOutcomeUnknown, or use definiteError of storage/WriteOutcome")).toEqual([])
   })
 
   it("only TopicShard derives the options of a topic's shards", () => {

@@ -13,7 +13,8 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { Diverted } from "@effectmq/schemas/state/DelayedState"
-import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { reserveReached } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -68,7 +69,7 @@ const acknowledgerOf = (publisher: Publisher | undefined) => ({
   acknowledged: (tag: number, error: StorageError | undefined) => publisher?.settled(tag, error === undefined)
 })
 
-const refusal = new StorageError({ reason: "full", message: "a queue refused the message" })
+const refusal = definiteError({ reason: "full", message: "a queue refused the message" })
 /** A queue does not say whether a write that has failed may turn out to be stored. */
 const failure = withUnknownOutcome(refusal)
 

@@ -18,7 +18,8 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic, streamSetting, type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as TopicShards from "@effectmq/storage/TopicShards"
 import { checkText } from "@effectmq/metadata/core/validate"
@@ -54,10 +55,10 @@ export interface OpenStream {
 }
 
 const failed = (error: MetadataError): StorageError =>
-  new StorageError({ reason: "closed", message: `the topic of a stream: ${error.message}`, cause: error })
+  definiteError({ reason: "closed", message: `the topic of a stream: ${error.message}`, cause: error })
 
 const deletedAgain = (queue: string): StorageError =>
-  new StorageError({ reason: "closed", message: `the topic of the stream ${queue} was deleted again` })
+  definiteError({ reason: "closed", message: `the topic of the stream ${queue} was deleted again` })
 
 /** Several nodes may ask for it, under one id: it is done once, and never to a topic that has taken its name since. */
 export const deleteTopicOfStream = (
@@ -173,7 +174,7 @@ export class StreamTopics {
       // A shard here would be a second partition 0, which only AMQP clients see.
       if (elsewhere !== undefined) {
         const message = `the topic ${topic.name} is in shard group ${elsewhere}, and the stream is not: delete the stream and declare it again`
-        return yield* new StorageError({ reason: "closed", message })
+        return yield* definiteError({ reason: "closed", message })
       }
       const shard = yield* openPartition(this.engines, topic, 0)
       const handle = new TopicHandle(this.metadata, topic)

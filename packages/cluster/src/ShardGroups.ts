@@ -8,7 +8,8 @@ import type { Image } from "@effectmq/metadata/core/Image"
 import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -79,6 +80,6 @@ export const firstOf = <A>(activations: Activations<A>): Effect.Effect<A, Storag
   Effect.suspend(() => {
     const [first] = activations.all()
     return first === undefined
-      ? Effect.fail(new StorageError({ reason: "not-owner", message: "this node owns no shard group now" }))
+      ? Effect.fail(definiteError({ reason: "not-owner", message: "this node owns no shard group now" }))
       : Effect.succeed(first)
   })

@@ -15,7 +15,8 @@ import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { isMarker, markerOf } from "@effectmq/storage/MoveMarker"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 /** Leaves room for the rest in the name of a shard. */
@@ -49,7 +50,7 @@ export const groupOfStored = (image: Image, id: ShardId): number | undefined => 
 }
 
 export const notOwner = ({ partition, topic }: ShardId): StorageError =>
-  new StorageError({ reason: "not-owner", message: `this node does not have partition ${partition} of ${topic}` })
+  definiteError({ reason: "not-owner", message: `this node does not have partition ${partition} of ${topic}` })
 
 export class SharedEngine {
   readonly service: ShardEngineService

@@ -14,7 +14,8 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { isMarker } from "@effectmq/storage/MoveMarker"
 import type { Sharing } from "@effectmq/storage/ObjectEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -55,8 +56,8 @@ export class SharedStores implements Sharing {
   mayTake(id: ShardId): Effect.Effect<void, StorageError> {
     if (isMarker(id)) return Effect.void
     return this.metadata.sync.pipe(
-      Effect.mapError(
-        (cause) => new StorageError({ reason: "io", message: `the owner of ${id.topic} is unknown: ${cause.message}`, cause })
+      Effect.mapError((cause) =>
+        definiteError({ reason: "io", message: `the owner of ${id.topic} is unknown: ${cause.message}`, cause })
       ),
       Effect.flatMap((image) => {
         const isOwn = sharesPartitions(image)

@@ -11,6 +11,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { DestinationSources, SourcedAppend } from "./DestinationSources.js"
 import type { BatchSourceIds, SourceId } from "./SourceId.js"
@@ -29,7 +30,7 @@ interface Waiting {
 }
 
 const waitingBytesMax = 64 * 1024 * 1024
-const tooManyWaiting = new StorageError({ reason: "full", message: "too many records are waiting for their source ids" })
+const tooManyWaiting = definiteError({ reason: "full", message: "too many records are waiting for their source ids" })
 
 /** The batch must not be compressed. Returns undefined if no record is left. */
 const without = (batch: Uint8Array, indexes: ReadonlySet<number>): Uint8Array | undefined => {

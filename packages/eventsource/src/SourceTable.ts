@@ -10,7 +10,8 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { DestinationSources, type SourceStore } from "./DestinationSources.js"
 import { readSourceBatch, type SourceBatch, writeSourceBatch } from "./internal/SourceBatch.js"
@@ -208,7 +209,7 @@ export class SourceTable implements SourceStore {
         delete: (key) => put(key, undefined)
       })
       yield* Effect.catchTag(table.replay(), "OffsetOutOfRange", ({ offset }) =>
-        Effect.fail(new StorageError({ reason: "io", message: `${this.shardId.topic} cannot be read at offset ${offset}` }))
+        Effect.fail(definiteError({ reason: "io", message: `${this.shardId.topic} cannot be read at offset ${offset}` }))
       )
       this.table = table
       return table

@@ -11,7 +11,8 @@ import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { groupRoom, plentyOfRoom, type ReplicaRoom } from "./core/groupRoom.js"
 import { congestedBytes, entryBytes, pendingBytesMax, smallEntryBytes } from "./core/limits.js"
 import { committedIndex, type Recovery, recoveryOf } from "./core/Quorum.js"
@@ -181,7 +182,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   }
 
   close(): void {
-    this.fail(new StorageError({ reason: "not-owner", message: `this node no longer owns shard group ${this.options.groupId}` }))
+    this.fail(definiteError({ reason: "not-owner", message: `this node no longer owns shard group ${this.options.groupId}` }))
   }
 
   evicted(): void {
@@ -191,7 +192,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   refusal(): StorageError | undefined {
     const error = this.failure ?? this.replica.options.logEngine.fenced()
     if (error !== undefined || this.pendingBytes < pendingBytesMax) return error
-    return new StorageError({ reason: "full", message: `${pendingBytesMax} bytes wait for a quorum of replicas already` })
+    return definiteError({ reason: "full", message: `${pendingBytesMax} bytes wait for a quorum of replicas already` })
   }
 
   roomBytes(): number {
@@ -367,7 +368,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     // Recovery may have to copy much before there is a quorum, and no client waits for it.
     if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return
     const message = `no majority of the replicas of shard group ${this.options.groupId} accepts writes`
-    this.fail(this.replica.fault ?? new StorageError({ reason: "io", message }))
+    this.fail(this.replica.fault ?? definiteError({ reason: "io", message }))
   }
 
   private reportHealth(): void {

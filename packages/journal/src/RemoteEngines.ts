@@ -20,7 +20,8 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
 import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { congestedBytes, entryBytes, pendingBytesMax } from "./core/limits.js"
 import { fromFailure, type Run } from "./internal/calls.js"
@@ -136,7 +137,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
 
   refusal(): StorageError | undefined {
     if (this.failure !== undefined || this.pendingBytes < pendingBytesMax) return this.failure
-    return new StorageError({ reason: "full", message: `${pendingBytesMax} bytes wait for the primary already` })
+    return definiteError({ reason: "full", message: `${pendingBytesMax} bytes wait for the primary already` })
   }
 
   roomBytes(): number {
@@ -180,7 +181,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
 
   closed(problem?: string): void {
     const message = `this node no longer owns shard group ${this.groupId}${problem === undefined ? "" : `: ${problem}`}`
-    const failure = new StorageError({ reason: "not-owner", message })
+    const failure = definiteError({ reason: "not-owner", message })
     this.failure = failure
     this.changed()
     const unknown = withUnknownOutcome(failure)

@@ -20,7 +20,8 @@ import {
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { reportedRoom } from "./core/groupRoom.js"
 import { keyOf, placeOf, type Run, toFailure } from "./internal/calls.js"
@@ -50,7 +51,7 @@ interface Lent {
 const tickMs = 125
 /** Retention and tiering are noticed within so many. */
 const ticksPerScan = 8
-const outOfTurn = new StorageError({ reason: "io", message: "an earlier append to the shard has failed" })
+const outOfTurn = definiteError({ reason: "io", message: "an earlier append to the shard has failed" })
 
 const stateOf = ({ key, shard }: Lent): RemoteShardState => ({
   key,
@@ -216,13 +217,13 @@ export class ShardServer {
 
   private shardOf(key: string): Lent {
     const lent = this.lent.get(key)
-    if (lent === undefined) throw new StorageError({ reason: "closed", message: `shard ${key} is not open` })
+    if (lent === undefined) throw definiteError({ reason: "closed", message: `shard ${key} is not open` })
     return lent
   }
 
   private engineOf(name: string): ShardEngineService {
     const engine = this.options.engines.find((one) => one.name === name)
-    if (engine === undefined) throw new StorageError({ reason: "no-engine", message: `the primary has no engine ${name}` })
+    if (engine === undefined) throw definiteError({ reason: "no-engine", message: `the primary has no engine ${name}` })
     return engine
   }
 

@@ -10,7 +10,7 @@ import type { RepairRequest } from "@effectmq/schemas/journal/RepairMessage"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { DamagedRange, SoundCopy } from "@effectmq/storage/ShardDamage"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { asStorageError, keyOf } from "./internal/calls.js"
 import { RepairLink } from "./internal/RepairLink.js"
 import { type RepairPiece, readForRepair } from "./internal/readForRepair.js"
@@ -29,7 +29,7 @@ interface Source {
   read(request: RepairRequest): Promise<RepairPiece>
 }
 
-const noCopy = (message: string) => new StorageError({ reason: "corrupt", message })
+const noCopy = (message: string) => definiteError({ reason: "corrupt", message })
 
 /** One attempt to collect a range of a shard. */
 class RangeCopy {

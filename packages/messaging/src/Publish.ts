@@ -2,7 +2,8 @@
  * One publish that waits for storage: what is still open before its publisher may be told. Once it has committed it is the entry
  * of the log that subscribers get.
  */
-import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Destinations } from "./core/Destinations.js"
 import type { Route } from "./core/RouteTable.js"
 import type { Message } from "./Message.js"
@@ -42,7 +43,7 @@ export interface Acknowledger {
 
 /** Fails a message that would overtake a retry. It was not written, but only an unknown outcome makes the client send it again. */
 export const outOfOrder = withUnknownOutcome(
-  new StorageError({ reason: "io", message: "another message of the publisher must be sent again first" })
+  definiteError({ reason: "io", message: "another message of the publisher must be sent again first" })
 )
 
 export class PendingPublish implements LogEntry {

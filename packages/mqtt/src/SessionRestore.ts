@@ -11,7 +11,8 @@ import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { Delivery, handOutGate, messageGate, notStored, retainedSource } from "./core/Delivery.js"
 import { Session, type SubscribeTarget } from "./core/Session.js"
@@ -89,7 +90,7 @@ export const restoreSessions = (
   }).pipe(
     Effect.mapError((cause) => {
       const message = `the MQTT sessions of tenant ${context.space.tenant} cannot be restored: ${cause.message}`
-      return new StorageError({ reason: cause.reason, message, cause })
+      return definiteError({ reason: cause.reason, message, cause })
     })
   )
 

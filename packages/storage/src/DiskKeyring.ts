@@ -23,7 +23,8 @@ import { type EncryptedStore, Keyring, type KeyringService, keysFolder } from ".
 import type { KeyStore, StoredKey } from "./KeyStore.js"
 import { MasterKey } from "./MasterKey.js"
 import * as NodeDisk from "./NodeDisk.js"
-import { StorageError } from "./StorageError.js"
+import type { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface DiskKeyringOptions {
   readonly directory: string
@@ -59,7 +60,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
       }).pipe(
         Effect.mapError((cause) => {
           const message = `the data is encrypted, and key ${key.id} of ${where} cannot be unwrapped: ${cause.message}`
-          return new StorageError({ reason: "io", message, cause })
+          return definiteError({ reason: "io", message, cause })
         })
       )
     const loadShared = load("the object store")
@@ -74,7 +75,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
         const key = { id, wrapped: yield* master.wrap(secret) }
         // A token that may encrypt but not decrypt must be noticed now, not at the next start.
         if (!secret.equals(yield* master.unwrap(key.wrapped))) {
-          return yield* new StorageError({ reason: "io", message: "the master key does not give back what it has wrapped" })
+          return yield* definiteError({ reason: "io", message: "the master key does not give back what it has wrapped" })
         }
         for (const store of shared) yield* store.put(key)
         yield* keep(key)
@@ -112,7 +113,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
         const plain = yield* Effect.try({ try: () => keys.decrypt(context, envelope), catch: (error) => error as StorageError })
         if (plain !== undefined) return plain
         const message = `${Buffer.from(context)} is encrypted with key ${id}, which is not in ${directory}: restore it from a backup`
-        return yield* new StorageError({ reason: "io", message })
+        return yield* definiteError({ reason: "io", message })
       })
 
     const service: KeyringService = {

@@ -8,7 +8,8 @@ import { decodeChecked, encodeChecked } from "./internal/objects/CheckedJson.js"
 import type { KeyringService } from "./Keyring.js"
 import type { StoredKey } from "./KeyStore.js"
 import type { MasterKeyService } from "./MasterKey.js"
-import { StorageError } from "./StorageError.js"
+import type { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 const kind = "encrypted"
 const start = Buffer.from(`effectmq ${kind} `)
@@ -24,7 +25,7 @@ export const encryptFile = (keyring: KeyringService, plain: Uint8Array): Buffer 
 export const decryptFile = (master: MasterKeyService, bytes: Uint8Array): Effect.Effect<Buffer, StorageError> =>
   Effect.gen(function* () {
     const attempt = <A>(run: () => A) => Effect.try({ try: run, catch: (error) => error as StorageError })
-    const damaged = new StorageError({ reason: "corrupt", message: "it is damaged" })
+    const damaged = definiteError({ reason: "corrupt", message: "it is damaged" })
     const head = yield* attempt(() => decodeChecked<StoredKey>(kind, "its key", Buffer.from(bytes)))
     if (!("value" in head) || !isEnvelope(bytes, head.end)) return yield* damaged
     const keys = new DataKeys()

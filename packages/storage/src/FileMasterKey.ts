@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { unwrapKey, wrapKey } from "./internal/encryption/keyWrap.js"
 import { MasterKey, type MasterKeyService } from "./MasterKey.js"
-import { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface FileMasterKeyOptions {
   readonly path: string
@@ -23,7 +23,7 @@ const parse = (line: string): Buffer | undefined =>
   /^[0-9a-f]{64}$/i.test(line) ? Buffer.from(line, "hex") : /^[\w+/-]{43}=?$/.test(line) ? Buffer.from(line, "base64") : undefined
 
 export const make = ({ path }: FileMasterKeyOptions): MasterKeyService => {
-  const failure = (problem: string) => new StorageError({ reason: "io", message: `the key file ${path} ${problem}` })
+  const failure = (problem: string) => definiteError({ reason: "io", message: `the key file ${path} ${problem}` })
   const keys = Effect.gen(function* () {
     const text = yield* Effect.tryPromise({
       try: () => readFile(path, "utf8"),

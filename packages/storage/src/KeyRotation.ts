@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import { type EncryptedStore, Keyring } from "./Keyring.js"
-import { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface KeyRotationOptions {
   readonly generation: number
@@ -54,7 +54,7 @@ export const make = (given: Options<KeyRotationOptions>) =>
           passByName.set(store.name, pass)
         }
         const advance = async (bytes: number) => {
-          if (isStopped) throw new StorageError({ reason: "closed", message: "the node stops" })
+          if (isStopped) throw definiteError({ reason: "closed", message: "the node stops" })
           pass.doneBytes = Math.min(pass.totalBytes, pass.doneBytes + bytes)
         }
         const result = yield* store.rewrite({ generation, isRepeated, plan, advance }).pipe(

@@ -15,7 +15,8 @@ import { guard } from "./internal/guard.js"
 import { type MemoryEntry, type MemoryHost, MemoryShard } from "./internal/MemoryShard.js"
 import { compacts, type ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
-import { StorageError } from "./StorageError.js"
+import type { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface MemoryEngineOptions {
   /** Bytes that all shards may hold together; 256 MiB. */
@@ -79,7 +80,7 @@ class MemoryLog implements MemoryHost {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
+      throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     const shard = new MemoryShard(this, id, options)
     this.shardsByName.set(name, shard)
     return shard
@@ -136,7 +137,7 @@ const service = (log: MemoryLog): ShardEngineService => ({
   list: Effect.sync(() => [...log.shardsByName.values()].map((shard) => shard.id)),
   remove: (id) => Effect.sync(() => log.remove(id)),
   clean: Effect.promise(() => log.clean("all")),
-  fenced: () => (log.closed ? new StorageError({ reason: "closed", message: "the storage engine was closed" }) : undefined)
+  fenced: () => (log.closed ? definiteError({ reason: "closed", message: "the storage engine was closed" }) : undefined)
 })
 
 /** `bytesMax` may change; the rest stays as it was first. */

@@ -27,6 +27,7 @@ import * as NodeDisk from "./NodeDisk.js"
 import type { Rewrite } from "./Rewrite.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface RocksEngineOptions {
   /** Where the database lies. One process at a time. */
@@ -70,7 +71,7 @@ const failed =
   (cause: unknown): StorageError => {
     if (cause instanceof StorageError) return cause
     const { message } = cause as Error
-    return new StorageError({ reason: isDamageText(message) ? "corrupt" : "io", message: `${action}: ${message}`, cause })
+    return definiteError({ reason: isDamageText(message) ? "corrupt" : "io", message: `${action}: ${message}`, cause })
   }
 
 const isUsed = (directory: string): boolean =>
@@ -85,7 +86,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const now = () => clock.nowMs()
     const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
     const damage = markedDamage(options.directory)
-    if (damage !== undefined) return yield* new StorageError({ reason: "corrupt", message: damage })
+    if (damage !== undefined) return yield* definiteError({ reason: "corrupt", message: damage })
     const reserve = yield* DiskReserve
     const isNew = !isUsed(options.directory)
     const problem = yield* Effect.tryPromise({ try: () => rebuildIfWanted(databaseOptions), catch: failed("rebuilding") })

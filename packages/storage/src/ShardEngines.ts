@@ -12,7 +12,8 @@ import { ShardMoves } from "./internal/move/ShardMoves.js"
 import * as MemoryEngine from "./MemoryEngine.js"
 import type { ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
-import { StorageError } from "./StorageError.js"
+import type { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface ShardEnginesService {
   /** Fails with `no-engine` where this deployment does not have it. */
@@ -26,7 +27,7 @@ export class ShardEngines extends Context.Tag("@effectmq/storage/ShardEngines")<
 
 /** Says what there is instead, and where to look. */
 export const noEngine = (name: EngineName, present: ReadonlyArray<EngineName>): StorageError =>
-  new StorageError({
+  definiteError({
     reason: "no-engine",
     message: `this node has no storage engine ${name}, only ${present.join(", ")}: see the settings storage.${name}.*`
   })
@@ -39,7 +40,7 @@ export const problemOf = (engines: ShardEnginesService, name: EngineName, option
     options.tier?.isOn === true && engine.hasTier !== true
       ? "has no tier, so remote.storage.enable cannot be true: storage.tier.store is for topics of engine file"
       : engine.unsupported?.(options)
-  return problem === undefined ? undefined : new StorageError({ reason: "unsupported", message: `engine ${name} ${problem}` })
+  return problem === undefined ? undefined : definiteError({ reason: "unsupported", message: `engine ${name} ${problem}` })
 }
 
 /** Of several engines of one name the last counts. `run` is for what goes on in the background: shards on their way to another engine. */
@@ -83,7 +84,7 @@ export const lazy = <E, R>(load: () => Promise<Layer.Layer<ShardEngine, E, R>>):
     Effect.tryPromise({
       try: load,
       catch: (cause) =>
-        new StorageError({ reason: "no-engine", message: `a storage engine's package cannot be loaded: ${String(cause)}`, cause })
+        definiteError({ reason: "no-engine", message: `a storage engine's package cannot be loaded: ${String(cause)}`, cause })
     })
   )
 

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Agent, type Dispatcher, request } from "undici"
 import { MasterKey, type MasterKeyService } from "./MasterKey.js"
-import { StorageError } from "./StorageError.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface VaultMasterKeyOptions {
   readonly url: string
@@ -101,7 +101,7 @@ export const make = (options: VaultMasterKeyOptions): MasterKeyService => {
 
   const call = (action: "encrypt" | "decrypt", body: object, field: string) => {
     const failure = (problem: string) =>
-      new StorageError({ reason: "io", message: `Vault at ${url} does not ${action} with ${mount}/${key}: ${problem}` })
+      definiteError({ reason: "io", message: `Vault at ${url} does not ${action} with ${mount}/${key}: ${problem}` })
     return Effect.tryPromise({
       try: (signal) => post(action, body, field, signal),
       catch: (cause) => failure((cause as Error).message || String((cause as NodeJS.ErrnoException).code))
@@ -115,7 +115,7 @@ export const make = (options: VaultMasterKeyOptions): MasterKeyService => {
     unwrap: (ciphertext) =>
       recognizes(ciphertext)
         ? Effect.map(call("decrypt", { ciphertext }, "plaintext"), (text) => Buffer.from(text, "base64"))
-        : new StorageError({ reason: "io", message: "it was not wrapped by Vault: keep the key file until after a rotation" })
+        : definiteError({ reason: "io", message: "it was not wrapped by Vault: keep the key file until after a rotation" })
   }
 }
 

@@ -5,10 +5,11 @@ import { batchEndOffset, batchLastOffsetDelta, setBaseOffset } from "@effectmq/s
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
-import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { OffsetOutOfRange } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
-const refused = new StorageError({ reason: "io", message: "as the test says" })
+const refused = definiteError({ reason: "io", message: "as the test says" })
 
 interface Append {
   readonly batch: Uint8Array

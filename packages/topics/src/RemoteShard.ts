@@ -12,7 +12,8 @@ import type { BatchSourceIds } from "@effectmq/eventsource/SourceId"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import type { AppendCallback, ReadOptions, ReadResult } from "@effectmq/storage/Shard"
-import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 export interface ShardEnds {
@@ -90,7 +91,7 @@ export class RemoteShard implements SourcedShard {
 
   append(batch: Uint8Array, done: AppendCallback, sourceIds?: BatchSourceIds): number {
     if (this.waitingBytes + batch.length > waitingBytesMax) {
-      const error = new StorageError({ reason: "full", message: "too many messages are waiting for another node" })
+      const error = definiteError({ reason: "full", message: "too many messages are waiting for another node" })
       this.run(
         Effect.zipRight(
           Effect.yieldNow(),
@@ -117,7 +118,7 @@ export class RemoteShard implements SourcedShard {
   }
 
   trim(): Effect.Effect<void, StorageError> {
-    return Effect.fail(new StorageError({ reason: "closed", message: "the partition is trimmed on the node that has it" }))
+    return Effect.fail(definiteError({ reason: "closed", message: "the partition is trimmed on the node that has it" }))
   }
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {

@@ -21,6 +21,7 @@ import { keep } from "@effectmq/storage/LentBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { StorageError, type StorageErrorReason, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -106,7 +107,7 @@ export const allLocal: TopicPartitionsService = {
   appender: () => {
     throw new Error("a single node has every partition")
   },
-  look: () => Effect.fail(new StorageError({ reason: "not-owner", message: "the partition is not on this node" }))
+  look: () => Effect.fail(definiteError({ reason: "not-owner", message: "the partition is not on this node" }))
 }
 
 /** The service that the composition provides, or else `allLocal`. */
@@ -159,7 +160,7 @@ const make = Effect.gen(function* () {
     Effect.suspend(() => {
       const image = metadata.image()
       const topic = topicWithId(image, tenant, name, topicId)
-      if (topic === undefined) return Effect.fail(new StorageError({ reason: "closed", message: `topic ${name} was deleted` }))
+      if (topic === undefined) return Effect.fail(definiteError({ reason: "closed", message: `topic ${name} was deleted` }))
       const shardGroupId = ownerOf(image, topic, partition)
       const calls = callsAt(shardGroupId)
       if (calls !== undefined) return Effect.mapError(use(calls), failureOf)

@@ -11,7 +11,8 @@ import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as StoredShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
@@ -102,7 +103,7 @@ const unpacked = (batch: Uint8Array) =>
   Effect.tryPromise({
     try: () => decompressBatchAsync(batch),
     catch: (cause) =>
-      new StorageError({ reason: "corrupt", message: `cannot decompress the batch at offset ${batchBaseOffset(batch)}`, cause })
+      definiteError({ reason: "corrupt", message: `cannot decompress the batch at offset ${batchBaseOffset(batch)}`, cause })
   })
 
 /** An open shard, and what was fetched of it and is not taken yet. */

@@ -13,7 +13,8 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import { Disk } from "@effectmq/storage/Disk"
 import { keysFolder } from "@effectmq/storage/Keyring"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Machine from "./Machine.js"
@@ -29,7 +30,7 @@ const choose = <A, E, R>(settings: Settings, plain: Layer.Layer<A, E, R>, make: 
   isOn(settings) ? (Layer.unwrapEffect(Effect.map(parts, make)) as Layer.Layer<A, E, R>) : plain
 
 const noKey = (what: string) =>
-  new StorageError({
+  definiteError({
     reason: "unsupported",
     message: `${what} encrypted, and no master key is configured: set encryption.keyFile or encryption.vault.url`
   })
@@ -87,8 +88,7 @@ export const readExport = (settings: Settings, file: string, bytes: Uint8Array):
     const all = yield* parts
     if (!all.isEncryptedFile(bytes)) return bytes
     if (!isOn(settings)) return yield* Effect.fail(noKey(`${file} is`))
-    return yield* Effect.mapError(
-      all.decryptExport(settings, bytes),
-      ({ message, reason }) => new StorageError({ reason, message: `${file} cannot be decrypted: ${message}` })
+    return yield* Effect.mapError(all.decryptExport(settings, bytes), ({ message, reason }) =>
+      definiteError({ reason, message: `${file} cannot be decrypted: ${message}` })
     )
   })

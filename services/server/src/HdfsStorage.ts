@@ -8,11 +8,12 @@ import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStor
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 const refused = (error: ObjectStoreError | StorageError): StorageError =>
-  error instanceof StorageError ? error : new StorageError({ reason: "unsupported", message: error.message, cause: error })
+  error instanceof StorageError ? error : definiteError({ reason: "unsupported", message: error.message, cause: error })
 
 /** A folder of HDFS; undefined where no address is set. */
 export const store = (settings: Settings, folder: string): Layer.Layer<ObjectStore, StorageError> | undefined => {

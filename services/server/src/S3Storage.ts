@@ -9,7 +9,8 @@ import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStor
 import type { S3Credentials } from "@effectmq/storage/S3Credentials"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
@@ -31,7 +32,7 @@ export const credentialsOf = (settings: Settings, environment: Environment): S3C
 }
 
 const refused = (error: ObjectStoreError): StorageError =>
-  new StorageError({ reason: "io", message: `the S3 bucket cannot be used: ${error.message}`, cause: error })
+  definiteError({ reason: "io", message: `the S3 bucket cannot be used: ${error.message}`, cause: error })
 
 /** A folder of the bucket; undefined where no bucket is set. */
 export const store = (
@@ -45,7 +46,7 @@ export const store = (
   const credentials = credentialsOf(settings, environment)
   if (credentials === undefined) {
     const message = `no credentials for the bucket ${bucket}: set storage.s3.accessKeyId and storage.s3.secretAccessKey, or storage.s3.credentialsFile`
-    return Layer.fail(new StorageError({ reason: "unsupported", message }))
+    return Layer.fail(definiteError({ reason: "unsupported", message }))
   }
   const above = settings["storage.s3.prefix"]?.split("/").filter((part) => part !== "") ?? []
   const options = {

@@ -14,6 +14,7 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -64,7 +65,7 @@ const moveFiles = ({ message: reason }: StorageError, move: () => Promise<void>)
     Effect.tryPromise({
       try: move,
       catch: (cause) =>
-        cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: `${reason}; ${cause}`, cause })
+        cause instanceof StorageError ? cause : definiteError({ reason: "io", message: `${reason}; ${cause}`, cause })
     })
   )
 
@@ -115,7 +116,7 @@ const setAsideFiles = (settings: Settings, damage: StorageError, { requireSoundC
     const directory = shardsDirectory(settings)
     if (requireSoundCopies !== undefined && isSecondIncident(disk, directory)) {
       const message = `${damage.message}. ${damagedFolder(directory)} holds earlier damaged files, and must be deleted or moved first`
-      yield* requireSoundCopies("file", new StorageError({ reason: "corrupt", message }))
+      yield* requireSoundCopies("file", definiteError({ reason: "corrupt", message }))
       yield* moveFiles(damage, () => discardDamagedFiles(disk, directory))
     }
     yield* moveFiles(damage, () =>

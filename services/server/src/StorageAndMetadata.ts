@@ -14,7 +14,8 @@ import type { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,7 +27,7 @@ import * as Storage from "./Storage.js"
 const refuseFor = (groupIds: ReadonlyArray<number>, problem: string): Effect.Effect<void, StorageError> =>
   groupIds.length === 0
     ? Effect.void
-    : Effect.fail(new StorageError({ reason: "corrupt", message: `${problem} of shard group ${groupIds.join(", ")}` }))
+    : Effect.fail(definiteError({ reason: "corrupt", message: `${problem} of shard group ${groupIds.join(", ")}` }))
 
 const requireOtherReplicas = (nodeId: number, damage: StorageError) =>
   Effect.gen(function* () {
@@ -39,7 +40,7 @@ const requireSoundCopies = (nodeId: number, engine: "file" | "rocksdb", damage: 
   Effect.gen(function* () {
     const image = yield* announceDamage(nodeId, engine).pipe(
       Effect.retry({ schedule: Schedule.spaced(200), while: ({ _tag }) => _tag === "MetadataUnavailable" }),
-      Effect.mapError(({ message }) => new StorageError({ reason: "corrupt", message: `${damage.message}. ${message}` })),
+      Effect.mapError(({ message }) => definiteError({ reason: "corrupt", message: `${damage.message}. ${message}` })),
       Effect.interruptible
     )
     yield* refuseFor(groupsWithoutSoundCopy(image, nodeId), `${damage.message}. No other node has a sound replica`)

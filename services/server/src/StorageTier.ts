@@ -6,7 +6,8 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { addTierWriter, type TierWriters } from "@effectmq/storage/TierWriters"
 import * as Effect from "effect/Effect"
@@ -27,9 +28,7 @@ export const withTier = (
   const store = where === "s3" ? S3Storage.store(settings, folder) : HdfsStorage.store(settings, folder)
   if (store === undefined) {
     const missing = where === "s3" ? "storage.s3.bucket" : "storage.hdfs.url"
-    return Layer.fail(
-      new StorageError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` })
-    )
+    return Layer.fail(definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` }))
   }
   const tiered = (disk: DiskService, writers: TierWriters) =>
     TieredEngine.layer(engine, {

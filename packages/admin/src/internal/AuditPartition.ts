@@ -10,7 +10,8 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { Append } from "@effectmq/schemas/rpc/AuditRpcs"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 interface Head {
@@ -60,7 +61,7 @@ export class AuditPartition {
       if (this.head?.endOffset !== shard.endOffset()) this.head = yield* readHead(shard)
       const { head } = this
       if (head.endOffset !== shard.endOffset())
-        return yield* new StorageError({ reason: "io", message: "an earlier append is not answered yet" })
+        return yield* definiteError({ reason: "io", message: "an earlier append is not answered yet" })
       const builder = new RecordBatchBuilder()
       let { endOffset, hash } = head
       for (const [index, entry] of entries.entries()) {

@@ -8,7 +8,8 @@ import type { PendingTake } from "@effectmq/messaging/core/RouteTable"
 import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import type { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { Admission } from "../exchanges/Route.js"
 import { AmqpDraft } from "./AmqpDraft.js"
@@ -36,7 +37,7 @@ export interface Destination {
 /** Takes over a message that the destination has diverted and that could not be stored. `done`: its source need not hold it any more. */
 export type KeepDiverted = (destination: Destination, done: () => void) => void
 
-const notStored = new StorageError({ reason: "closed", message: "a dead letter was not stored" })
+const notStored = definiteError({ reason: "closed", message: "a dead letter was not stored" })
 
 class ForwardedDraft extends AmqpDraft {
   constructor(

@@ -8,7 +8,8 @@
 import { catchUp } from "@effectmq/metadata/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { Ticker } from "@effectmq/schemas/Ticks"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
@@ -128,9 +129,9 @@ export class GroupOwnership implements Ownership {
   private outcomeOf(isProven: boolean): StorageError | undefined {
     const { groupId } = this.group
     if (this.group.isLost())
-      return new StorageError({ reason: "not-owner", message: `this node no longer owns shard group ${groupId}` })
+      return definiteError({ reason: "not-owner", message: `this node no longer owns shard group ${groupId}` })
     if (isProven) return undefined
-    return new StorageError({ reason: "not-owner", message: `no majority confirms that this node owns shard group ${groupId}` })
+    return definiteError({ reason: "not-owner", message: `no majority confirms that this node owns shard group ${groupId}` })
   }
 
   private renewLease(isRepeat = false): void {

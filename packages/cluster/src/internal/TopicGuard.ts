@@ -15,7 +15,8 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { TopicShardOptions } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -24,10 +25,10 @@ import { Wakeup } from "./Wakeup.js"
 
 const lookMs = 5
 
-const deleted = ({ topic }: ShardId) => new StorageError({ reason: "not-owner", message: `the topic ${topic} was deleted` })
+const deleted = ({ topic }: ShardId) => definiteError({ reason: "not-owner", message: `the topic ${topic} was deleted` })
 
 const unconfirmed = ({ message }: { readonly message: string }) =>
-  new StorageError({ reason: "not-owner", message: `the metadata may be older than the stored topics: ${message}` })
+  definiteError({ reason: "not-owner", message: `the metadata may be older than the stored topics: ${message}` })
 
 export class TopicGuard {
   /** The engines for the protocols. */

@@ -5,10 +5,11 @@ import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
 import type { AppendCallback, ReadOptions, Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
-const closed = new StorageError({ reason: "not-owner", message: "the shard is no longer served by this node" })
+const closed = definiteError({ reason: "not-owner", message: "the shard is no longer served by this node" })
 
 class GatedShard extends ForwardingShard {
   constructor(

@@ -6,7 +6,8 @@ import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { giveBack } from "@effectmq/storage/LentBatch"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
-import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { placeOf, toJson } from "./calls.js"
 
@@ -27,7 +28,7 @@ export interface JournalWriter {
   damaged?(key: string): void
 }
 
-const removed = new StorageError({ reason: "closed", message: "the shard was removed" })
+const removed = definiteError({ reason: "closed", message: "the shard was removed" })
 
 export type ShardCopy = Pick<
   Shard,
@@ -198,10 +199,10 @@ export class JournalShard implements Shard {
   private problemOf(batch: Uint8Array, kind: "fresh" | "stored"): StorageError | undefined {
     if (this.isRemoved) return removed
     if (batch.length > this.batchBytesMax) {
-      return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
+      return definiteError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }
     const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem && new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
+    return problem && definiteError({ reason: "malformed", message: `invalid record batch: ${problem}` })
   }
 
   private readonly notify = (): void => {

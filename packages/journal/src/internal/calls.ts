@@ -6,13 +6,14 @@ import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/sche
 import { withChecked } from "@effectmq/storage/CheckedBatch"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type * as Effect from "effect/Effect"
 
 /** Rejects with the effect's own error. */
 export type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<A>
 
 export const asStorageError = (cause: unknown): StorageError =>
-  cause instanceof StorageError ? cause : new StorageError({ reason: "io", message: String(cause), cause })
+  cause instanceof StorageError ? cause : definiteError({ reason: "io", message: String(cause), cause })
 
 export const toFailure = (cause: unknown): Failure => {
   const { isDeviceFault, isOutcomeUnknown, message, reason } = asStorageError(cause)
@@ -27,7 +28,7 @@ export const keyOf = (engine: string, id: ShardId): string => `${engine}/${shard
 export const placeOf = (key: string): { readonly engine: string; readonly id: ShardId } => {
   const at = key.indexOf("/")
   const id = shardIdFromString(key.slice(at + 1))
-  if (id === undefined) throw new StorageError({ reason: "malformed", message: `invalid shard name: ${key}` })
+  if (id === undefined) throw definiteError({ reason: "malformed", message: `invalid shard name: ${key}` })
   return { engine: key.slice(0, at), id }
 }
 

@@ -9,7 +9,8 @@
 import { batchBaseOffset, batchEndOffset, batchIsTransactional, batchProducerId } from "@effectmq/schemas/record/RecordBatch"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
-import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
@@ -38,7 +39,7 @@ export interface Recovered {
 const tailBytes = 32 * 1024 * 1024
 /** Producers wait for the recovery, so a tier that takes longer for one read counts as unreachable. */
 const tierReadMsMax = 3000
-const slowTier = new StorageError({ reason: "io", message: `the tier has not answered within ${tierReadMsMax} ms` })
+const slowTier = definiteError({ reason: "io", message: `the tier has not answered within ${tierReadMsMax} ms` })
 
 /** An estimate of where the last `tailBytes` begin. */
 export const tailOffset = (shard: Shard): number => {

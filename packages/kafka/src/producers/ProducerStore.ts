@@ -19,7 +19,8 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
-import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { abridgeSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
 import {
@@ -159,7 +160,7 @@ export class ProducerStore implements ProducerTableHost {
   /** An id that no producer ever had. */
   readonly giveProducerId: Effect.Effect<number, StorageError> = this.giving(
     Effect.suspend(() => {
-      if (this.isMarkUnreadable) return Effect.fail(new StorageError({ reason: "corrupt", message: unreadableMark }))
+      if (this.isMarkUnreadable) return Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
       if (this.nextId < this.idsEnd) return Effect.succeed(this.nextId++)
       const end = this.idsEnd + idsPerRange
       return Effect.map(this.appendRecord(producerIdsKey, encodeNextProducerId(end)), () => {

@@ -6,7 +6,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */
@@ -14,7 +14,7 @@ export interface PartitionWatcher {
   changed(partition: Partition): void
 }
 
-const closed = new StorageError({ reason: "not-owner", message: "the partition has left this node" })
+const closed = definiteError({ reason: "not-owner", message: "the partition has left this node" })
 
 export class Partition {
   private readonly watchers = new Set<PartitionWatcher>()

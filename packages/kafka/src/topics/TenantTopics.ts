@@ -18,7 +18,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
-import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as TopicShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
@@ -29,7 +30,7 @@ import { topicIdOf, topicUuid, uuidPrefixOf } from "./topicUuid.js"
 /** What the broker keeps for itself lies in topics with such names: nobody reads or writes there by Kafka. */
 export const isOwn = isReservedTopic
 
-const moved = new StorageError({ reason: "not-owner", message: "the partition has moved to another node, or was deleted" })
+const moved = definiteError({ reason: "not-owner", message: "the partition has moved to another node, or was deleted" })
 
 const retainsAlike = (before: Topic, after: Topic): boolean =>
   before.cleanup === after.cleanup && before.retentionMs === after.retentionMs && before.retentionBytes === after.retentionBytes

@@ -1,7 +1,8 @@
 /**
  * A bound topic whose shards are not open yet. Publishes wait for the first try to open them; once that has failed they are refused.
  */
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { StreamBinding } from "../core/RouteTable.js"
 import type { Message } from "../Message.js"
 import type { PendingPublish } from "../Publish.js"
@@ -23,7 +24,7 @@ export class OpeningTopic {
   /** `publish.done` follows where one is given. */
   append(message: Message, publish: PendingPublish | undefined): void {
     if (this.waitingBytes > waitingBytesMax) {
-      this.error ??= new StorageError({
+      this.error ??= definiteError({
         reason: "full",
         message: `too many messages are waiting for topic ${this.binding.topic} to open`
       })

@@ -5,7 +5,8 @@
  */
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -327,7 +328,7 @@ export class Streams {
     this.openingByTopic.delete(name)
     const binding = (bound ?? opening)?.binding
     if (binding !== undefined) this.routes.unbindStream(binding)
-    opening?.failed(new StorageError({ reason: "closed", message: `topic ${name} was unbound before it opened` }))
+    opening?.failed(definiteError({ reason: "closed", message: `topic ${name} was unbound before it opened` }))
     for (const partition of bound?.partitions ?? []) {
       partition.flush()
       partition.stop()

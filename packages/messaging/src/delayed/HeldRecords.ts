@@ -27,7 +27,8 @@ import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import type { Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { reserveReached } from "@effectmq/storage/withinReserve"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
@@ -199,7 +200,7 @@ export class HeldRecords {
   private fire(message: Message, acknowledger: Acknowledger): void {
     const id = message.origin ?? ""
     const done = (error?: StorageError) => acknowledger.acknowledged(0, error, 0, -1, -1)
-    const again = ({ message }: { readonly message: string }) => done(new StorageError({ reason: "io", message }))
+    const again = ({ message }: { readonly message: string }) => done(definiteError({ reason: "io", message }))
     if (this.leaving.has(id)) return again({ message: "it is being resolved" })
     if (!this.checks.delete(id)) {
       const appended = Effect.zipRight(this.confirmOwnership(), this.append(message))

@@ -4,7 +4,8 @@
 import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { StoredMessage } from "../LaneStore.js"
 import { Gathering } from "../Gathering.js"
@@ -53,8 +54,7 @@ export const copyMessages = (source: ShardLane, target: ShardLane): Effect.Effec
         for (const { arrivedAtMs, message } of found) target.append(message, arrivedAtMs, undefined, all, 0)
         all.settled(0, true)
       })
-      if (!isStored)
-        return yield* new StorageError({ reason: "io", message: `${source.name} cannot be copied to ${target.name}` })
+      if (!isStored) return yield* definiteError({ reason: "io", message: `${source.name} cannot be copied to ${target.name}` })
       offset = nextOffset
     }
     target.restoredGivenOut = target.endOffset()

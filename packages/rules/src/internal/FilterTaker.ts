@@ -7,7 +7,7 @@ import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import type { Message } from "@effectmq/messaging/Message"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { chainHeader } from "../core/Chain.js"
 import type { Frame } from "../core/Frame.js"
 import { eventInput, MessageInput } from "../core/Inputs.js"
@@ -82,7 +82,7 @@ export class FilterTaker implements MessageTaker {
       rule.job.note(reason)
       if (pending?.isAccepted === true) return void space.time.after(againMs, () => this.again(message, pending))
       rule.job.tally.failed++
-      pending?.done(new StorageError({ reason: "full", message: `rule ${rule.job.name}: ${reason}` }))
+      pending?.done(definiteError({ reason: "full", message: `rule ${rule.job.name}: ${reason}` }))
     }
     rule
       .act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned })

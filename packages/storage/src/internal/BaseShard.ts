@@ -8,13 +8,14 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { isChecked } from "../CheckedBatch.js"
 import { batchOverheadBytes, isEncryptedBatch } from "../Envelope.js"
 import type { AppendCallback, ShardOptions } from "../Shard.js"
-import { OffsetOutOfRange, StorageError } from "../StorageError.js"
+import { OffsetOutOfRange, type StorageError } from "../StorageError.js"
+import { definiteError } from "../WriteOutcome.js"
 import { guard } from "./guard.js"
 
 /** `stored`: out of another shard, where compaction may have taken records. */
 type BatchKind = "fresh" | "stored"
 
-export const removedError = () => new StorageError({ reason: "closed", message: "the shard was removed" })
+export const removedError = () => definiteError({ reason: "closed", message: "the shard was removed" })
 
 export abstract class BaseShard {
   start = 0
@@ -83,11 +84,11 @@ export abstract class BaseShard {
   #batchRefusal(batch: Uint8Array, kind: BatchKind): StorageError | undefined {
     if (this.removed) return removedError()
     if (batch.length > this.batchBytesMax + (isEncryptedBatch(batch) ? batchOverheadBytes : 0)) {
-      return new StorageError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
+      return definiteError({ reason: "too-large", message: `a batch has at most ${this.batchBytesMax} bytes` })
     }
     if (isChecked(batch)) return undefined
     const problem = validateBatch(batch, 0, batch.length, kind)
-    return problem && new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
+    return problem && definiteError({ reason: "malformed", message: `invalid record batch: ${problem}` })
   }
 
   protected readRefusal(offset: number): StorageError | OffsetOutOfRange | undefined {

@@ -7,7 +7,8 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { keep } from "../LentBatch.js"
 import { type AppendCallback, type ReadOptions, type ReadResult, retains, type Shard, type ShardOptions } from "../Shard.js"
-import { type OffsetOutOfRange, StorageError } from "../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../StorageError.js"
+import { definiteError } from "../WriteOutcome.js"
 import { BaseShard } from "./BaseShard.js"
 import { BatchTail } from "./BatchTail.js"
 import { CompactionPass } from "./compaction/CompactionPass.js"
@@ -58,11 +59,11 @@ export class MemoryShard extends BaseShard implements Shard {
 
   protected refusal(sizeBytes: number): StorageError | undefined {
     const { host, id } = this
-    if (host.closed) return new StorageError({ reason: "closed", message: "the storage engine was closed" })
+    if (host.closed) return definiteError({ reason: "closed", message: "the storage engine was closed" })
     if (host.shortage(id.tenant, sizeBytes) === undefined) return undefined
     host.makeRoom()
     const message = host.shortage(id.tenant, sizeBytes)
-    return message === undefined ? undefined : new StorageError({ reason: "full", message, isDeviceFault: true })
+    return message === undefined ? undefined : definiteError({ reason: "full", message, isDeviceFault: true })
   }
 
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {

@@ -7,7 +7,8 @@ import { shardIdToString } from "@effectmq/schemas/ShardId"
 import type { BackupFile, PreparedBackup } from "@effectmq/storage/EngineBackup"
 import { Keyring } from "@effectmq/storage/Keyring"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
@@ -58,7 +59,7 @@ export const prepareEngines: Effect.Effect<PreparedEngines, StorageError, Scope.
       const left = before.flatMap((names, at) => [...names].filter((name) => after[at]?.has(name) !== true))
       const moved = left.find((name) => after.some((names) => names.has(name)))
       if (moved !== undefined)
-        return yield* new StorageError({ reason: "locked", message: `${moved} has just moved to another engine: try again` })
+        return yield* definiteError({ reason: "locked", message: `${moved} has just moved to another engine: try again` })
       // The keys are copied last, because a rotation may have added one in the meantime.
       const keys = keyring?.files() ?? []
       const incomplete = [...new Set([...incompleteBefore, ...(yield* incompleteGroups)])]

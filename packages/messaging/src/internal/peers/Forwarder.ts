@@ -10,7 +10,8 @@
  * - A direct message does not overtake a logged copy: it is parked until the other group has acknowledged all copies.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { type FeedLimits, type FeedReader, LogFeed } from "../../log/LogFeed.js"
 import { copyFor } from "../../core/Destinations.js"
 import { emptyRoute } from "../../core/RouteTable.js"
@@ -43,7 +44,7 @@ export const messageBytesMax = 15 * 1024 * 1024
 
 const feedLimits: FeedLimits = { queueMax: 10_000, queueBytesMax: 16 * 1024 * 1024, offlineMax: Number.POSITIVE_INFINITY }
 
-const noRoom = new StorageError({ reason: "full", message: "too many messages are waiting for another node" })
+const noRoom = definiteError({ reason: "full", message: "too many messages are waiting for another node" })
 
 export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessages {
   private readonly sources: ReadonlyArray<Source>

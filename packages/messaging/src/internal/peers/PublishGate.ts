@@ -4,7 +4,7 @@
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
-import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
@@ -30,7 +30,7 @@ interface Held {
 const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
-const tooMuch = new StorageError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
+const tooMuch = definiteError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
 
 export class PublishGate implements OwnershipWaiter {
   openUntilMs = 0
@@ -61,7 +61,7 @@ export class PublishGate implements OwnershipWaiter {
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
     const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
     if (fault !== undefined || this.heldBytes > heldBytesMax) {
-      const error = fault === undefined ? tooMuch : new StorageError({ reason: "full", message: `this node ${fault}` })
+      const error = fault === undefined ? tooMuch : definiteError({ reason: "full", message: `this node ${fault}` })
       acknowledger?.acknowledged(token, error, 0, -1, -1)
       return
     }

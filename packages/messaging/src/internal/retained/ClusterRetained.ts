@@ -8,6 +8,7 @@
 import type { NodeStream } from "@effectmq/network/NodeStream"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { RetainedOwners, RetainedWritten } from "../../SpacePeers.js"
@@ -45,8 +46,8 @@ const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
 
-const noRoom = new StorageError({ reason: "full", message: "too many retained messages are waiting for another node" })
-const oversized = new StorageError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
+const noRoom = definiteError({ reason: "full", message: "too many retained messages are waiting for another node" })
+const oversized = definiteError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
 const stopped = new StorageError({ reason: "not-owner", message: "the shard group has moved", isOutcomeUnknown: true })
 
 export class ClusterRetained {
@@ -177,7 +178,7 @@ export class ClusterRetained {
   }
 
   written(writes: ReadonlyArray<Write>, { failure, refused, tooLarge }: Written): void {
-    const error = failure && new StorageError(failure)
+    const error = failure && definiteError(failure)
     writes.forEach((write, index) => {
       this.answered(write, tooLarge?.includes(index) === true ? oversized : error, refused?.includes(index) === true)
     })

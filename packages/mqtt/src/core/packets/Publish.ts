@@ -11,7 +11,8 @@ import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { ParsedPublish } from "../../codec/ParsedPublish.js"
 import { receivedFrame } from "../../codec/PublishEncoder.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
@@ -264,7 +265,7 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
   })
 }
 
-const notStored = new StorageError({ reason: "io", message: "a diverted message was not stored" })
+const notStored = definiteError({ reason: "io", message: "a diverted message was not stored" })
 
 const divert = ({ answers }: ConnectionMachine, qos: number, token: number, store: () => Promise<unknown>): void => {
   const answer = (error: StorageError | undefined) => qos > 0 && answers.acknowledged(token, error, 1, -1)

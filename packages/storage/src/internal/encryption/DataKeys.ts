@@ -7,7 +7,7 @@
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomBytes } from "node:crypto"
 import { MessageChannel, type MessagePort } from "node:worker_threads"
 import { envelopeFormat, envelopeLayout, envelopeOverheadBytes, keyIdOf, tagBytes } from "../../Envelope.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { keyBytes, unwrapKey, wrapKey } from "./keyWrap.js"
 import { SharedCipher } from "./SharedCipher.js"
 
@@ -30,7 +30,7 @@ const smallCountMin = 256
 const sharedCiphersMax = 128
 
 const damaged = (context: Uint8Array) =>
-  new StorageError({ reason: "corrupt", message: `encrypted data of ${Buffer.from(context)} fail their authentication` })
+  definiteError({ reason: "corrupt", message: `encrypted data of ${Buffer.from(context)} fail their authentication` })
 
 /** Node allocates the result of each `update`. In pieces that are freed at once, that stays in the processor's cache, at a third of the cost. */
 const pieceBytes = 64 * 1024

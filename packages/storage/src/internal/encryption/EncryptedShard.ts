@@ -11,6 +11,7 @@ import { withKeyTest } from "../../KeyPatterns.js"
 import { giveBack } from "../../LentBatch.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { offsetInBatch } from "../BatchTail.js"
 import { isHandedOver } from "../Handover.js"
 import { type Decrypt, type KeyIndexes, KeySearch } from "./KeySearch.js"
@@ -62,7 +63,7 @@ export class EncryptedShard extends ForwardingShard {
   private store(plain: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
     const problem = isChecked(plain) ? undefined : validateBatch(plain, 0, plain.length, kind)
     if (problem !== undefined) {
-      const error = new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
+      const error = definiteError({ reason: "malformed", message: `invalid record batch: ${problem}` })
       queueMicrotask(() => done(error, -1))
       return -1
     }

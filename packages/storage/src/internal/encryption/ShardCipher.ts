@@ -14,7 +14,7 @@ import * as Either from "effect/Either"
 import { encryptedCompression, isEncryptedBatch } from "../../Envelope.js"
 import type { KeyringService } from "../../Keyring.js"
 import type { BatchCipher } from "../../Shard.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 export class ShardCipher implements BatchCipher {
   private readonly tenant: string
@@ -61,6 +61,6 @@ export class ShardCipher implements BatchCipher {
   private checked(batch: Uint8Array, plain: Uint8Array): Uint8Array {
     if (batchBaseOffset(plain) === batchBaseOffset(batch)) return plain
     const message = `the batch at offset ${batchBaseOffset(batch)} of ${this.context} was written for ${batchBaseOffset(plain)}`
-    throw new StorageError({ reason: "corrupt", message })
+    throw definiteError({ reason: "corrupt", message })
   }
 }

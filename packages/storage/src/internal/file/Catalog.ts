@@ -10,7 +10,7 @@
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type DiskService, readWhole, writeFully } from "../../Disk.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { Segment } from "./Segment.js"
 import { corrupt } from "./StorageFailure.js"
 
@@ -102,7 +102,7 @@ export const decodeCatalog = (bytes: Buffer, path = "the catalog"): Catalog => {
   const text = JSON.parse(bytes.toString("utf8", 9)) as CatalogText
   if (text.format !== 1 && text.format !== 2 && text.format !== 3) {
     // It is not reported as damage, which a node of a cluster would answer by rebuilding its replicas.
-    throw new StorageError({
+    throw definiteError({
       reason: "unsupported",
       message: `the catalog has format ${text.format}, this version reads 1 to 3`
     })

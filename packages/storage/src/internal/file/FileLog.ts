@@ -13,6 +13,7 @@ import type { DiskService } from "../../Disk.js"
 import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"
 import { StorageError, withUnknownOutcome } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
 import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
 import { cleanShard } from "./cleanShard.js"
@@ -136,7 +137,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.wal.error !== undefined) return this.wal.error
     const bytesMax = this.options.gatheredBytesMax
     if (this.wal.gatheredBytes < bytesMax) return undefined
-    return new StorageError({ reason: "full", message: `${bytesMax} bytes wait to be written already` })
+    return definiteError({ reason: "full", message: `${bytesMax} bytes wait to be written already` })
   }
 
   /** A quarter of what may wait is enough to keep the disk at work. */
@@ -165,7 +166,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
+      throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (!this.#goOn()) throw this.wal.error as StorageError
     const shard = this.add(id, this.nextShardNumber, options)
     // Whatever is appended to it comes later in the log: there is nothing to wait for.
@@ -449,7 +450,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   async sealDurably(growing: Segment): Promise<void> {
     if (!(await this.#durably(() => this.seal(growing))))
-      throw new StorageError({ reason: "io", message: "a segment cannot be ended" })
+      throw definiteError({ reason: "io", message: "a segment cannot be ended" })
   }
 
   seal(growing: Segment): Promise<void> {

@@ -10,7 +10,7 @@
  */
 import { join } from "node:path"
 import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { encodeCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { NeededFile } from "./LargeBatches.js"
@@ -180,12 +180,12 @@ const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<Readon
 
 export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
   const { disk, options } = log
-  if (log.isCopied) throw new StorageError({ reason: "locked", message: "another copy is being made" })
+  if (log.isCopied) throw definiteError({ reason: "locked", message: "another copy is being made" })
   const onDisk: Array<OnDisk> = []
   const releaseSegments = log.holdSegments()
   let captured: Promise<ReadonlyArray<CopiedFile>> | undefined
   const release = async () => {
-    captured ??= Promise.reject(new StorageError({ reason: "closed", message: "the copy was cancelled" }))
+    captured ??= Promise.reject(definiteError({ reason: "closed", message: "the copy was cancelled" }))
     await captured.catch(() => undefined)
     for (const file of onDisk) file.close()
     removeLeftCopy(disk, options.directory)

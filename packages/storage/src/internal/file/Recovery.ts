@@ -15,7 +15,7 @@ import { EngineWitness } from "../EngineWitness.js"
 import { type Catalog, loadCatalog, saveCatalog } from "./Catalog.js"
 import { FileLog, type FileLogHooks } from "./FileLog.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { optionsUntilOpened, Replay } from "./Replay.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
@@ -219,7 +219,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     }
     await disk.syncDirectory(options.directory)
     await files.prepare().catch((cause) => {
-      throw isNoSpace(cause) ? new StorageError({ reason: "full", message: files.needs, cause }) : cause
+      throw isNoSpace(cause) ? definiteError({ reason: "full", message: files.needs, cause }) : cause
     })
     files.advance()
     await files.writeHeader()

@@ -3,6 +3,7 @@
  */
 import { DiskError, type DiskErrorCode } from "../../Disk.js"
 import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 const reasonByCode: Record<DiskErrorCode, StorageErrorReason> = { ENOSPC: "full", ELOCKED: "locked", EIO: "io", ENOENT: "io" }
 
@@ -11,7 +12,7 @@ export const toStorageError = (action: string, cause: unknown): StorageError => 
   if (cause instanceof StorageError) return cause
   if (!(cause instanceof DiskError)) throw cause
   const message = cause.code === "ELOCKED" ? cause.message : `${action}: ${cause.message}`
-  return new StorageError({ reason: reasonByCode[cause.code], message, cause, isDeviceFault: cause.code === "ENOSPC" })
+  return definiteError({ reason: reasonByCode[cause.code], message, cause, isDeviceFault: cause.code === "ENOSPC" })
 }
 
 /** The same for reads, which can also fail for the offset. */
@@ -21,4 +22,4 @@ export const toReadError = (cause: unknown): StorageError | OffsetOutOfRange =>
 export const isNoSpace = (cause: unknown): boolean =>
   (cause instanceof DiskError && cause.code === "ENOSPC") || (cause instanceof StorageError && cause.reason === "full")
 
-export const corrupt = (message: string): StorageError => new StorageError({ reason: "corrupt", message })
+export const corrupt = (message: string): StorageError => definiteError({ reason: "corrupt", message })

@@ -10,7 +10,8 @@
 import type { DiskService } from "../../Disk.js"
 import { writevFully } from "../../Disk.js"
 import type { Durability } from "../../Shard.js"
-import { StorageError } from "../../StorageError.js"
+import type { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { isNoSpace } from "./StorageFailure.js"
 import type { WalFiles } from "./WalFiles.js"
 import {
@@ -336,14 +337,14 @@ export class WriteAheadLog<E extends WalEntry> {
 
   #full(group: ReadonlyArray<E>, cause: unknown): void {
     const why = cause instanceof Error ? `: ${cause.message}` : ""
-    this.#refuse(group, new StorageError({ reason: "full", message: `${this.files.needs}${why}`, cause, isDeviceFault: true }))
+    this.#refuse(group, definiteError({ reason: "full", message: `${this.files.needs}${why}`, cause, isDeviceFault: true }))
   }
 
   #fence(group: ReadonlyArray<E>, cause: unknown): void {
     if (this.error?.reason === "fenced" || this.error?.reason === "closed") return
     const why = cause instanceof Error ? ` (${cause.message})` : ""
     const message = `a write or sync of the log failed${why}; it rejects writes until the node is restarted`
-    this.#refuse(group, new StorageError({ reason: "fenced", message, cause, isDeviceFault: true }))
+    this.#refuse(group, definiteError({ reason: "fenced", message, cause, isDeviceFault: true }))
   }
 
   #refuse(group: ReadonlyArray<E>, error: StorageError): void {
@@ -414,7 +415,7 @@ export class WriteAheadLog<E extends WalEntry> {
       this.#pump()
       await idle
     }
-    this.error ??= new StorageError({ reason: "closed", message: "the storage engine was closed" })
+    this.error ??= definiteError({ reason: "closed", message: "the storage engine was closed" })
     await this.files.close()
   }
 }

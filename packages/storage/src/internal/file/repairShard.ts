@@ -7,7 +7,7 @@
 import { batchBaseOffset, batchEndOffset, batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import { compacts } from "../../Shard.js"
 import type { SoundCopy } from "../../ShardDamage.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
 
@@ -30,7 +30,7 @@ export const repairShard = (log: FileLog, shard: FileShard, copy: SoundCopy): Pr
         // A replica that was copied fills gaps with empty batches, which need not end where this replica's segments do.
         if (!isInside && batchRecordCount(batch) === 0) continue
         if (!isInside || validateBatch(batch, 0, batch.length, "stored") !== undefined)
-          throw new StorageError({
+          throw definiteError({
             reason: "malformed",
             message: `the copy's batch after offset ${next} does not fit this shard`
           })

@@ -4,11 +4,12 @@
  */
 import type { Rewrite } from "../../Rewrite.js"
 import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import type { FileLog } from "./FileLog.js"
 import { FileShard, LogEntry } from "./FileShard.js"
 import { frameKind } from "./WalFrame.js"
 
-const tryAgain = (message: string) => new StorageError({ reason: "locked", message })
+const tryAgain = (message: string) => definiteError({ reason: "locked", message })
 
 /** Writes all that was appended so far to segments. */
 export const flushLog = async (log: FileLog): Promise<void> => {
@@ -23,7 +24,7 @@ export const flushLog = async (log: FileLog): Promise<void> => {
   const ends = Array.from(log.writeBehind.dirty, (shard) => ({ shard, end: shard.committed }))
   await log.checkpoint()
   if (log.walSequence < sequence || ends.some(({ end, shard }) => !shard.removed && shard.tail.firstOffset(end) < end))
-    throw log.wal.error ?? new StorageError({ reason: "full", message: "there is no room for a checkpoint" })
+    throw log.wal.error ?? definiteError({ reason: "full", message: "there is no room for a checkpoint" })
 }
 
 /** The first segment that ends past the offset. Answers where the next begins; undefined if there is none. */

@@ -8,7 +8,8 @@ import { ForwardingShard } from "../../ForwardingShard.js"
 import { batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
-import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 const heldBytesMax = 64 * 1024 * 1024
 
@@ -110,7 +111,7 @@ export class MovableShard extends ForwardingShard {
         for (const each of appends.slice(first)) each.done(error, -1)
       }
       if (shard.endOffset() !== baseOffset) {
-        const error = new StorageError({ reason: "io", message: "what was appended before it could not be stored" })
+        const error = definiteError({ reason: "io", message: "what was appended before it could not be stored" })
         queueMicrotask(() => refuseFrom(index, error))
         return
       }
@@ -128,9 +129,9 @@ export class MovableShard extends ForwardingShard {
     const problem = validateBatch(batch, 0, batch.length, kind)
     const error =
       problem !== undefined
-        ? new StorageError({ reason: "malformed", message: `invalid record batch: ${problem}` })
+        ? definiteError({ reason: "malformed", message: `invalid record batch: ${problem}` })
         : held.bytes > heldBytesMax
-          ? new StorageError({ reason: "full", message: "the shard is being moved, and its write buffer is full" })
+          ? definiteError({ reason: "full", message: "the shard is being moved, and its write buffer is full" })
           : undefined
     if (error !== undefined) {
       queueMicrotask(() => done(error, -1))

@@ -17,7 +17,8 @@ import * as Schedule from "effect/Schedule"
 import { isMarker, markerOf } from "../../MoveMarker.js"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
-import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { copyCommitted } from "./copyShard.js"
 import { MovableShard } from "./MovableShard.js"
 
@@ -176,7 +177,7 @@ export class ShardMoves {
       }
       if (older === undefined && (isPart || (partly.length > 0 && !here.has(name)))) {
         const message = `${name} was being moved to ${engine.name}, and the rest of it is in ${options.formerEngines?.join(" or ")}, which this node does not have`
-        return yield* Effect.fail(new StorageError({ reason: "no-engine", message }))
+        return yield* Effect.fail(definiteError({ reason: "no-engine", message }))
       }
       // Copies that were begun on the way to an engine that is not wanted any more.
       for (const one of partly) {
@@ -321,7 +322,7 @@ export class ShardMoves {
   }
 }
 
-const tooSlow = () => new StorageError({ reason: "io", message: "the last records took too long" })
+const tooSlow = () => definiteError({ reason: "io", message: "the last records took too long" })
 
 /** Whether both have the same batch at an offset; true where one of them has nothing there any more. */
 const isSameAt = (one: Shard, other: Shard, offset: number): Effect.Effect<boolean, StorageError> => {

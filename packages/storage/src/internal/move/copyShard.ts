@@ -4,7 +4,8 @@
 import { denseBatches } from "../../denseBatches.js"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, Shard } from "../../Shard.js"
-import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 /** Each piece waits for its engine: an object store takes as long for little as for this. */
 const readBytesMax = 8 * 1024 * 1024
@@ -38,7 +39,7 @@ export const copyCommitted = (source: Shard, target: Shard): Effect.Effect<numbe
       yield* appendAll(target, whole)
       if (target.endOffset() <= before) {
         const message = `a copy of ${source.id.topic} does not go on at offset ${before}`
-        return yield* Effect.fail(new StorageError({ reason: "io", message }))
+        return yield* Effect.fail(definiteError({ reason: "io", message }))
       }
       for (const batch of whole) bytes += batch.length
     }

@@ -11,6 +11,7 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { BatchTail } from "../BatchTail.js"
 import type { DiskCache } from "./DiskCache.js"
 import { LeastRecent } from "./LeastRecent.js"
@@ -29,7 +30,7 @@ const batchesOf = (name: string, bytes: Buffer, { firstOffset, endOffset }: Rang
     const end = at + batchHeaderSizeBytes > bytes.length ? bytes.length + 1 : at + batchSizeBytes(bytes, at)
     const isWhole = end <= bytes.length && validateBatch(bytes, at, end, "stored") === undefined
     if (!isWhole || batchBaseOffset(bytes, at) < expected || batchEndOffset(bytes, at) > endOffset)
-      throw new StorageError({ reason: "corrupt", message: `${name} is damaged at byte ${at} of its batches` })
+      throw definiteError({ reason: "corrupt", message: `${name} is damaged at byte ${at} of its batches` })
     expected = batchEndOffset(bytes, at)
     tail.push(bytes.subarray(at, end))
     at = end
@@ -94,7 +95,7 @@ export class BlockReader {
     }
     const { bytes } = await this.calls.run(this.calls.store.get(key, { start: range.start, end: range.end }))
     if (bytes.length !== range.end - range.start)
-      throw new StorageError({ reason: "corrupt", message: `${key} ends before its batches do` })
+      throw definiteError({ reason: "corrupt", message: `${key} ends before its batches do` })
     const tail = batchesOf(name, bytes, range)
     if (use === "kept") void this.disk?.put(name, bytes)
     return this.loaded(name, tail, use)

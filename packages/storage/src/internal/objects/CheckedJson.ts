@@ -7,7 +7,7 @@
  * Each ends with a line feed. 1 is the version of the form: what a later release cannot say in this form gets another number.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 const firstLineBytesMax = 80
 
@@ -24,7 +24,7 @@ export const decodeChecked = <A>(
   name: string,
   bytes: Buffer
 ): { readonly value: A; readonly end: number } | { readonly neededBytes: number } => {
-  const corrupt = (message: string) => new StorageError({ reason: "corrupt", message: `${name}: ${message}` })
+  const corrupt = (message: string) => definiteError({ reason: "corrupt", message: `${name}: ${message}` })
   const lineEnd = bytes.subarray(0, firstLineBytesMax).indexOf(10)
   const line = /^effectmq ([a-z]+) (\d+) (\d+) ([0-9a-f]{8})$/.exec(bytes.toString("latin1", 0, Math.max(0, lineEnd)))
   if (line === null || line[1] !== kind) throw corrupt(`this is no ${kind} of EffectMQ`)
@@ -40,5 +40,5 @@ export const decodeChecked = <A>(
 export const decodeWhole = <A>(kind: string, name: string, bytes: Buffer): A => {
   const decoded = decodeChecked<A>(kind, name, bytes)
   if ("value" in decoded) return decoded.value
-  throw new StorageError({ reason: "corrupt", message: `${name}: its end is missing` })
+  throw definiteError({ reason: "corrupt", message: `${name}: its end is missing` })
 }

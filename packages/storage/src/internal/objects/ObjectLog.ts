@@ -11,7 +11,8 @@ import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { keyProblem, type ObjectVersion, type PutCondition } from "../../ObjectStore.js"
 import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
-import { StorageError, withUnknownOutcome } from "../../StorageError.js"
+import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
 import { BlockReader } from "./BlockReader.js"
 import type { DiskCache } from "./DiskCache.js"
@@ -142,7 +143,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     const { gatheredBytesMax } = this.options()
     if (sizeBytes === 0 || this.writer.waitingBytes + sizeBytes <= gatheredBytesMax) return undefined
     const why = this.trouble === undefined ? "" : `; ${this.trouble.message}`
-    return new StorageError({ reason: "full", message: `${gatheredBytesMax} bytes wait to be stored${why}` })
+    return definiteError({ reason: "full", message: `${gatheredBytesMax} bytes wait to be stored${why}` })
   }
 
   isCongested(): boolean {
@@ -166,7 +167,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       this.calls.tell(
         Effect.logWarning("the object store rejects writes; appends are waiting").pipe(Effect.annotateLogs({ error: message }))
       )
-    this.trouble = new StorageError({ reason: "io", message: `the object store rejects writes: ${message}`, cause: error })
+    this.trouble = definiteError({ reason: "io", message: `the object store rejects writes: ${message}`, cause: error })
   }
 
   committed(group: Group): void {
@@ -226,7 +227,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     const name = shardIdToString(id)
     if (this.isClosed) throw closedError()
     if (shardIdFromString(name) === undefined || keyProblem(manifestKey(id)) !== undefined)
-      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
+      throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     const known = this.shardsByName.get(name)
     if (known?.isReleased === true) {
       // Storing its manifest shows whether another node has had it.
@@ -253,7 +254,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       const found = await readManifest(this.calls, id)
       if (found?.manifest.keyGeneration !== undefined && options.cipher === undefined) {
         const message = `${shardIdToString(id)} is encrypted, and this node has no master key: see encryption.keyFile`
-        throw new StorageError({ reason: "unsupported", message })
+        throw definiteError({ reason: "unsupported", message })
       }
       const { sharing } = this.hooks
       // Between reading and replacing: a node that is given the shard after this answer makes the put fail, or comes after it.

@@ -19,7 +19,8 @@ import {
   type ShardOptions,
   type SnapshotSlot
 } from "../../Shard.js"
-import { type OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { BaseShard, removedError } from "../BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest } from "./Manifest.js"
@@ -216,7 +217,7 @@ export class ObjectShard extends BaseShard implements Shard {
 
   /** Another owner has the shard. */
   fence(): void {
-    this.fault ??= new StorageError({
+    this.fault ??= definiteError({
       reason: "fenced",
       message: `another node has taken ${this.id.topic}/${this.id.partition} over; it is written there`
     })

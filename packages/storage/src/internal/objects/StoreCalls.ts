@@ -10,8 +10,9 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import { ObjectStoreError, type ObjectStoreErrorReason, type ObjectStoreService } from "../../ObjectStore.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
-export const closedError = () => new StorageError({ reason: "closed", message: "the storage engine was closed" })
+export const closedError = () => definiteError({ reason: "closed", message: "the storage engine was closed" })
 
 const errorOf = (cause: Cause.Cause<unknown>): unknown => {
   const failure = Cause.failureOption(cause)
@@ -68,7 +69,7 @@ export const hasReason = (error: unknown, reason: ObjectStoreErrorReason): boole
 export const toStorageError = (action: string, cause: unknown): StorageError => {
   if (cause instanceof StorageError) return cause
   if (!(cause instanceof ObjectStoreError)) throw cause
-  return new StorageError({ reason: "io", message: `${action}: ${cause.message}`, cause })
+  return definiteError({ reason: "io", message: `${action}: ${cause.message}`, cause })
 }
 
 /** The same for reads, which can also fail for the offset. */

@@ -6,7 +6,7 @@
  */
 import { createRequire } from "node:module"
 import { Worker } from "node:worker_threads"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 
 const rocksPackage = "@nxtedition/rocksdb"
 const rocksVersion = "12.2.12"
@@ -144,7 +144,7 @@ const load = (): { readonly module: RocksModule; readonly path: string } => {
     const path = require.resolve(rocksPackage)
     return { path, module: require(path) as RocksModule }
   } catch (cause) {
-    throw new StorageError({ reason: "no-engine", message: `engine rocksdb ${install}`, cause })
+    throw definiteError({ reason: "no-engine", message: `engine rocksdb ${install}`, cause })
   }
 }
 
@@ -171,7 +171,7 @@ export const openRocks = async (
     const cause = (error as { readonly cause?: unknown }).cause ?? error
     const text = String((cause as Error).message ?? cause)
     const reason = /lock/i.test(text) ? "locked" : isDamageText(text) ? "corrupt" : "io"
-    throw new StorageError({ reason, message: `opening the RocksDB database ${options.directory}: ${text}`, cause })
+    throw definiteError({ reason, message: `opening the RocksDB database ${options.directory}: ${text}`, cause })
   }
   const worker = new Worker(`(${writerThread.toString()})(require)`, {
     eval: true,

@@ -11,7 +11,8 @@ import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { type BackupFile, fileOfBytes, type PreparedBackup } from "../../EngineBackup.js"
 import * as NodeDisk from "../../NodeDisk.js"
-import { StorageError } from "../../StorageError.js"
+import type { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import type { Rocks, RocksIterator, RocksWriter } from "./RocksDatabase.js"
 import type { RocksLog } from "./RocksLog.js"
 import { RocksWrites } from "./RocksWrites.js"
@@ -36,7 +37,7 @@ const nextFile = async (iterator: RocksIterator, number: number): Promise<Option
 }
 
 const unreadable = (cause: unknown) =>
-  new StorageError({ reason: "io", message: `copying the RocksDB database: ${(cause as Error).message}`, cause })
+  definiteError({ reason: "io", message: `copying the RocksDB database: ${(cause as Error).message}`, cause })
 
 export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, StorageError>, StorageError, Scope.Scope> =>
   Effect.acquireRelease(Effect.try({ try: () => database.iterator(allKeys), catch: unreadable }), (iterator) =>

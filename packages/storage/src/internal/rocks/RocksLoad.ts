@@ -3,7 +3,7 @@
  */
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "../../Shard.js"
-import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import type { EngineWitness } from "../EngineWitness.js"
 import { decodeRun, decodeShard, decodeSyncCount, runKeys, shardKeys, shardNumberOf, syncKeys } from "./RocksKeys.js"
 import type { RocksLog } from "./RocksLog.js"
@@ -25,7 +25,7 @@ export const checkWitness = async (log: RocksLog, witness: EngineWitness, direct
   await witness.preserve()
   const advice = `Restore its files, or delete ${witness.path} to start without those writes`
   const message = `${directory} lacks ${witnessed - log.syncCount} acknowledged writes. ${advice}`
-  throw new StorageError({ reason: "corrupt", message })
+  throw definiteError({ reason: "corrupt", message })
 }
 
 export const loadShards = async (log: RocksLog): Promise<void> => {
@@ -33,7 +33,7 @@ export const loadShards = async (log: RocksLog): Promise<void> => {
   await scan(log.database, shardKeys, (key, value) => {
     const { cleanEnd, name, startOffset } = decodeShard(value)
     const id = shardIdFromString(name)
-    if (id === undefined) throw new StorageError({ reason: "corrupt", message: `the database names a shard ${name}` })
+    if (id === undefined) throw definiteError({ reason: "corrupt", message: `the database names a shard ${name}` })
     const shard = new RocksShard(log, id, shardNumberOf(key), optionsUntilOpened)
     shard.start = startOffset
     shard.cleanEnd = cleanEnd

@@ -12,7 +12,8 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import { retains, type ReadOptions, type ReadResult, type ShardOptions } from "../../Shard.js"
-import { StorageError, withUnknownOutcome } from "../../StorageError.js"
+import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import { removedError } from "../BaseShard.js"
 import type { EngineWitness } from "../EngineWitness.js"
@@ -105,7 +106,7 @@ export class RocksLog implements RocksHost {
       return known
     }
     if (shardIdFromString(name) === undefined)
-      throw new StorageError({ reason: "malformed", message: `invalid shard name: ${name}` })
+      throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (this.error !== undefined) throw this.error
     const shard = new RocksShard(this, id, this.nextShardNumber++, options)
     this.shardsByName.set(name, shard)
@@ -134,7 +135,7 @@ export class RocksLog implements RocksHost {
     if (this.error !== undefined) return this.error
     const bytesMax = this.options.gatheredBytesMax
     if (this.gatheredBytes < bytesMax) return undefined
-    return new StorageError({ reason: "full", message: `${bytesMax} bytes wait to be written already` })
+    return definiteError({ reason: "full", message: `${bytesMax} bytes wait to be written already` })
   }
 
   isCongested(): boolean {
@@ -414,7 +415,7 @@ export class RocksLog implements RocksHost {
   /** A database that could not write may have done so in part: only a new start tells. */
   #fence(cause: Error, group: Group): void {
     const message = `RocksDB rejects writes; fix the cause and restart the node: ${cause.message}`
-    this.#end(new StorageError({ reason: "fenced", message, cause, isDeviceFault: true }), group)
+    this.#end(definiteError({ reason: "fenced", message, cause, isDeviceFault: true }), group)
   }
 
   #end(error: StorageError, group: Group): void {
@@ -434,7 +435,7 @@ export class RocksLog implements RocksHost {
   async close({ isRefused = false } = {}): Promise<void> {
     clearTimeout(this.#syncTimer)
     if (this.error === undefined && !isRefused) await this.settled().catch(() => undefined)
-    this.#end(new StorageError({ reason: "closed", message: "the storage engine was closed" }), { entries: [], told: [] })
+    this.#end(definiteError({ reason: "closed", message: "the storage engine was closed" }), { entries: [], told: [] })
     await this.#writing
     await this.writer.close()
     await this.database.close()

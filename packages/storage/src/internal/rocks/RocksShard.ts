@@ -12,6 +12,7 @@ import type { Reserve } from "../../DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
 import { isDamageText } from "./RocksDatabase.js"
@@ -47,7 +48,7 @@ export interface RocksHost {
 const toReadError = (cause: unknown): StorageError | OffsetOutOfRange => {
   if (cause instanceof OffsetOutOfRange || cause instanceof StorageError) return cause
   const { message } = cause as Error
-  return new StorageError({
+  return definiteError({
     reason: isDamageText(message) ? "corrupt" : "io",
     message: `reading from RocksDB: ${message}`,
     cause

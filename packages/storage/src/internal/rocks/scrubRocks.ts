@@ -5,7 +5,8 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import { StorageError } from "../../StorageError.js"
+import type { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { isDamageText, type Rocks } from "./RocksDatabase.js"
 
 const stepBytes = 512 * 1024
@@ -25,7 +26,7 @@ const step = async (database: Rocks, from: Buffer): Promise<Option.Option<readon
 export const scrubRocks = (database: Rocks, directory: string): Stream.Stream<number, StorageError> => {
   const failure = (cause: unknown) => {
     const { message } = cause as Error
-    return new StorageError({
+    return definiteError({
       reason: isDamageText(message) ? "corrupt" : "io",
       message: `reading the RocksDB database ${directory}: ${message}`,
       cause

@@ -9,7 +9,8 @@
 import * as Effect from "effect/Effect"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
-import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
+import { OffsetOutOfRange, type StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { type Run, runBytes } from "../objects/Run.js"
 import type { ShardReader } from "../objects/ShardReader.js"
 import { toReadError, toStorageError } from "../objects/StoreCalls.js"
@@ -142,7 +143,7 @@ export class TieredShard implements Shard {
 
   private async readTier(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
     for (let offset = fromOffset; ; ) {
-      if (this.removed) throw new StorageError({ reason: "closed", message: "the shard was removed" })
+      if (this.removed) throw definiteError({ reason: "closed", message: "the shard was removed" })
       if (offset < this.startOffset() || !Number.isInteger(offset)) {
         const [startOffset, committedOffset] = [this.startOffset(), this.committedOffset()]
         throw new OffsetOutOfRange({ offset: fromOffset, startOffset, committedOffset })

@@ -5,6 +5,7 @@ import { type ShardId, shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { Rewrite } from "../../Rewrite.js"
 import { StorageError } from "../../StorageError.js"
+import { definiteError } from "../../WriteOutcome.js"
 import { type BlockReader, batchesOfRun, hasBatch } from "../objects/BlockReader.js"
 import { type Run, runBytes } from "../objects/Run.js"
 import { SegmentBuilder } from "../objects/Segment.js"
@@ -55,6 +56,6 @@ export const rewriteTier = ({ blocks, holders, one, upkeep }: Tier, rewrite: Rew
     Effect.mapError((cause) =>
       cause instanceof StorageError
         ? cause
-        : new StorageError({ reason: "io", message: `rewriting the tier: ${cause.message}`, cause })
+        : definiteError({ reason: "io", message: `rewriting the tier: ${cause.message}`, cause })
     )
   )
