@@ -94,7 +94,7 @@ it("a read barrier passes only when a majority has answered a ping that was sent
     if (is === "ping") pings.push(number)
   }
   const connect: OwnerOptions["connect"] = async (nodeId, acceptor) => {
-    if (nodeId !== 2) return new Promise(() => {})
+    if (nodeId !== 2) await new Promise(() => {})
     handler = acceptor({ peerNodeId: 2, peerAddress: "", send, saturated: false, close: () => {} })
   }
   return withoutQuorum(async (owner, replica) => {

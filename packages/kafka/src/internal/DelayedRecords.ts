@@ -180,7 +180,7 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
           heldBatches.delete(heldBatches.keys().next().value as string)
         return undefined
       }).pipe(
-        Effect.catchAll((error) => {
+        Effect.catchAll((error): Effect.Effect<BatchProblem> => {
           if ("isOutcomeUnknown" in error && error.isOutcomeUnknown === true) return Effect.succeed(perhapsStored)
           const isOverLimit = error._tag === "ConsumerRefused" && error.reason === "full"
           return Effect.succeed(isOverLimit ? (error.isTooLarge === true ? tooLarge : full) : notStored)
