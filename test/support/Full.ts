@@ -15,6 +15,10 @@ export const isExtendedRun = process.env.TEST_EXTENDED === "1"
 
 /** Files and folders that `npm test` leaves to `npm run test:extended`, so that it ends within five minutes on two cores. */
 export const extended = [
+  "packages/metadata/test/cluster.test.ts",
+  "packages/network/test/Connection.test.ts",
+  "packages/raft/test/RaftNodeFaults.test.ts",
+  "packages/registry/test/bounds.test.ts",
   "packages/storage/test/Encryption.test.ts",
   "packages/storage/test/ObjectEngine.test.ts",
   "packages/storage/test/StagedBatches.test.ts",
@@ -22,6 +26,7 @@ export const extended = [
   "services/cli/test/Backup.test.ts",
   "services/cli/test/Broker.test.ts",
   "services/cli/test/Tenant.test.ts",
+  "services/operator/test/reconcileCluster.test.ts",
   "test/chaos/",
   "test/clients/bridge.test.ts",
   "test/clients/commandLine.test.ts",
@@ -34,10 +39,14 @@ export const extended = [
   "test/clients/rocketmq/remoting.test.ts",
   "test/clients/rules.test.ts",
   "test/clients/typed/network.test.ts",
+  "test/clients/typed/queues.test.ts",
+  "test/clients/typed/restart.test.ts",
+  "test/clients/typed/topics.test.ts",
   "test/conformance/admission/",
   "test/conformance/amqp/budgets.test.ts",
   "test/conformance/amqp/clients.test.ts",
   "test/conformance/amqp/cluster.test.ts",
+  "test/conformance/amqp/definitions.test.ts",
   "test/conformance/amqp/fuzz.test.ts",
   "test/conformance/amqp/management.test.ts",
   "test/conformance/amqp/rabbitOperators.test.ts",
