@@ -25,6 +25,7 @@ export const nodeKeys = {
     fallback: 1440,
     min: 0,
     max: 525600,
+    unit: "minutes",
     doc: "For how long a single node distrusts a jump of its clock. Expiry and retention use the earlier time meanwhile. 0 accepts a jump at once."
   }),
   "data.dir": text({ fallback: "./data", doc: "Data directory. Only one process at a time can use it." }),
