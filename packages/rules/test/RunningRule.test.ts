@@ -7,13 +7,20 @@ import type { LogRecord } from "../src/internal/Connector.js"
 import type { Job } from "../src/internal/Job.js"
 import { RunningRule } from "../src/internal/RunningRule.js"
 
-/** The source ids of the two outputs for one record. */
-const sourceIdsOf = async (run: string, logId: string, offset: number, timestampMs: number) => {
+/** The source ids of the outputs for one record. The rule has an action for each of `topics`. */
+const sourceIdsOf = async (
+  run: string,
+  logId: string,
+  offset: number,
+  timestampMs: number,
+  topics = ["out", "out"],
+  fields = "*"
+) => {
   const sourceIds: Array<string | undefined> = []
   const publish = async (_: unknown, { sourceId }: Content) => void sourceIds.push(sourceId)
   const job = { settings: { run }, tally: new Tally(), environment: {}, chainOf: () => [], publish } as unknown as Job
-  const action = { to: "topic", topic: "out" } as const
-  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT * FROM "$topics/in"', actions: [action, action], run }))
+  const actions = topics.map((topic) => ({ to: "topic", topic }) as const)
+  const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
   const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
   const batch = { name: "in", logId, partition: 0, from: offset, records: [record] }
   await Effect.runPromise(rule.connector([], () => false).sink?.send(batch) ?? Effect.void)
@@ -30,4 +37,11 @@ it("the outputs for a record that is read again have the same source ids, and al
     sourceIdsOf("a", "1", 0, 6)
   ]
   expect(new Set([...first, ...(await Promise.all(others)).flat()]).size).toBe(10)
+})
+
+it("an edit keeps the source ids of unchanged actions, and gives no other output their ids", async () => {
+  const before = await sourceIdsOf("a", "1", 0, 5, ["missing", "out"])
+  const after = await sourceIdsOf("a", "1", 0, 5, ["out", "new"])
+  const otherQuery = await sourceIdsOf("a", "1", 0, 5, ["missing", "out"], "topic")
+  expect([...after, ...otherQuery].map((sourceId) => before.indexOf(sourceId))).toEqual([1, -1, -1, -1])
 })

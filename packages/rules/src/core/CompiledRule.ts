@@ -3,7 +3,9 @@
  *
  * Each output names the rules that led to it. A rule stops at a message that it has led to itself, and a chain has at most eight.
  */
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
+import { stableJson } from "@effectmq/schemas/metadata/StableJson"
 import { Action, type Outgoing, sizeOf } from "./Action.js"
 import { type Chain, isOutputMark, markOf, signChain } from "./Chain.js"
 import type { Frame } from "./Frame.js"
@@ -20,12 +22,25 @@ export class CompiledRule {
   /** Stands for the rule in chains. */
   readonly mark: string
   private readonly actions: ReadonlyArray<Action>
+  /** For each action, a hash of its definition and of the query. */
+  private readonly actionKeys: ReadonlyArray<string>
 
   /** @throws RuleError */
   constructor(private readonly rule: Pick<Rule, "sql" | "actions" | "user" | "run">) {
     this.query = new Query(rule.sql)
     this.mark = markOf(rule.run)
     this.actions = rule.actions.map((action) => new Action(action, rule.user !== undefined))
+    const texts = rule.actions.map((action) => stableJson(action))
+    this.actionKeys = texts.map((text, at) => sourceIdOf(rule.sql, text, texts.slice(0, at).filter((one) => one === text).length))
+  }
+
+  /**
+   * Identifies the element of `render` at this index among those of its message. The index alone does not, because an edited rule keeps its
+   * run and may read a record again.
+   */
+  outputKeyOf(index: number): string {
+    const { actionKeys } = this
+    return `${actionKeys[index % actionKeys.length]}${Math.floor(index / actionKeys.length)}`
   }
 
   /** `before`: the verified chain that the message came with. @throws RuleError */

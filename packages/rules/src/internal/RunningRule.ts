@@ -211,8 +211,8 @@ export class RunningRule {
     const { job } = this
     const { destination, isFixed, isForConnector } = outgoing
     const { recordId } = origin
-    const content =
-      recordId === undefined ? outgoing.content : { ...outgoing.content, sourceId: sourceIdOf("rule", recordId, index) }
+    const sourceId = recordId && sourceIdOf("rule", recordId, this.compiled.outputKeyOf(index))
+    const content = sourceId === undefined ? outgoing.content : { ...outgoing.content, sourceId }
     const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
     const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
     for (let [failures, waitedMs] = [0, 0]; ; failures++) {
