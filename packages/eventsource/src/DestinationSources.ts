@@ -157,12 +157,20 @@ export class DestinationSources {
     this.store.flush()
   }
 
-  /** Decides the appends whose outcome is unknown. To be run when the shard has been opened, before the next message is claimed. */
+  /**
+   * Decides the appends whose outcome is unknown, and forgets the batches that the shard has lost. To be run when the shard has been opened,
+   * before the next message is claimed.
+   */
   recover(shard: Shard): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
-      // Two batches can have the same bytes, so each search begins after the batch before.
+      // A shard in another engine, or with a weaker durability, can lose its end although the ids are durable.
+      const committedOffset = shard.committedOffset()
+      for (const [number, { offset, state }] of this.batchesByNumber) {
+        if (state === "stored" && offset > committedOffset) this.remove(number)
+      }
+      // Two batches can have the same bytes, so each search begins after the batch before. A compacted table is replayed in another order.
       let endOffset = 0
-      for (const [number, batch] of this.hasDoubts ? [...this.batchesByNumber] : []) {
+      for (const [number, batch] of this.hasDoubts ? [...this.batchesByNumber].sort(([left], [right]) => left - right) : []) {
         if (batch.state === "doubtful") {
           const found = yield* findBatch(shard, Math.max(batch.offset, endOffset), batch.crc)
           const isStillDoubtful = batch.state === "doubtful" && this.batchesByNumber.has(number)

@@ -100,6 +100,35 @@ it("another record at the offset of a lost batch does not pass for it", async ()
   expect(after.values()).toBe("Xa")
 })
 
+it("a retry is stored if the destination has lost the first copy but not its id", async () => {
+  const before = await open(undefined, undefined, "rocksdb")
+  before.append("a")
+  await before.settle()
+  const survivor = before.data.afterCrash(0)
+  before.append("b")
+  await before.settle()
+  const after = await open(before.ids.afterCrash(0), survivor, "rocksdb")
+  after.append("ab")
+  await after.settle()
+  expect(after.values()).toBe("ab")
+})
+
+it("a lost batch does not pass for an earlier one with the same bytes after the ids were compacted", async () => {
+  const before = await open(undefined, undefined, "s3")
+  before.append("a", true)
+  before.append("b", true)
+  before.ids.commit()
+  before.data.commit(1)
+  before.time.endTick()
+  before.ids.commit()
+  // The mark that the first batch is stored has replaced the first record.
+  await Effect.runPromise(before.ids.trim(1))
+  const after = await open(before.ids.afterCrash(0), before.data.afterCrash(0), "s3")
+  after.append("ab")
+  await after.settle()
+  expect(after.values()).toBe("xb")
+})
+
 it("the next owner decides an unknown outcome", async () => {
   const before = await open()
   before.append("a")
