@@ -126,6 +126,33 @@ it.each(["commit", "fail"] as const)("retention waits for the snapshot, until th
   expect(keptFrom()).toBe(none)
 })
 
+it("retention goes on after a full disk has refused a producer's batch, and others have taken its offset", async () => {
+  let keptFrom = () => 0
+  await restart({ holdRetention: (given) => (keptFrom = given) })
+  table.retention = { retentionBytes: 100 }
+  table.append(idempotent(1, 0), () => {})
+  snapshots.commit()
+  shard.fail()
+  time.endTick()
+  shard.append(batchOf(["v"]), () => {})
+  shard.commit()
+  snapshots.commit()
+  store.maintain()
+  snapshots.commit()
+  expect(keptFrom()).toBe(none)
+})
+
+it("retention does not wait for a table that a move has replaced", async () => {
+  let keptFrom = () => 0
+  await restart({ holdRetention: (given) => (keptFrom = given) })
+  await append(idempotent(1, 0))
+  const adopted = Effect.runFork(store.adopt("t", 0, store.snapshotOf("t", 0)))
+  await expect.poll(() => snapshots.waiting).toBe(2)
+  snapshots.commit()
+  await run(adopted.await)
+  expect(keptFrom()).toBe(none)
+})
+
 it("a batch with a long retention gets its snapshot a quarter of an hour before its end", async () => {
   const batch = idempotent(1, 0)
   table.retention = { retentionMs: time.nowMs() - batchMaxTimestampMs(batch) + 3_600_000 }

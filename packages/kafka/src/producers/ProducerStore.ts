@@ -192,7 +192,8 @@ export class ProducerStore implements ProducerTableHost {
       const { table } = kept
       table.sequences.expire(nowMs)
       table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
-      if ((table.isKept || Number.isFinite(table.unsavedTimestampMs)) && isSnapshotDue(kept)) due.push(table)
+      const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
+      if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept))) due.push(table)
     }
     this.save(due)
   }
@@ -234,6 +235,8 @@ export class ProducerStore implements ProducerTableHost {
   adopt(topic: string, partition: number, snapshot: Uint8Array | undefined): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {
       const key = keyOf(topic, partition)
+      // A shard in a shared store can outlive its table, which gets no further snapshot.
+      this.keptByKey.get(key)?.table.cover(Number.POSITIVE_INFINITY)
       this.keptByKey.delete(key)
       if (snapshot === undefined) this.snapshotsByKey.delete(key)
       else this.snapshotsByKey.set(key, Buffer.from(snapshot))
@@ -323,6 +326,7 @@ export class ProducerStore implements ProducerTableHost {
       this.shard.append(this.builder.finish(), (error) => {
         for (const [table, offset] of batch) {
           if (error !== undefined) table.isKept = false
+          table.savingCount--
           table.cover(offset)
         }
         finish()
@@ -340,6 +344,7 @@ export class ProducerStore implements ProducerTableHost {
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
       if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
+      table.savingCount++
       written.push([table, snapshot.offset])
       if (this.builder.sizeBytes >= batchBytesMax) append()
     }

@@ -45,6 +45,8 @@ export class ProducerTable {
   bytesSinceSnapshot = 0
   /** The lowest timestamp of the committed batches of producers that no snapshot covers. Infinity if there are none. */
   unsavedTimestampMs = Number.POSITIVE_INFINITY
+  /** How many snapshots are being stored. */
+  savingCount = 0
   /** That of the topic, as it is now. */
   retention: Pick<Topic, "retentionBytes" | "retentionMs"> = {}
   /** The offsets between which there may be batches of producers that no stored snapshot covers. Retention waits for them. */
@@ -86,6 +88,11 @@ export class ProducerTable {
     if (this.uncovered === undefined) return
     if (offset >= Math.min(this.uncovered.to, this.shard.endOffset())) this.uncovered = undefined
     else this.uncovered.from = Math.max(this.uncovered.from, offset)
+  }
+
+  /** Whether retention waits although no snapshot is under way or asked for. Others can have taken the offsets of a refused batch. */
+  get holdsRetentionIdly(): boolean {
+    return this.uncovered !== undefined && this.savingCount === 0 && this.unsavedTimestampMs === Number.POSITIVE_INFINITY
   }
 
   /** Up to where the table has taken in what is durable. */
