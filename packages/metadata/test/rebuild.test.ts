@@ -1,6 +1,7 @@
 /** A member that has lost its Raft store gets a new one from the leader, and takes no part in Raft before that. */
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
+import { implicitGroup } from "../src/core/Groups.js"
 import { Waits } from "../src/Waits.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, type RunningNode, until } from "./support/MemoryCluster.js"
@@ -76,4 +77,23 @@ it("is refused with an empty data directory if it had the only replica of a grou
   three.contents.set(3, contents)
   await Effect.runPromise((await three.start(3)).usable)
   expect(three.node(1).metadata.image().nodesById.get("3")?.storeId).toBe(contents.storeId)
+}, 30_000)
+
+it("waits with an empty data directory while its old one may have the only complete replica of a group", async () => {
+  const { three, waits } = await startCluster(false)
+  const report = (revision: number, inSync: ReadonlyArray<number>) => {
+    const groups = [{ ...implicitGroup(3), revision, replicas: [1, 2, 3], inSync, copies: 3 }]
+    return Effect.runPromise(
+      Effect.eventually(three.node(1).controller.submit(command("ChangeGroups", { groups, locations: [] })))
+    )
+  }
+  await report(1, [1, 3])
+  const { storeId } = three.contentsOf(3)
+  await loseStore(three, 3)
+  const starting = three.start(3)
+  await until(() => waits.now()?.includes("shard group 3 has too few other replicas") === true)
+  expect(three.node(1).metadata.image().nodesById.get("3")?.storeId).toBe(storeId)
+
+  await report(2, [1, 2])
+  await Effect.runPromise((await starting).usable)
 }, 30_000)

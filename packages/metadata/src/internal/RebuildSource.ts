@@ -6,6 +6,7 @@
  *   without it has that entry and all entries before it.
  * - Only the process that listens at the member's address can take its place, and only while the old store sends no heartbeats.
  * - A node that has the only replica of a shard group is not replaced by an empty data directory, because its disk may only be unmounted.
+ *   For the same reason, an empty data directory waits until the other replicas of each group are known to have all acknowledged writes.
  */
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import { type MetadataError, MetadataUnavailable, NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
@@ -18,7 +19,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterPeersService } from "../ClusterPeers.js"
 import { stamp } from "../Controller.js"
-import { soleReplicasOf, withProcesses } from "../core/Groups.js"
+import { groupsOf, isAlive, quorumOf, soleReplicasOf, withProcesses } from "../core/Groups.js"
 import type { Image } from "../core/Image.js"
 import type { MetadataMachine } from "../MetadataMachine.js"
 import { leadershipOf } from "./leadershipOf.js"
@@ -41,6 +42,16 @@ export const rebuildSourceFor = (raft: RaftNodeService, { nodesById }: Image, no
   const { leaderId, membership } = raft.status()
   const isKnown = [...nodesById.values()].every((node) => node.nodeId === nodeId || isAtLeast(node.version, rebuildsSince))
   return isKnown ? membership.members.find((member) => member.nodeId === leaderId) : undefined
+}
+
+/** The groups that may have acknowledged writes which no running replica outside the node's data directory has. */
+const groupsThatMayNeed = (image: Image, nodeId: number): ReadonlyArray<number> => {
+  const lost = withProcesses(image, nodeId)
+  return groupsOf(image).flatMap(({ groupId, inSync, isNew, replicas }) => {
+    if (isNew || !replicas.some((id) => lost.includes(id))) return []
+    const others = inSync.filter((id) => !lost.includes(id) && isAlive(image, id))
+    return others.length > replicas.length - quorumOf(replicas) ? [] : [groupId]
+  })
 }
 
 /** Commits the change to the new store, and returns the term in which it was committed. */
@@ -70,6 +81,11 @@ const replaceStore = (
     )
     if (found.storeId !== storeId) return yield* refused(`it is running at ${member.address}, so give this node another id`)
     if (fencedAtMs === undefined) return yield* notYet(`the leader has not fenced node ${nodeId} yet`)
+    const needing = keepsShards ? [] : groupsThatMayNeed(image, nodeId)
+    if (needing.length > 0) {
+      const advice = `start the nodes that are down, start this one with its own data directory, or use effectmq cluster remove ${nodeId}`
+      return yield* notYet(`shard group ${needing.join(", ")} has too few other replicas that are running and in sync: ${advice}`)
+    }
     yield* leadership.submit({ _tag: "RegisterNode", ...(yield* stamp), ...node, storeId, replacesStoreId })
     return leadership.term
   })
