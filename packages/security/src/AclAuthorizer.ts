@@ -26,6 +26,7 @@ import {
   judgeSubscribe,
   mayDenyNames,
   publishedTopic,
+  publishesAll,
   rulesOfAnybody,
   type SubjectRule
 } from "./core/AclRules.js"
@@ -181,6 +182,11 @@ class AclPermissions implements Permissions {
   allowsByDefault(): boolean {
     this.follow()
     return this.allowedByDefault
+  }
+
+  publishesAll(filter: string): boolean {
+    this.follow()
+    return this.superuser || publishesAll(this.rules, filter, this.defaultFor(filter))
   }
 
   limitsKeys(): boolean {

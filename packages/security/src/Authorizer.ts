@@ -74,6 +74,8 @@ export interface Permissions {
   writesSomeTopic?(): boolean
   /** Whether the client may do what no rule decides. Absent: true. */
   allowsByDefault?(): boolean
+  /** Whether the client may publish to every topic that the filter matches. Absent: false. */
+  publishesAll?(filter: string): boolean
 }
 
 export const deniesTopic = (permissions: Permissions, action: "publish" | "subscribe", topic: string): boolean =>

@@ -58,6 +58,10 @@ export class RecordingPermissions implements Permissions {
     return this.inner.allowsByDefault?.() ?? true
   }
 
+  publishesAll(filter: string): boolean {
+    return this.inner.publishesAll?.(filter) ?? false
+  }
+
   limitsKeys(): boolean {
     return this.inner.limitsKeys?.() ?? this.inner.key !== undefined
   }

@@ -9,7 +9,7 @@ import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
 import { Authorizer, type AuthorizerService, type Subject } from "../src/Authorizer.js"
-import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, substitute } from "../src/core/AclRules.js"
+import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, publishesAll, substitute } from "../src/core/AclRules.js"
 import { intersects, matches } from "../src/core/FilterRelation.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 
@@ -38,6 +38,17 @@ const world = (defaultEffect: "allow" | "deny" = "deny") => {
 }
 
 describe("AclAuthorizer", () => {
+  it.each<[string, ReadonlyArray<AclRule>, boolean]>([
+    ["a denial of a part", [rule("deny", "publish", "meters/+/total")], false],
+    ["a denial of other topics", [rule("deny", "publish", "lamps/#")], true],
+    ["a denial of retained messages", [rule("deny", "publish", "#", { retain: true })], true],
+    ["a grant of a part before a denial", [rule("allow", "all", "meters/a/#"), rule("deny", "all", "#")], false],
+    ["a grant of all before a denial", [rule("allow", "all", "meters/#"), rule("deny", "all", "#")], true]
+  ])("publishing to all of meters/#, with %s", (_, given, allowed) => {
+    const rules = new AclRules(given).of({ user: undefined, clientId: "c", address: "" })
+    expect(publishesAll(rules, "meters/#", true)).toBe(allowed)
+  })
+
   it.each<[string, ReadonlyArray<AclRule>, boolean]>([
     ["a rule for everything", [rule("allow", "all", "#"), rule("deny", "all", "pay")], true],
     ["a rule for everything behind a denial", [rule("deny", "all", "pay"), rule("allow", "all", "#")], false],

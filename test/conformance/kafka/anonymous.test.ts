@@ -16,8 +16,8 @@ it("anonymous clients manage the topics that the ACL leaves open, until there is
   onTestFinished(() => admin.disconnect())
   const api = async (method: string, path: string, body?: object) =>
     (await fetch(`${broker.adminUrl}/api/v1/${path}`, { method, body: body === undefined ? null : JSON.stringify(body) })).status
-  const mayManage = async (topic: string) => {
-    await api("PUT", `topics/${topic}`)
+  const mayManage = async (topic: string, mqttFilter?: string) => {
+    await api("PUT", `topics/${topic}`, mqttFilter === undefined ? undefined : { mqttFilter })
     const grown = await succeeds(admin.createPartitions({ topicPartitions: [{ topic, count: 2 }] }))
     await succeeds(admin.deleteTopics({ topics: [topic] }))
     expect(await api("GET", `topics/${topic}`), topic).toBe(grown ? 404 : 200)
@@ -30,6 +30,8 @@ it("anonymous clients manage the topics that the ACL leaves open, until there is
   await addRule("deny", "publish", "read-only")
   await addRule("deny", "subscribe", "write-only")
   expect([await mayManage("read-only"), await mayManage("write-only"), await mayManage("other")]).toEqual([false, false, true])
+  await addRule("deny", "publish", "meters/+/total")
+  expect([await mayManage("meters", "meters/#"), await mayManage("lamps", "lamps/#")]).toEqual([false, true])
 
   const everybody = { principal: "User:*", host: "*", resourcePatternType: ResourcePatternTypes.LITERAL }
   const grant = { operation: AclOperationTypes.ALL, permissionType: AclPermissionTypes.ALLOW }

@@ -34,5 +34,10 @@ export const mayManageWithoutLogins = (given: Permissions, name: string, topic: 
   if (isReservedTopic(name)) return false
   const permissions = given.quietly ?? given
   if (permissions.allowsByDefault?.() === false || !permissions.publish(name, false) || !permissions.subscribe(name)) return false
-  return topic === undefined || (mayReadTopic(permissions, topic) && mayWriteTopic(permissions, topic))
+  if (topic === undefined) return true
+  // Writes to a bound topic are judged record by record, so `mayWriteTopic` does not see a denial of its MQTT topics.
+  if (topic.mqttFilter !== undefined && given.publishesAll?.(topic.mqttFilter) !== true) return false
+  const queue = streamOfTopic(topic)
+  if (queue !== undefined && permissions.name?.("configure", queue) === false) return false
+  return mayReadTopic(permissions, topic) && mayWriteTopic(permissions, topic)
 }

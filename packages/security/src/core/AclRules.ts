@@ -206,16 +206,31 @@ export const judgePublish = (
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "publish", topic), rule: undefined }
 }
 
+/** May the subject of these rules publish to every topic that the filter matches? As for a subscription, allow rules do not add up. */
+export const publishesAll = (rules: ReadonlyArray<SubjectRule>, filter: string, allowedByDefault: boolean): boolean => {
+  const filterLevels = levelsOf(filter)
+  for (const { levels, rule } of rules) {
+    if (isForNames(rule) || rule.action === "subscribe" || rule.retain === true) continue
+    if (appliesToFilter({ levels, rule }, filter, filterLevels)) return rule.effect === "allow"
+  }
+  return allowedByDefault
+}
+
+/** An allow rule must cover the whole filter, and a deny rule applies as soon as both can match one topic. */
+const appliesToFilter = ({ levels, rule }: SubjectRule, filter: string, filterLevels: Levels): boolean => {
+  const isAllow = rule.effect === "allow"
+  return rule.prefix === true
+    ? (isAllow ? prefixCovers : prefixIntersects)(rule.filter, filter)
+    : (isAllow ? coversLevels : intersectsLevels)(levels, filterLevels)
+}
+
 /** May the subject of these rules subscribe with the filter? A rule with `retain` is for publishes only. */
 export const judgeSubscribe = (rules: ReadonlyArray<SubjectRule>, filter: string, allowedByDefault: boolean): Verdict => {
   const filterLevels = levelsOf(filter)
   for (const { levels, rule } of rules) {
     if (isForNames(rule) || rule.action === "publish" || rule.retain !== undefined) continue
     const allowed = rule.effect === "allow"
-    const applies =
-      rule.prefix === true
-        ? (allowed ? prefixCovers : prefixIntersects)(rule.filter, filter)
-        : (allowed ? coversLevels : intersectsLevels)(levels, filterLevels)
+    const applies = appliesToFilter({ levels, rule }, filter, filterLevels)
     if (applies && !isTooWide(rules, rule, "subscribe", filter)) return { allowed, rule }
   }
   return { allowed: allowedByDefault && !mayHoldDenied(rules, "subscribe", filter), rule: undefined }
