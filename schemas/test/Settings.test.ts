@@ -80,6 +80,13 @@ describe("precedence", () => {
     for (const input of inputs) expect(problemsOf(input).problems, JSON.stringify(input)).toMatchObject([{ key }])
   })
 
+  it("accepts a security key without a value in the file if a stronger source gives the value", () => {
+    const file = { path: "c", content: { admin: { token: null }, auth: { defaultAcl: null } } }
+    const environment = { [environmentNameOf("admin.token")]: "from-the-environment" }
+    const { settings } = settingsOf({ file, environment, flags: ["auth.defaultAcl=deny"] })
+    expect([settings["admin.token"], settings["auth.defaultAcl"]]).toEqual(["from-the-environment", "deny"])
+  })
+
   it("takes lists and objects as JSON, lists of texts also with commas", () => {
     const rule = { action: "publish", source: "x/#", regex: "^x/(.+)$", dest: "y/$1" }
     const { settings } = settingsOf({

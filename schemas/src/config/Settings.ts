@@ -169,9 +169,12 @@ export const resolve = (input: SettingsInput): Either.Either<Resolved, ConfigErr
   for (const name of keyNames) {
     settings[name] = keys[name].fallback
     sources[name] = { kind: "default", name: "" }
-    for (const layer of layers) {
+    for (const [at, layer] of layers.entries()) {
       const given = layer.get(name)
       if (given === undefined) continue
+      // A file may name a secret without a value and leave that to the environment or a flag. The default does not apply then.
+      const isPlaceholder = given.value === null && given.source.kind === "file"
+      if (isPlaceholder && layers.slice(at + 1).some((stronger) => stronger.has(name))) continue
       const judged = resolveOne(name, given.value, given.source)
       if (Either.isLeft(judged)) problems.push(judged.left)
       else {
