@@ -54,6 +54,8 @@ export interface AdminCall {
   readonly mustBeNew?: boolean
   /** Refused unless the object has this `ETag`. With `*`, refused unless it exists. */
   readonly ifMatch?: string | undefined
+  /** The header `Prefer`, which a broker of an earlier release ignores. */
+  readonly prefer?: string | undefined
   /** How long the answer may take; default 30 s. */
   readonly answerMsMax?: number
 }
@@ -80,7 +82,7 @@ const refusal = (status: number, text: string): CliFailure => {
 /** Calls; what `read` makes of the answer, or why it was refused. Where `answerMsMax` is 0 the answer may take as long as it comes. */
 const request = <A>(
   target: AdminTarget,
-  { method, path, query, body, mustBeNew, ifMatch, answerMsMax }: AdminCall,
+  { method, path, query, body, mustBeNew, ifMatch, prefer, answerMsMax }: AdminCall,
   read: (response: Response) => Promise<A>
 ): Effect.Effect<A, CliFailure> =>
   Effect.gen(function* () {
@@ -105,6 +107,7 @@ const request = <A>(
             ...(body === undefined ? {} : { "content-type": "application/json" }),
             ...(mustBeNew === true ? { "if-none-match": "*" } : {}),
             ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
+            ...(prefer === undefined ? {} : { prefer }),
             ...(token === undefined ? {} : { authorization: `Bearer ${token}` })
           },
           ...(body === undefined ? {} : { body: stringifyWithBigInts(body) }),

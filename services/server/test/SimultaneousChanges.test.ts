@@ -7,7 +7,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
-import { api, parts, type RequestOptions } from "./adminHarness.js"
+import { api, parts, type RequestOptions, wholeServer } from "./adminHarness.js"
 
 /** `atOnce` holds the commands of its requests back until every request has read the image and submitted one. */
 const start = Effect.gen(function* () {
@@ -130,4 +130,27 @@ it.scopedLive("a role is not deleted while a rule for it is added", () =>
       [204, 404]
     ]).toContainEqual(statuses(answers))
   })
+)
+
+it.scopedLive(
+  "replacing a rule or connector can keep a pause that the client has not seen",
+  () =>
+    Effect.gen(function* () {
+      const { port } = yield* AdminServer.AdminServer
+      const definitions = {
+        "/rules/copy": { sql: 'SELECT * FROM "a/#"', actions: [{ to: "topic", topic: "copies" }] },
+        "/connectors/hook": { type: "webhook", url: `http://127.0.0.1:${port}/health/ready`, filter: "b/#" }
+      }
+      for (const [path, definition] of Object.entries(definitions)) {
+        const isPausedAfter = (headers: Record<string, string>) =>
+          Effect.map(
+            api(path, { method: "PUT", body: { ...definition, isPaused: false }, headers }),
+            ({ body }) => (body.options ?? body).isPaused
+          )
+        yield* api(path, { method: "PUT", body: definition })
+        yield* api(`${path}/pause`, { method: "POST" })
+        expect([yield* isPausedAfter({ prefer: "keep-paused" }), yield* isPausedAfter({})]).toEqual([true, false])
+      }
+    }).pipe(Effect.provide(wholeServer())),
+  30_000
 )

@@ -106,7 +106,9 @@ const apply = (noun: "rule" | "connector") =>
           const before = existing.find((one) => one.name === name)
           const body =
             before === undefined ? definition : { isPaused: (before.options ?? before).isPaused, ...definition, start: undefined }
-          yield* Effect.tapError(call(options, { method: "PUT", path: [`${noun}s`, name], body }, Schema.Unknown), () =>
+          // The list may be outdated by now, so the broker is asked to keep the state that it has.
+          const prefer = "isPaused" in definition ? undefined : "keep-paused"
+          yield* Effect.tapError(call(options, { method: "PUT", path: [`${noun}s`, name], body, prefer }, Schema.Unknown), () =>
             Effect.sync(() => process.stderr.write(`effectmq: the ${noun} ${name} and those after it were not applied\n`))
           )
         }

@@ -96,8 +96,9 @@ const decodeBody = (given: unknown) =>
   })
 
 const putConnector = Effect.gen(function* () {
-  const { before, name, tenantId } = yield* target(anyConnectors)
-  const { start, ...options } = yield* decodeBody(yield* body(Schema.Unknown))
+  const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)
+  const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
+  const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
   if (!isKnownToFirstRelease(options) && !isEveryNodeAtLeast((yield* Metadata).image(), sinksSince)) {
     return yield* conflict(`an older node could not read this connector: upgrade all nodes to ${sinksSince} first`)
   }

@@ -47,8 +47,9 @@ const checkAction = (tenantId: string, action: RuleAction, hasSubject: (subject:
   })
 
 const putRule = Effect.gen(function* () {
-  const { before, name, tenantId } = yield* target(rules)
-  const { start, ...wished } = yield* body(PutRuleBody)
+  const { before, keepsPause, name, tenantId } = yield* target(rules)
+  const { start, ...given } = yield* body(PutRuleBody)
+  const wished = keepsPause && before !== undefined ? { ...given, isPaused: before.value.isPaused } : given
   const { engine, rule } = yield* compiled(wished)
   yield* checkUser(tenantId, wished.user)
   const hasSubject = (subject: string) => engine.hasSubject(tenantId, subject)

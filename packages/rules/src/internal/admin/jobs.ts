@@ -23,16 +23,18 @@ export const named = <A>(kind: DefinitionKind<A>) =>
     return yield* found(kind, yield* tenant, yield* pathPart("name"))
   })
 
-/** Of a PUT: its name, and what it replaces. */
+/** Of a PUT: its name, what it replaces, and whether that is to stay paused or running, whatever the body says. */
 export const target = <A>(kind: DefinitionKind<A>) =>
   Effect.gen(function* () {
     const [tenantId, name] = [yield* tenant, yield* pathPart("name")]
     if (!jobNamePattern.test(name)) return yield* Effect.fail(badRequest("a name has 1 to 100 letters, digits, - and _"))
     const before = Definitions.get((yield* Metadata).image(), kind, tenantId, name)
-    if (before !== undefined && (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*") {
+    const { headers } = yield* HttpServerRequest.HttpServerRequest
+    if (before !== undefined && headers["if-none-match"] === "*") {
       return yield* Effect.fail(new AdminError({ status: 412, error: "Exists", message: `the ${kind.kind} ${name} exists` }))
     }
-    return { tenantId, name, before }
+    const keepsPause = headers["prefer"]?.split(",").some((preference) => preference.trim() === "keep-paused") === true
+    return { tenantId, name, before, keepsPause }
   })
 
 export const checkUser = (tenantId: string, user: string | undefined) =>
