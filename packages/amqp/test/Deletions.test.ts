@@ -23,7 +23,7 @@ import { declarationOf } from "../src/queue/QueueArguments.js"
 import { noStorage } from "../src/queue/QueueStorage.js"
 import { WritePressure } from "../src/queue/WritePressure.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
-import { plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 const jobs: QueueDefinition = { name: "jobs", durable: true, autoDelete: true, arguments: emptyTable }
 const events = { name: "events", type: "fanout", durable: true, autoDelete: true, internal: false, arguments: emptyTable }
@@ -194,6 +194,43 @@ it("the deletion of a handle does not delete the next queue of its name", async 
   const second = await declare()
   await outcomeOf<number>((done) => host.deleteQueue(first, done))
   expect([second.isDeleted, stored()]).toEqual([false, ["queue"]])
+})
+
+it.each([
+  ["is stored", false, [], [1, 2]],
+  ["fails", true, [1, 2], []]
+])("a message that arrives during a conditional deletion is answered when that %s", async (_, fails, accepted, refused) => {
+  const { declare, holdNextWrite, host, time } = await start()
+  const hosted = await declare({ ...jobs, autoDelete: false })
+  const publisher = new QueueWorld()
+  const held = holdNextWrite(fails)
+  const deleted = outcomeOf<number>((done) => host.deleteQueue(hosted, done, { ifEmpty: true })).catch(() => {})
+  time.endTick()
+  hosted.queue.publish(messageOf(1), publisher, 1)
+  const arrive = await held
+  if (!fails) {
+    const policy = { name: "all", pattern: ".*", appliesTo: "all", priority: 0, definition: emptyTable } as const
+    host.apply({ change: "put", definition: { kind: "policy", policy } })
+    time.endTick()
+    expect([publisher.accepted, publisher.refused]).toEqual([[], []])
+    await arrive()
+  }
+  await deleted
+  hosted.queue.publish(messageOf(2), publisher, 2)
+  time.endTick()
+  expect([publisher.accepted.sort(), publisher.refused.sort(), hosted.isDeleted]).toEqual([accepted, refused, !fails])
+})
+
+it("the home refuses a conditional deletion if a message has arrived since the caller's check", async () => {
+  const { declare, host, stored, time } = await start()
+  const hosted = await declare({ ...jobs, autoDelete: false })
+  const publisher = new QueueWorld()
+  const deleted = outcomeOf<number>((done) => host.deleteQueue(hosted, done, { ifEmpty: true }))
+  hosted.queue.publish(messageOf(1), publisher, 1)
+  time.endTick()
+  await expect(deleted).rejects.toThrow("not empty")
+  time.endTick()
+  expect([publisher.accepted, stored()]).toEqual([[1], ["queue"]])
 })
 
 it("a mirror's calls for a deleted queue or exchange leave their successors alone", async () => {

@@ -128,7 +128,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   // What comes in
 
-  publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
+  publish(message: QueueMessage, sender: Publisher | undefined, tag: number): void {
+    const publisher = this.receipts.recipientFor(sender)
     this.wake()
     if (this.isRemoved) this.receipts.add(publisher, tag, true)
     else if (this.isRepeat(message, publisher, tag)) return
@@ -362,10 +363,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   private answer(entry: Entry | undefined, noAck: boolean, callback: GetCallback): void {
-    if (entry === undefined) {
-      callback(undefined, false, undefined, 0)
-      return
-    }
+    if (entry === undefined) return callback(undefined, false, undefined, 0)
     this.take(entry)
     const message = this.asDelivered(entry)
     const isRedelivered = entry.deliveryCount > 0
@@ -471,12 +469,15 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   configure(settings: QueueSettings): void {
     this.settings = settings
     this.consumers.isSingle = settings.singleActiveConsumer
+    if (settings.withholdsReceipts === true) this.receipts.withhold()
+    else this.receipts.release("kept", this.turns)
     this.wake()
   }
 
   remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> } {
     const ready = this.readyCount
     this.isRemoved = true
+    this.receipts.release("deleted", this.turns)
     this.timer.stop()
     for (const lane of this.lanes) lane.clear(() => {})
     while (this.late.length > 0) {

@@ -39,7 +39,14 @@ export const FromMirror = orLaterKinds(
     kind("put", { call, definition: SentDefinition, owner: Schema.optional(Schema.Number), ...endIds }),
     kind("unbind", { call, definition: SentDefinition, ...endIds }),
     kind("delete-exchange", { call, name: Schema.String, id: SeenId, ifUnused: Schema.Boolean }),
-    kind("delete-queue", { call, name: Schema.String, id: Schema.String }),
+    /** Releases before 0.7.1 omit and ignore the conditions, which the mirror has checked once already. */
+    kind("delete-queue", {
+      call,
+      name: Schema.String,
+      id: Schema.String,
+      ifEmpty: Schema.optional(Schema.Boolean),
+      ifUnused: Schema.optional(Schema.Boolean)
+    }),
     /** With its message. */
     kind("delay", {
       call,

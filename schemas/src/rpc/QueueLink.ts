@@ -91,7 +91,9 @@ const Settings = Schema.Struct({
   /** The storage engine of a queue that is made; undefined: the one of all. One that has messages stays where they are. */
   engine: OptionalText,
   /** When it opens, it takes the messages that an earlier queue of its name has left. */
-  recoversLeftovers: OptionalFlag
+  recoversLeftovers: OptionalFlag,
+  /** Set while a conditional deletion is under way: publishers are answered only when its outcome is known. Releases before 0.7.1 ignore it. */
+  withholdsReceipts: OptionalFlag
 })
 export type QueueSettings = typeof Settings.Type
 

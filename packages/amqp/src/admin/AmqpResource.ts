@@ -117,7 +117,7 @@ const deleteQueue = Effect.gen(function* () {
     return yield* preconditionFailed(`${what} is down`)
   if (ifUnused && consumers > 0) return yield* preconditionFailed(`${what} in use`)
   if (ifEmpty && ready > 0) return yield* preconditionFailed(`${what} not empty`)
-  const messages = yield* asked<number>((done) => vhost.deleteQueue(hosted, done))
+  const messages = yield* asked<number>((done) => vhost.deleteQueue(hosted, done, { ifEmpty, ifUnused }))
   yield* audited(tenant, "amqp-queue-delete", hosted.definition.name)
   return ok({ messages })
 })

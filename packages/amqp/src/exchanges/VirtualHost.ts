@@ -9,6 +9,7 @@ import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
+import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { guarded } from "../internal/guarded.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
@@ -37,6 +38,7 @@ export class VirtualHost implements QueueHost {
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
   private readonly unbound = new Set<string>()
   protected readonly deletions: Deletions
+  private readonly conditionalDeletions: ConditionalDeletions
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
 
@@ -48,6 +50,7 @@ export class VirtualHost implements QueueHost {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended))
     this.router = new Router(this.topology, ports)
     this.deletions = new Deletions(this.topology, ports.keep)
+    this.conditionalDeletions = new ConditionalDeletions(name)
   }
 
   get topicsLoad(): TopicsLoad | undefined {
@@ -274,9 +277,14 @@ export class VirtualHost implements QueueHost {
   }
 
   /** Answers how many messages were ready. A durable queue stays as it is where its deletion cannot be stored. */
-  deleteQueue(hosted: HostedQueue, done: Done<number>): void {
+  deleteQueue(hosted: HostedQueue, done: Done<number>, conditions: DeleteConditions = {}): void {
+    if (conditions.ifEmpty !== true && conditions.ifUnused !== true) this.removeQueue(hosted, done)
+    else this.conditionalDeletions.run(hosted, conditions, (removed) => this.removeQueue(hosted, removed), done)
+  }
+
+  private removeQueue(hosted: HostedQueue, done: Done<number>): void {
     const { name } = hosted.definition
-    if (this.deletions.defers("queue", name, done, () => this.deleteQueue(hosted, done))) return
+    if (this.deletions.defers("queue", name, done, () => this.removeQueue(hosted, done))) return
     if (hosted.isDeleted) return done(undefined, 0)
     if (!isKept(hosted)) return this.endQueue(hosted, done)
     this.endedByQueue.set(hosted, done)
@@ -446,8 +454,9 @@ export class VirtualHost implements QueueHost {
   }
 
   private followPolicies(): void {
-    for (const { definition, queue } of this.topology.queuesByName.values()) {
-      queue.configure(this.ports.settingsOf(definition, policyFor(this.policies, definition)))
+    for (const hosted of this.topology.queuesByName.values()) {
+      const { definition } = hosted
+      this.conditionalDeletions.configure(hosted, this.ports.settingsOf(definition, policyFor(this.policies, definition)))
     }
     for (const exchange of this.topology.exchangesByName.values()) this.followPolicy(exchange)
     this.topology.epoch++

@@ -1,7 +1,7 @@
 /**
  * queue.delete: its consumers are told (basic.cancel), its messages gone. What is not there is deleted already. Rights: configure.
  */
-import { AmqpError } from "../../codec/ReplyCode.js"
+import { unmetCondition } from "../../internal/ConditionalDeletions.js"
 import type { Handler } from "../../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import { checkQueueDelete } from "../../internal/hostRights.js"
@@ -18,9 +18,12 @@ export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnuse
   const hosted = host.queueNamed(name, connection)
   channel.whenCurrent(hosted.queue, "queue.delete", () => {
     if (ifEmpty || ifUnused) channel.checkAvailable(hosted.queue)
-    const { consumers, ready } = hosted.queue.counts()
-    if (ifUnused && consumers > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' in use`)
-    if (ifEmpty && ready > 0) throw new AmqpError("preconditionFailed", `queue '${name}' in vhost '${host.name}' not empty`)
-    channel.wait((done) => host.deleteQueue(hosted, (error, count = 0) => done(error, () => answer(count))), "queue.delete")
+    const conditions = { ifEmpty, ifUnused }
+    const refusal = unmetCondition(host.name, hosted, conditions)
+    if (refusal !== undefined) throw refusal
+    channel.wait(
+      (done) => host.deleteQueue(hosted, (error, count = 0) => done(error, () => answer(count)), conditions),
+      "queue.delete"
+    )
   })
 }

@@ -16,6 +16,7 @@ import type { HostedQueue } from "../../exchanges/Topology.js"
 import type { Done, HostPorts } from "../../exchanges/VirtualHost.js"
 import { declarationOf } from "../../queue/QueueArguments.js"
 import { streamTopicOf } from "../../StreamTopics.js"
+import type { DeleteConditions } from "../ConditionalDeletions.js"
 import { canSpread } from "./canSpread.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { deleteStreamTopic, recordLeftover } from "./Leftovers.js"
@@ -145,8 +146,8 @@ export class HomeHost extends PlacingHost {
     super.declareQueue(definition, owner, connection, this.mirrored(declared))
   }
 
-  override deleteQueue(hosted: HostedQueue, done: Done<number>): void {
-    super.deleteQueue(hosted, this.mirrored(done))
+  override deleteQueue(hosted: HostedQueue, done: Done<number>, conditions?: DeleteConditions): void {
+    super.deleteQueue(hosted, this.mirrored(done), conditions)
   }
 
   private tell(change: DefinitionChange, hosted?: HostedQueue): void {

@@ -21,6 +21,7 @@ import { RecentHistoryMatcher } from "../../exchanges/RecentHistoryMatcher.js"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 import { type Done, type HostPorts, VirtualHost } from "../../exchanges/VirtualHost.js"
 import { declarationOf } from "../../queue/QueueArguments.js"
+import type { DeleteConditions } from "../ConditionalDeletions.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { fromSent, fromSentError, toSent } from "./sentDefinitions.js"
 
@@ -114,9 +115,9 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     else declare()
   }
 
-  override deleteQueue({ definition, id, queue }: HostedQueue, done: Done<number>): void {
+  override deleteQueue({ definition, id, queue }: HostedQueue, done: Done<number>, conditions?: DeleteConditions): void {
     const { ready } = queue.counts()
-    this.call({ is: "delete-queue", name: definition.name, id }, (error) => done(error, ready))
+    this.call({ is: "delete-queue", name: definition.name, id, ...conditions }, (error) => done(error, ready))
   }
 
   override release(connection: object): void {

@@ -171,7 +171,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
       return isGone(topology.exchange(call.name), call.id) ? done(undefined) : host.deleteExchange(call.name, call.ifUnused, done)
     if (call.is === "delete-queue") {
       const hosted = topology.queuesByName.get(call.name)
-      return hosted === undefined || isGone(hosted, call.id) ? done(undefined) : host.deleteQueue(hosted, done)
+      return hosted === undefined || isGone(hosted, call.id) ? done(undefined) : host.deleteQueue(hosted, done, call)
     }
     if (call.is === "delay") {
       const settled = (_: number, accepted: boolean) =>
