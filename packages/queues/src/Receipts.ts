@@ -13,7 +13,8 @@ interface Withheld {
 
 const awaitingOutcome = (withheld: Withheld, publisher: Publisher): Publisher => ({
   settled: (tag, accepted, isByRule) => {
-    const answer = () => (withheld.outcome === "kept" ? publisher.settled(tag, accepted, isByRule) : publisher.settled(tag, false))
+    const answer = () =>
+      withheld.outcome === "kept" ? publisher.settled(tag, accepted, isByRule) : publisher.settled(tag, false)
     if (withheld.outcome === undefined) withheld.answers.push(answer)
     else answer()
   }

@@ -18,6 +18,7 @@ import { readMethod, UnknownMethod, writeMethod } from "../codec/MethodCodec.js"
 import type { FieldsOf, Method, MethodName } from "../codec/Methods.js"
 import { isPublish } from "../codec/PublishReader.js"
 import { AmqpError, idsOf } from "../codec/ReplyCode.js"
+import { afterCancels, remoteAutoDeleteQueuesOf } from "../internal/afterCancels.js"
 import { Channel } from "./Channel.js"
 import type { ConnectionContext, OpenedHost, RelayedClient } from "./ConnectionContext.js"
 import { Handshake } from "./Handshake.js"
@@ -369,6 +370,16 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.recent = undefined
     connectionEnded(this)
     this.opened = undefined
+  }
+
+  /** Answers connection.close. What the client had is gone before it hears of it, so that it may come back at once. */
+  closeOnRequest(): void {
+    const ending = remoteAutoDeleteQueuesOf(this.channelsById.values())
+    this.end(false)
+    afterCancels(this, ending, () => {
+      this.send(0, "connection.close-ok", {})
+      this.output.close("peer-closed")
+    })
   }
 
   private failConnection(error: AmqpError, culprit: MethodName | undefined): void {

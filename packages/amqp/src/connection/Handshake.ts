@@ -63,7 +63,7 @@ interface OpeningConnection
   tuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void
   reviewRights(): void
   handTo(take: (first: ReadonlyArray<Buffer>) => ConnectionHandler): void
-  end(failed: boolean): void
+  closeOnRequest(): void
 }
 
 export class Handshake {
@@ -117,10 +117,7 @@ export class Handshake {
       case "connection.open":
         return this.at("open", method.name, () => this.open(method.virtualHost))
       case "connection.close":
-        // What the client had is gone before it hears of it, so that it may come back at once.
-        this.connection.end(false)
-        this.connection.send(0, "connection.close-ok", {})
-        return this.connection.output.close("peer-closed")
+        return this.connection.closeOnRequest()
       case "connection.update-secret":
         return this.at("running", method.name, () => this.updateSecret(method.newSecret))
       default:

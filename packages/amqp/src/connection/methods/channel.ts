@@ -1,5 +1,6 @@
 /** channel.open, flow and close. */
 import { AmqpError } from "../../codec/ReplyCode.js"
+import { afterCancels, remoteAutoDeleteQueuesOf } from "../../internal/afterCancels.js"
 import type { Handler } from "../../internal/Handler.js"
 
 /** The first one made the channel. */
@@ -13,9 +14,10 @@ export const channelFlow: Handler<"channel.flow"> = (channel, { active }) => {
 }
 
 export const channelClose: Handler<"channel.close"> = (channel) => {
+  const ending = remoteAutoDeleteQueuesOf([channel])
   channel.confirms?.flush()
   channel.isClosing = true
   channel.end(false)
   channel.connection.removeChannel(channel)
-  channel.send("channel.close-ok", {})
+  afterCancels(channel.connection, ending, () => channel.send("channel.close-ok", {}))
 }

@@ -106,6 +106,11 @@ export class AmqpConnection {
     await this.call(cancel, text8("consumer"), int8(0))
   }
 
+  async close(what: "channel" | "connection"): Promise<void> {
+    this.send(what === "channel" ? channelClose : connectionClose, int16(200), text8(""), int32(0))
+    this.method(await this.socket.next())
+  }
+
   acknowledge(tag: number): void {
     this.send(ack, int64(tag), int8(0))
   }

@@ -36,7 +36,7 @@ class History {
 const roundMsMax = 5000
 
 /**
- * A worker cancels the only consumer of its auto-delete queue, then declares the queue again, perhaps through another node, and consumes.
+ * A worker ends the only consumer of its auto-delete queue by a cancel or a close, then declares the queue again, perhaps through another node, and consumes.
  * Every round has new names, so that a lingering connection of an earlier round cannot end its queue.
  */
 export const resubscribingWorker = (run: Run): void => {
@@ -58,7 +58,12 @@ export const resubscribingWorker = (run: Run): void => {
     const beganMs = world.nowMs
     try {
       await subscribe(first)
-      await first.cancel()
+      if (second === first || random.chance(0.3)) await first.cancel()
+      else {
+        await first.close(random.chance(0.5) ? "channel" : "connection")
+        // The broker answers a close after a second even if the queue has not seen it.
+        if (world.nowMs - beganMs >= 1000) return
+      }
       await subscribe(second)
       second.publish(queue, queue, exchange)
       if ((await second.poll(1000)) === undefined) return

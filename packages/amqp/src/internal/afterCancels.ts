@@ -1,0 +1,45 @@
+/**
+ * Delays the answer to a close until the auto-delete queues in other shard groups have seen the cancels that it causes. Otherwise the client's next
+ * declaration, through another node, could get a queue that is about to end.
+ */
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import type { Queue } from "@effectmq/queues/Queue"
+import type { Topology } from "../exchanges/Topology.js"
+
+interface ClosingChannel {
+  readonly consumersByTag: ReadonlyMap<string, { readonly queue: Queue }>
+  readonly host: { readonly topology: Topology }
+}
+
+/** A shard group that does not answer must not keep a client from closing. */
+const waitMsMax = 1000
+
+/** Must be called before the channels end. */
+export const remoteAutoDeleteQueuesOf = (channels: Iterable<ClosingChannel>): ReadonlySet<RemoteQueue> => {
+  const queues = new Set<RemoteQueue>()
+  for (const { consumersByTag, host } of channels) {
+    for (const { queue } of consumersByTag.values())
+      if (queue instanceof RemoteQueue && host.topology.handleOf(queue)?.definition.autoDelete === true) queues.add(queue)
+  }
+  return queues
+}
+
+/** The connection's frames wait until `answer` has been called. */
+export const afterCancels = (
+  connection: { readonly isClosed: boolean; hold(): void; release(): void },
+  queues: ReadonlySet<RemoteQueue>,
+  answer: () => void
+): void => {
+  const [first] = queues
+  if (first === undefined) return answer()
+  const waiting = new Set(queues)
+  const finish = (): void => {
+    waiting.clear()
+    stop()
+    if (!connection.isClosed) answer()
+    connection.release()
+  }
+  const stop = first.turns.time.after(waitMsMax, finish)
+  connection.hold()
+  for (const queue of queues) queue.whenCurrent(() => waiting.delete(queue) && waiting.size === 0 && finish())
+}
