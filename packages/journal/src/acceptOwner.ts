@@ -98,7 +98,7 @@ class RemoteOwner implements ReplicaWriter {
         this.isFollowing = true
         return this.progressed()
       case "cleaned":
-        // The next commit, which is repeated every second, starts the trims.
+        // The trims start when a copy has begun, or with the next commit, which is repeated every second.
         return replica.shards.primary.note(message.shards)
       case "volatile":
         return link.send({ is: "have", ends: await replica.beginVolatileCopy(this, this.epoch, message.shards) })

@@ -13,11 +13,14 @@ const until = (condition: () => Promise<boolean> | boolean) => vi.waitUntil(cond
 /** A primary and a follower with one shard of three records of the same key. Their engines clean only when the test says so. */
 const replicated = async (options: ShardOptions) => {
   const nodeOf = async () => {
-    const { close, engine } = await start(MemoryEngine.layer({ cleanIntervalMs: 3_600_000 }))
+    const { close, engine: memory } = await start(MemoryEngine.layer({ cleanIntervalMs: 3_600_000 }))
+    const disk = { isFull: false }
+    const space = { roomBytes: () => Number.POSITIVE_INFINITY, isExhausted: () => disk.isFull, expectRemoval: () => {} }
+    const engine = { ...memory, space }
     const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: () => {} })
     onTestFinished(() => replica.close().then(close))
     const shard = () => [...replica.shards.held.values()][0]?.shard as Shard
-    return { replica, shard, clean: () => run(engine.clean), count: async () => (await readAll(shard())).length }
+    return { disk, replica, shard, clean: () => run(engine.clean), count: async () => (await readAll(shard())).length }
   }
   const [primary, follower] = [await nodeOf(), await nodeOf()]
   const connect = async (_: number, accept: NodeLinkAcceptor) => {
@@ -44,7 +47,7 @@ const replicated = async (options: ShardOptions) => {
   const shard = await run((owner.engines[0] as ShardEngineService).open(idOf("topic"), options))
   for (const value of ["a", "b", "c"]) await append(shard, [{ key: "key", value, timestampMs: Date.now() }])
   await until(() => follower.shard()?.committedOffset() === 3)
-  return { follower, primary }
+  return { follower, owner, primary, shard }
 }
 
 it("a follower applies no retention of its own, and trims to the start of its primary", { timeout: 60_000 }, async () => {
@@ -63,4 +66,17 @@ it("a follower compacts only what its primary has compacted", { timeout: 60_000 
   expect(await follower.count()).toBe(3)
   await primary.clean()
   await until(async () => (await follower.clean().then(follower.count)) === 1)
+})
+
+it("a follower whose disk is too full for a copy trims to the start of its primary", { timeout: 60_000 }, async () => {
+  const { follower, owner, primary, shard } = await replicated({ durability: "fsync", cleanup: "delete", retentionMs: 3_600_000 })
+  follower.disk.isFull = true
+  owner.configure([[1]], [])
+  await append(shard, [{ value: "d".repeat(100_000), timestampMs: Date.now() }])
+  await until(() => primary.replica.tail.base === primary.replica.tail.last)
+  await run(primary.shard().trim(3))
+  owner.configure([[1, 2]], [])
+  await until(() => follower.shard().startOffset() === 3)
+  follower.disk.isFull = false
+  await until(async () => (await follower.count()) === 1)
 })

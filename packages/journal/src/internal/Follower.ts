@@ -103,7 +103,7 @@ export class Follower implements PingedReplica {
   tick(): void {
     if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
       this.link?.close("the replica does not answer during a handover")
-    if (++this.ticks % reportCleaningTicks === 0) this.reportCleaning()
+    if (++this.ticks % reportCleaningTicks === 0 && this.sent !== undefined) this.reportCleaning(this.cleaning)
     const isRepeatDue = !this.repeatsCommits && this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
     if (isRepeatDue || !this.canOwn) this.commit = undefined
@@ -164,8 +164,8 @@ export class Follower implements PingedReplica {
     this.link?.close("the owner needs the link no more")
   }
 
-  private reportCleaning(): void {
-    const shards = this.sent === undefined ? [] : (this.cleaning?.next(this.parts.replica.shards.held) ?? [])
+  private reportCleaning(reports: CleaningReports | undefined): void {
+    const shards = reports?.next(this.parts.replica.shards.held) ?? []
     if (shards.length > 0) this.link?.send({ is: "cleaned", shards })
   }
 
@@ -237,6 +237,9 @@ export class Follower implements PingedReplica {
     this.isCopyWanted = false
     const after = tail.endAt(isCopied ? replica.applied : common)
     this.needsAfter = after.index
+    // The replica may need this space for the copy. The regular reports repeat everything, because a copy can replace shards.
+    if (isCopied && this.cleaning !== undefined && position.lineage === replica.position.lineage)
+      this.reportCleaning(new CleaningReports())
     if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() })
     if (link.isClosed) return
     this.lateCopies = after.index < tail.base ? this.lateCopies + 1 : 0

@@ -51,11 +51,11 @@ export class TieredShard implements Shard {
     return this.local.id
   }
 
-  /** One past the last offset that the tier has; 0: it has nothing. */
   compactedOffset(): number {
     return this.local.compactedOffset?.() ?? this.local.committedOffset()
   }
 
+  /** One past the last offset that the tier has; 0: it has nothing. */
   tieredEndOffset(): number {
     return this.runs[this.runs.length - 1]?.endOffset ?? 0
   }
