@@ -33,6 +33,14 @@ describe("subscribers on other nodes", () => {
     expect(three.received).not.toContain("last")
   })
 
+  it("get a message that was stamped by a clock that was ahead", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const two = cluster.subscriber(2, "two").subscribe("t")
+    await cluster.routed(2)
+    const token = cluster.publish(1, "t", "ahead", { atMs: Date.now() + 86_400_000 })
+    await eventually(() => expect([two.received, cluster.node(1).acknowledged]).toEqual([["ahead"], [token]]))
+  })
+
   it("hold up their publisher until they have a message, or their node is fenced", async () => {
     cluster = await PeerCluster.start(1, 2)
     const two = cluster.subscriber(2, "two").subscribe("t")

@@ -183,8 +183,10 @@ describe("InboundQos2", () => {
     after.fold(3, 3)
     after.fold(9, 0)
     after.settle()
-    expect([...after.values()].map(({ packetId }) => packetId).sort()).toEqual([1, 3])
+    expect([1, 2, 3, 9].filter((packetId) => after.get(packetId) !== undefined)).toEqual([1, 3])
     expect(after.nextUse).toBe(4)
+    // The client's retry continues the use that was pending.
+    expect(after.begin(2).use).toBe(2)
   })
 })
 

@@ -14,6 +14,7 @@ import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { isAtReserve } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
 import { headerName } from "@effectmq/schemas/record/Headers"
@@ -85,6 +86,8 @@ export class Delayed {
   private readonly queue = new DueQueue<string>()
   /** Messages that are due only by a clock that is in doubt. */
   private readonly postponed = new DueQueue<string>()
+  /** The latest time at which a message was received, by the clock of that moment. */
+  private latestReceivedMs = 0
   private readonly table: StateTable<DelayedEntry>
   private stopTimer: (() => void) | undefined
   /** What was given an id in an earlier life and is known today has moved the shard's end. */
@@ -256,6 +259,7 @@ export class Delayed {
     this.forget(entry.id)
     this.entriesById.set(entry.id, entry)
     this.sizeBytes += entry.message.sizeBytes
+    this.latestReceivedMs = Math.max(this.latestReceivedMs, entry.scheduling?.receivedAtMs ?? 0)
   }
 
   private forget(id: string): boolean {
@@ -270,14 +274,36 @@ export class Delayed {
     this.stopTimer?.()
     this.stopTimer = undefined
     const dueMs = this.queue.nextMs()
-    const recheckMs = this.postponed.size === 0 ? undefined : this.time.nowMs() + recheckPostponedMs
+    const mayChange = this.postponed.size > 0 || (dueMs !== undefined && (postponedMs() > 0 || this.hasFutureStamps()))
+    const recheckMs = !mayChange ? undefined : this.time.nowMs() + recheckPostponedMs
     const nextMs = recheckMs === undefined ? dueMs : Math.min(recheckMs, dueMs ?? recheckMs)
     if ((this.publish ?? this.publishToExchange) === undefined || nextMs === undefined) return
     this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
   }
 
+  private hasFutureStamps(): boolean {
+    return this.latestReceivedMs > this.time.nowMs() + toleranceMs
+  }
+
+  /** A message that was received while the clock was far ahead would wait until that time comes. Its delay is counted again from now. */
+  private restartFutureDelays(nowMs: number): void {
+    const delaysById = new Map<string, number>()
+    const isWaiting = (id: string): boolean => {
+      const { dueMs = 0, scheduling } = this.entriesById.get(id) ?? {}
+      const receivedAtMs = scheduling?.receivedAtMs ?? 0
+      // A due time before the time of receipt was named by the publisher, and does not depend on the wrong clock.
+      if (receivedAtMs <= nowMs + toleranceMs || dueMs < receivedAtMs) return true
+      delaysById.set(id, dueMs - receivedAtMs)
+      return false
+    }
+    this.queue.retain(isWaiting)
+    for (const [id, delayMs] of delaysById) this.queue.push(nowMs + delayMs, id)
+    this.latestReceivedMs = nowMs
+  }
+
   private fire(): void {
     const nowMs = this.time.nowMs()
+    if (this.hasFutureStamps()) this.restartFutureDelays(nowMs)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
     for (let id = pop(); id !== undefined; id = pop()) {
       const entry = this.entriesById.get(id)

@@ -205,11 +205,16 @@ export class PeerCluster {
     nodeId: number,
     topic: string,
     text: string,
-    { qos = 1, retain = false, origin }: { readonly qos?: QoS; readonly retain?: boolean; readonly origin?: string } = {}
+    {
+      qos = 1,
+      retain = false,
+      origin,
+      atMs = Date.now()
+    }: { readonly qos?: QoS; readonly retain?: boolean; readonly origin?: string; readonly atMs?: number } = {}
   ): number {
     const bytes = Buffer.from(text)
     const token = ++this.sequence
-    const message = new Message(topic, bytes, 0, bytes.length, qos, retain, undefined, Date.now(), 0, "publisher", origin)
+    const message = new Message(topic, bytes, 0, bytes.length, qos, retain, undefined, atMs, 0, "publisher", origin)
     const { acknowledged, failed } = this.node(nodeId)
     this.space(nodeId).publish(
       message,

@@ -437,8 +437,9 @@ export class PeerGroups implements TenantHost, RouterMember {
     return this.parts.time.nowMs() > this.gate.openUntilMs
   }
 
+  /** The message's time saves reading the clock, but is not enough to hold it: it may come from a clock that was ahead. */
   isHolding({ publishedAtMs, qos }: Message, isWill: boolean): boolean {
-    return publishedAtMs > this.gate.openUntilMs && (qos > 0 || isWill || this.joining.length > 0)
+    return publishedAtMs > this.gate.openUntilMs && this.mayBeBehind && (qos > 0 || isWill || this.joining.length > 0)
   }
 
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {

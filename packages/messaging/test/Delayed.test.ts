@@ -1,0 +1,37 @@
+/** Delayed messages that were received while the clock was ahead. */
+import { expect, it } from "@effect/vitest"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { onTestFinished } from "vitest"
+import { Delayed } from "../src/delayed/Delayed.js"
+import { Message } from "../src/Message.js"
+
+const minuteMs = 60_000
+const aheadMs = 400 * 24 * 60 * minuteMs
+
+/** Schedules one message while the clock is far ahead, and then corrects the clock. */
+const receivedWhileAhead = (dueMsOf: (wrongMs: number, rightMs: number) => number) => {
+  const time = new ManualTime()
+  onTestFinished(time.distrustJumps())
+  const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 10, bytesMax: 10_000 }))
+  const published: Array<string> = []
+  delayed.start(({ topic }) => published.push(topic), new Set())
+  const rightMs = time.nowMs()
+  time.setClock(aheadMs)
+  const message = new Message("alarm", Buffer.from("x"), 0, 1, 1, false, undefined, time.nowMs(), 0, "sensor", undefined)
+  delayed.schedule(message, dueMsOf(time.nowMs(), rightMs), undefined, 0)
+  time.setClock(-aheadMs)
+  return { time, published }
+}
+
+it.each([
+  ["a delay", (wrongMs: number) => wrongMs + 5 * minuteMs],
+  ["a time that the publisher named", (_: number, rightMs: number) => rightMs + 5 * minuteMs]
+])("publishes a message with %s on time once the clock is corrected", (_, dueMsOf) => {
+  const { published, time } = receivedWhileAhead(dueMsOf)
+  time.advance(4 * minuteMs)
+  expect(published).toEqual([])
+  time.advance(2 * minuteMs)
+  expect(published).toEqual(["alarm"])
+})
