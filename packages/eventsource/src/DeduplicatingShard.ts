@@ -133,7 +133,7 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
   }
 
   private failFrom(sourced: SourcedAppend, { message, reason }: StorageError): void {
-    const error = new StorageError({ reason, message: `the source ids were not stored: ${message}`, isOutcomeUnknown: false })
+    const error = new StorageError({ reason, isOutcomeUnknown: false, message: `the source ids were not stored: ${message}` })
     const first = this.waiting.findIndex((one) => one.sourced === sourced)
     for (const { done } of this.take(first, this.waiting.length - first)) done(error, -1)
   }

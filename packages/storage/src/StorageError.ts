@@ -52,9 +52,9 @@ export const withUnknownOutcome = (error: StorageError): StorageError =>
     ? error
     : new StorageError({
         reason: error.reason,
+        isOutcomeUnknown: true,
         message: `${error.message}; the outcome of this write is unknown`,
         cause: error,
-        isOutcomeUnknown: true,
         isDeviceFault: error.isDeviceFault
       })
 
