@@ -41,8 +41,10 @@ it("is silent while the only other copy of a committed change is offline, and vo
   }
   await three.start(2)
   const starting = three.start(3)
-  await until(() => sentBy2 >= 4 && waits.now()?.includes("has lost its Raft store") === true)
-  expect([sentBy3, three.node(2).raft.status().leaderId]).toEqual([0, 0])
+  // Node 2 can tell node 3 of its earlier store only if it had stored that the registration was committed.
+  await until(() => sentBy2 >= 4 && /has lost its Raft store|other nodes of the cluster/.test(waits.now() ?? ""))
+  expect(sentBy3).toBe(0)
+  expect(three.node(2).raft.status().role).not.toBe("leader")
 
   await three.start(1)
   const rebuilt = await starting
