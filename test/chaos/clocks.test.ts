@@ -172,5 +172,8 @@ describe.runIf(FalseClock.isPossible("records under a wrong clock"))("a clock th
     await raisesAlarm(node, "8 days ahead")
     await applyRetention(node)
     expect(await missingKeys(node, "orders")).toEqual([])
+
+    await succeeds(node, "PUT", "config/node.clockGraceMinutes", { value: 0 })
+    await until(async () => !(await call(node, "GET", "alarms")).text.includes("clock-wrong"), "the new time is accepted", 60_000)
   })
 })

@@ -43,6 +43,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "mqtt.advertised.host",
       "mqtt.serverReference"
     ]
-    expect([...world.shown, ...ofClusters].sort()).toEqual([...dynamic].sort())
+    // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
+    expect([...world.shown, ...ofClusters, "node.clockGraceMinutes"].sort()).toEqual([...dynamic].sort())
   })
 })
