@@ -39,15 +39,15 @@ export const failuresOf = (module) => {
 
 const pathOf = ({ moduleId }) => relative(root, moduleId)
 
-/** A Vitest reporter that records each file as it ends. */
-const recorder = (results, isFiltered) => ({
+/** A Vitest reporter that records each file as it ends. Vitest marks the tests that a filter or `--bail` leaves out as skipped. */
+const recorder = (results, isPartial) => ({
   onTestModuleEnd(module) {
     const tests = [...module.children.allTests()]
     const named = (state) => tests.filter((test) => test.result().state === state).map((test) => test.fullName)
     results.record(pathOf(module), {
       failures: failuresOf(module),
-      skipped: isFiltered ? [] : named("skipped"),
-      isComplete: !isFiltered && named("pending").length === 0
+      skipped: isPartial() ? [] : named("skipped"),
+      isComplete: !isPartial() && named("pending").length === 0
     })
   },
   onTestRunEnd(_modules, unhandledErrors) {
@@ -83,7 +83,7 @@ export const runSuites = async ({ name, words, canRun = () => true }) => {
   // Vitest ends the process on a signal. This listener comes first, so an interrupted run has its summary too.
   process.prependOnceListener("exit", () => process.stdout.write(`\n${results.summary()}\n`))
   const isFiltered = options.testNamePattern !== undefined || chosen.some(({ testLines }) => testLines !== undefined)
-  vitest.reporters.push(recorder(results, isFiltered))
+  vitest.reporters.push(recorder(results, () => isFiltered || vitest.isCancelling))
 
   const pending = chosen.filter((file) => results.isPending(pathOf(file)))
   const runnable = pending.filter((file) => canRun(pathOf(file)))
