@@ -22,7 +22,8 @@ const filesBelow = (folder) =>
 const hashOfCode = () => {
   const hash = createHash("sha256").update(process.version)
   const folders = [".ci", "docs", "packages", "schemas", "services", "test"]
-  for (const path of ["package.json", "package-lock.json", "vitest.workspace.ts", ...folders.flatMap(filesBelow).sort()]) {
+  const files = ["README.md", "package.json", "package-lock.json", "vitest.workspace.ts"]
+  for (const path of [...files, ...folders.flatMap(filesBelow).sort()]) {
     hash.update(path).update(readFileSync(join(root, path)))
   }
   return hash.digest("hex")
