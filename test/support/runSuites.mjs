@@ -41,7 +41,7 @@ export const failuresOf = (module) => {
 const pathOf = ({ moduleId }) => relative(root, moduleId)
 
 /** A Vitest reporter that records each file as it ends. Vitest marks the tests that a filter or `--bail` leaves out as skipped. */
-const recorder = (results, isPartial) => ({
+const recorder = (results, isPartial, strayErrors) => ({
   onTestModuleEnd(module) {
     const tests = [...module.children.allTests()]
     const named = (state) => tests.filter((test) => test.result().state === state).map((test) => test.fullName)
@@ -54,7 +54,8 @@ const recorder = (results, isPartial) => ({
   onTestRunEnd(_modules, unhandledErrors) {
     for (const error of unhandledErrors) {
       const moduleId = error.VITEST_TEST_PATH
-      if (moduleId !== undefined) results.record(pathOf({ moduleId }), { failures: [`unhandled: ${causeOf([error])}`] })
+      if (moduleId === undefined) strayErrors.push(`FAILED outside any test file: ${causeOf([error])}\n`)
+      else results.record(pathOf({ moduleId }), { failures: [`unhandled: ${causeOf([error])}`] })
     }
   }
 })
@@ -81,10 +82,11 @@ export const runSuites = async ({ name, words, canRun = () => true }) => {
     items: chosen.map(pathOf).sort(),
     isResumed: words.includes("--resume")
   })
+  const strayErrors = []
   // Vitest ends the process on a signal. This listener comes first, so an interrupted run has its summary too.
-  process.prependOnceListener("exit", () => process.stdout.write(`\n${results.summary()}\n`))
+  process.prependOnceListener("exit", () => process.stdout.write(`\n${strayErrors.join("")}${results.summary()}\n`))
   const isFiltered = options.testNamePattern !== undefined || chosen.some(({ testLines }) => testLines !== undefined)
-  vitest.reporters.push(recorder(results, () => isFiltered || vitest.isCancelling))
+  vitest.reporters.push(recorder(results, () => isFiltered || vitest.isCancelling, strayErrors))
 
   const pending = chosen.filter((file) => results.isPending(pathOf(file)))
   const runnable = pending.filter((file) => canRun(pathOf(file)))
