@@ -44,6 +44,7 @@ it("is silent while the only other copy of a committed change is offline, and vo
   // Node 2 can tell node 3 of its earlier store only if it had stored that the registration was committed.
   await until(() => sentBy2 >= 4 && /has lost its Raft store|other nodes of the cluster/.test(waits.now() ?? ""))
   expect(sentBy3).toBe(0)
+  // A late heartbeat of a stopped node can still name a leader, but node 2 must not win an election.
   expect(three.node(2).raft.status().role).not.toBe("leader")
 
   await three.start(1)

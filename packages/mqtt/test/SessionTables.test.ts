@@ -183,7 +183,8 @@ describe("InboundQos2", () => {
     after.fold(3, 3)
     after.fold(9, 0)
     after.settle()
-    expect([1, 2, 3, 9].filter((packetId) => after.get(packetId) !== undefined)).toEqual([1, 3])
+    const receivedById = Object.fromEntries([...after.values()].map(({ packetId, received }) => [packetId, received]))
+    expect([receivedById, after.size]).toEqual([{ 1: true, 2: false, 3: true }, 2])
     expect(after.nextUse).toBe(4)
     // The client's retry continues the use that was pending.
     expect(after.begin(2).use).toBe(2)
