@@ -98,6 +98,7 @@ export const routes: Routes = {
   "GET /cluster": viewer("The nodes of the cluster", { answer: Cluster.ClusterStatus }),
   "POST /cluster/nodes": administrator("Adds a node", { body: Cluster.AddNodeBody }),
   "DELETE /cluster/nodes/:nodeId": administrator("Removes a node, after moving the data of a running one", {
+    scope: "cluster",
     query: Queries.RemovalQuery
   }),
   "GET /cluster/nodes/:nodeId/loss": viewer("What the removal of a node would lose", { answer: ShardGroups.RemovalLoss }),
