@@ -281,7 +281,8 @@ it("imports RabbitMQ's shovels, and pauses those that reach another broker", asy
   const report = await admin.call("POST", "amqp/definitions", { parameters })
   expect(report).toEqual({
     imported: { shovels: 2 },
-    skipped: [expect.stringContaining("resume far"), expect.stringContaining("one tenant")]
+    skipped: [expect.stringContaining("resume far"), expect.stringContaining("one tenant")],
+    warnings: [expect.stringContaining("resume far")]
   })
   const { channel, consume } = await amqpAt(broker.amqpPort)
   await channel.assertQueue("old")
