@@ -72,7 +72,7 @@ it("a follower whose disk is too full for a copy trims to the start of its prima
   const { follower, owner, primary, shard } = await replicated({ durability: "fsync", cleanup: "delete", retentionMs: 3_600_000 })
   follower.disk.isFull = true
   owner.configure([[1]], [])
-  await append(shard, [{ value: "d".repeat(100_000), timestampMs: Date.now() }])
+  await append(shard, [{ key: undefined, value: "d".repeat(100_000), timestampMs: Date.now() }])
   await until(() => primary.replica.tail.base === primary.replica.tail.last)
   await run(primary.shard().trim(3))
   owner.configure([[1, 2]], [])
