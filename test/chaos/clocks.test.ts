@@ -173,7 +173,10 @@ describe.runIf(FalseClock.isPossible("records under a wrong clock"))("a clock th
     await applyRetention(node)
     expect(await missingKeys(node, "orders")).toEqual([])
 
+    const isInDoubt = async () =>
+      JSON.stringify(JSON.parse((await call(node, "GET", "alarms")).text).active).includes("clock-wrong")
+    expect(await isInDoubt()).toBe(true)
     await succeeds(node, "PUT", "config/node.clockGraceMinutes", { value: 0 })
-    await until(async () => !(await call(node, "GET", "alarms")).text.includes("clock-wrong"), "the new time is accepted", 60_000)
+    await until(async () => !(await isInDoubt()), "the new time is accepted", 60_000)
   })
 })
