@@ -1,0 +1,74 @@
+/**
+ * The positions of a PostgreSQL connector, which the table `effectmq_positions` stores beside the connector's rows.
+ *
+ * Invariant: a transaction locks its partition's position before it writes a row, and moves the position before it commits.
+ */
+import type pg from "pg"
+import { type Batch, type Partition, PositionLost } from "../Connector.js"
+import type { Job } from "../Job.js"
+
+export interface PositionsConnection {
+  readonly client: pg.Client
+  /** The table of positions, as SQL. */
+  readonly positions: string
+}
+
+const where = "WHERE connector = $1 AND log = $2 AND partition = $3"
+
+const positionsQuery = `
+  SELECT relnamespace::regnamespace::text || '.effectmq_positions' AS positions FROM pg_class WHERE oid = $1::regclass`
+
+/** Creates the table of positions in the schema of `table` if it is missing, and returns its name as SQL. */
+export const preparePositions = async (client: pg.Client, table: string): Promise<string> => {
+  const [{ positions }] = (await client.query<{ positions: string }>(positionsQuery, [table])).rows
+  // Asked first, because even CREATE TABLE IF NOT EXISTS needs the right to create.
+  if ((await client.query("SELECT 1 WHERE to_regclass($1) IS NULL", [positions])).rowCount === 1) {
+    await client.query(`CREATE TABLE IF NOT EXISTS ${positions} (
+      connector text, log text, partition integer, next_offset bigint NOT NULL, PRIMARY KEY (connector, log, partition))`)
+  }
+  return positions
+}
+
+export class PostgresPositions {
+  /** The positions that the server was last seen to have. */
+  private readonly seenByPartition = new Map<string, number>()
+  /** Where this connector began to write. A server that has lost even the row of a position gets the records from there on. */
+  private readonly firstByPartition = new Map<string, number>()
+
+  constructor(private readonly job: Job) {}
+
+  async read({ client, positions }: PositionsConnection, partition: Partition): Promise<number | undefined> {
+    const key = this.keyOf(partition)
+    const [row] = (await client.query<{ next_offset: string }>(`SELECT next_offset FROM ${positions} ${where}`, key)).rows
+    const offset = row === undefined ? this.firstByPartition.get(key.join()) : Number(row.next_offset)
+    this.seenByPartition.set(key.join(), offset ?? 0)
+    return offset
+  }
+
+  /** Returns the partition's position, which is locked until the open transaction ends. */
+  async lock({ client, positions }: PositionsConnection, batch: Batch): Promise<number> {
+    const key = this.keyOf(batch)
+    const first = this.firstByPartition.get(key.join()) ?? batch.from
+    this.firstByPartition.set(key.join(), first)
+    const locked = await client.query<{ next_offset: string }>(
+      `INSERT INTO ${positions} AS own VALUES ($1, $2, $3, $4)
+        ON CONFLICT (connector, log, partition) DO UPDATE SET next_offset = own.next_offset RETURNING next_offset`,
+      [...key, first]
+    )
+    const from = Number(locked.rows[0].next_offset)
+    if (from >= (this.seenByPartition.get(key.join()) ?? 0)) return from
+    throw new PositionLost("PostgreSQL has lost committed rows: they are written again")
+  }
+
+  /** Moves the locked position, and commits the transaction. */
+  async commit({ client, positions }: PositionsConnection, partition: Partition, until: number): Promise<void> {
+    const key = this.keyOf(partition)
+    await client.query(`UPDATE ${positions} SET next_offset = $4 ${where}`, [...key, until])
+    await client.query("COMMIT")
+    this.seenByPartition.set(key.join(), until)
+  }
+
+  private keyOf({ logId, name, partition }: Partition) {
+    return [`${this.job.tenant}/${this.job.name}/${this.job.settings.run}`, `${name}/${logId}`, partition]
+  }
+}
