@@ -2,6 +2,7 @@
  * A Kafka topic that takes in the plain messages of the MQTT clients, wherever they are published. Each message is there once,
  * however often its group had to forward it, and however often its publisher had to send it at QoS 2.
  */
+import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { Disconnected } from "./ClientSocket.js"
 import { batchesOf, KafkaConnection, type Partition } from "./KafkaConnection.js"
@@ -35,9 +36,10 @@ export const topicReader = (run: Run, partition: Partition, destination: string,
           if (seen.has(label)) run.violation(`topic ${partition.topic} has ${label} twice`)
           seen.add(label)
           receiver.arrive(label)
-          position = offset + 1
           client.succeeded(`${partition.topic} records`)
         })
+        // A delayed batch leaves a batch without records behind, which the reader must pass as well.
+        position = Math.max(position, batchEndOffset(batch))
       }
     }
   })
