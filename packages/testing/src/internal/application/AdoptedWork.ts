@@ -51,7 +51,11 @@ export class AdoptedWork {
   }
 
   clear(): void {
-    for (const timeout of this.timeouts) timeout.close()
+    for (const timeout of this.timeouts) {
+      timeout.close()
+      // Node keeps the timer of `AbortSignal.timeout` for as long as its signal, and this closure would keep both in memory with the whole run.
+      Reflect.deleteProperty(timeout, "refresh")
+    }
     this.timeouts.clear()
   }
 

@@ -1,6 +1,7 @@
 /**
  * A machine of a simulated cluster: its disk outlives its process, and a supervisor starts a process again that fails to start.
  */
+import * as HeapWatch from "@effectmq/metrics/HeapWatch"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { emptyContents } from "@effectmq/raft/MemoryRaftStore"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
@@ -106,7 +107,9 @@ export class ClusterNode {
     const { around, nodeId, process, roles } = this
     const { composition, founders, world } = around
     if (process.alive) return
-    const starting = process.start(Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), roles, founders })))
+    const node = Layer.suspend(() => composition(this.machine, { ...memberOf(nodeId), roles, founders }))
+    // A killed node never unsubscribes, so the watch of the real heap would keep the whole run in memory.
+    const starting = process.start(Layer.provide(node, Layer.succeed(HeapWatch.HeapWatch, HeapWatch.make())))
     const { incarnation } = process
     void starting.then(async (started) => {
       if (process.incarnation !== incarnation) return
