@@ -1,6 +1,6 @@
 /**
  * Keeps the shards of each group as the metadata say, whether or not a client uses them: removes those of deleted topics, applies retention, moves them
- * between engines, and stores topic definitions beside their data.
+ * between engines, records where their histories diverge, and stores topic definitions beside their data.
  *
  * Provide it below the protocols. They must use its `ShardEngines`, which tell a topic from a deleted one of the same name.
  */
@@ -11,18 +11,21 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as DeletedTopics from "./internal/DeletedTopics.js"
 import * as IdlePartitions from "./internal/IdlePartitions.js"
+import * as PartitionHistories from "./internal/PartitionHistories.js"
 import * as TopicMoves from "./internal/TopicMoves.js"
 import { type ActiveGroup, areMoving, register } from "./ShardGroups.js"
 import * as TopicKeeper from "./TopicKeeper.js"
 
-const ofGroup = (groupId: number) =>
-  Layer.provideMerge(
+const ofGroup = (group: ActiveGroup) => {
+  const { groupId } = group
+  return Layer.provideMerge(
     Layer.mergeAll(TopicMoves.layer(groupId), IdlePartitions.layer(groupId), TopicKeeper.layer(groupId)),
-    DeletedTopics.layer(groupId)
+    Layer.provide(PartitionHistories.layer(group), DeletedTopics.layer(groupId))
   )
+}
 
 const activate = (group: ActiveGroup) =>
-  Layer.build(Layer.fresh(ofGroup(group.groupId))).pipe(
+  Layer.build(Layer.fresh(ofGroup(group))).pipe(
     Effect.map(Context.get(ShardEngines)),
     Effect.tap((engines) => group.provide(ShardEngines, engines))
   )

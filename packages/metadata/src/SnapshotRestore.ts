@@ -15,7 +15,7 @@ import * as Either from "effect/Either"
 import { forgetEncryption } from "./core/admission.js"
 import { apply } from "./core/apply.js"
 import { chainAfter } from "./core/EntryChain.js"
-import { recordHistories } from "./core/histories.js"
+import { recordHistories, recordRewind } from "./core/histories.js"
 import type { Image } from "./core/Image.js"
 import { isInternalTopic } from "./core/Placement.js"
 import { inNewHistory } from "./core/recoveredImage.js"
@@ -114,7 +114,8 @@ export const restore = (
     const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) =>
       returns(nodeId) ? [] : forgetEncryption(image, nodeId)
     )
-    const kept = [...forgotten, ...recordHistories(image)].reduce((after, event) => apply(after, event, image.version), image)
+    const events = [...forgotten, ...recordHistories(image), recordRewind(image)]
+    const kept = events.reduce((after, event) => apply(after, event, image.version), image)
     // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
     const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()
     const hash = backupNodeIds.length === 0 ? point.hash : chainAfter(point.hash, point.index, Buffer.from(sources.join()))

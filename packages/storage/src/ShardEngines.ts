@@ -10,6 +10,7 @@ import * as Runtime from "effect/Runtime"
 import * as FileEngine from "./FileEngine.js"
 import { ShardMoves } from "./internal/move/ShardMoves.js"
 import * as MemoryEngine from "./MemoryEngine.js"
+import type { PartitionHistory } from "./PartitionHistory.js"
 import type { ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
@@ -21,6 +22,8 @@ export interface ShardEnginesService {
   readonly all: ReadonlyArray<ShardEngineService>
   /** Removes the shards of deleted topics of that name, and none of a topic that has the name now. Absent where the two cannot be told apart. */
   removeDeleted?(tenant: string, name: string): Effect.Effect<void, StorageError>
+  /** The history of a partition that was opened through these engines. Absent where no histories are recorded. */
+  historyOf?(topicId: number, partition: number): PartitionHistory | undefined
 }
 
 export class ShardEngines extends Context.Tag("@effectmq/storage/ShardEngines")<ShardEngines, ShardEnginesService>() {}

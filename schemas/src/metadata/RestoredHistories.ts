@@ -12,3 +12,6 @@ export const restoredHistories = definitionKind(
     countMax: 100_000
   }
 )
+
+/** One record, named `1`, counts the restores and recoveries since release 0.7.1. `version` is that of the metadata before the last one. */
+export const rewinds = definitionKind("rewinds", Schema.Struct({ count: Schema.Int, version: Schema.Int }), { countMax: 1 })

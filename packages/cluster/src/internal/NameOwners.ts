@@ -6,17 +6,16 @@
  * Release 0.6.0 maintains the records of topics and deletes those of tenants. So no record is out of date after such a node has owned the group.
  */
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
-import { StateTable } from "@effectmq/eventsource/StateTable"
-import type { WriterTime } from "@effectmq/eventsource/StateWriter"
+import type { StateTable } from "@effectmq/eventsource/StateTable"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { originalClusterId, versionsSkipped } from "@effectmq/metadata/core/recoveredImage"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { NameOwner } from "@effectmq/schemas/state/NameOwner"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { openGroupTable } from "./openGroupTable.js"
 
 export type { NameOwner }
 
@@ -25,11 +24,6 @@ export type OwnerChange = readonly [key: string, owner: NameOwner | undefined]
 
 export const nameOwnersId: ShardId = { tenant: "default", topic: "__topics", partition: 0 }
 
-const time: WriterTime = {
-  nowMs: agreedNowMs,
-  afterTick: (task) => setImmediate(task),
-  after: (delayMs, task) => setTimeout(task, delayMs)
-}
 const codec = jsonCodec(() => NameOwner)
 
 export const isTenantKey = (key: string): boolean => key.endsWith("/")
@@ -56,21 +50,9 @@ export class NameOwners {
 
   /** Damaged records are discarded: shards without a record are never removed. */
   static open(engine: ShardEngineService) {
-    const read = Effect.gen(function* () {
-      const shard = yield* engine.open(nameOwnersId, { durability: "fsync", cleanup: "compact" })
-      const byKey = new Map<string, NameOwner>()
-      const table = new StateTable(shard, time, codec, byKey)
-      yield* table.replay()
-      return new NameOwners(table, byKey)
-    })
-    return Effect.catchIf(
-      read,
-      (error) => error._tag === "StorageError" && error.reason === "corrupt",
-      ({ message }) =>
-        Effect.logWarning(`the list of stored topics is damaged and is rebuilt from the metadata: ${message}`).pipe(
-          Effect.zipRight(engine.remove(nameOwnersId)),
-          Effect.zipRight(read)
-        )
+    return Effect.map(
+      openGroupTable(engine, nameOwnersId, codec, "the list of stored topics is damaged and is rebuilt from the metadata"),
+      ({ byKey, table }) => new NameOwners(table, byKey)
     )
   }
 

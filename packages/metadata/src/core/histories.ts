@@ -4,7 +4,8 @@
  */
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { restoredHistories } from "@effectmq/schemas/metadata/RestoredHistories"
+import { restoredHistories, rewinds } from "@effectmq/schemas/metadata/RestoredHistories"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { recordsOf } from "./admission.js"
 import { groupOf, groupsOf } from "./Groups.js"
 import type { Image } from "./Image.js"
@@ -30,3 +31,19 @@ export const recordHistories = (image: Image): ReadonlyArray<MetadataEvent> => {
 /** Whether the metadata were restored from that history, at `version` or later. */
 export const includesHistory = (image: Image, history: string, version: number): boolean =>
   [...recordsOf(image, restoredHistories).values()].some((one) => one.history === history && version <= one.version)
+
+const rewindsKey = 1
+
+/** For metadata that are being restored or recovered: the event after which every existing partition forks. */
+export const recordRewind = (image: Image): MetadataEvent => {
+  const { version } = image
+  const count = 1 + (recordsOf(image, rewinds).get(rewindsKey)?.count ?? 0)
+  const value = JSON.stringify({ count, version })
+  return { _tag: "DefinitionPut", tenant: defaultTenant, kind: rewinds.kind, name: `${rewindsKey}`, revision: version, value }
+}
+
+/** A number that changes with each restore or recovery that the topic goes through. It is 0 before the first. */
+export const rewindsOf = (image: Image, { topicId }: Pick<Topic, "topicId">): number => {
+  const all = recordsOf(image, rewinds).get(rewindsKey)
+  return all !== undefined && topicId <= all.version ? all.count : 0
+}

@@ -13,6 +13,7 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { forgetEncryption } from "./admission.js"
 import { apply } from "./apply.js"
 import { changed, groupsOf, isImplicit, nextEpoch, quorumOf, reducedTo } from "./Groups.js"
+import { recordRewind } from "./histories.js"
 import type { Image } from "./Image.js"
 
 /** The disks may have seen more epochs than the metadata have. */
@@ -61,7 +62,7 @@ export interface Recovery {
 
 export const recoveredImage = (image: Image, { mark, survives }: Recovery): Image => {
   const { cluster, groupsById, nodesById, version } = image
-  const events: Array<MetadataEvent> = []
+  const events: Array<MetadataEvent> = [recordRewind(image)]
   if (cluster !== undefined)
     events.push({ _tag: "ClusterCreated", ...cluster, clusterId: `${originalClusterId(cluster.clusterId)}-r${mark}` })
   for (const group of groupsOf(image)) {

@@ -53,7 +53,7 @@ export const fieldsOf = ({ key, offset, partition, timestampMs, topic }: LogReco
 
 export interface Partition {
   readonly name: string
-  /** Digits. Another one wherever offsets begin anew, so that with it an offset names one record. */
+  /** Digits. They change wherever offsets are used again, so that with it an offset names one record. */
   readonly logId: string
   readonly partition: number
 }
@@ -118,6 +118,8 @@ export interface Sink {
   send(batch: Batch): Effect.Effect<ReadonlyArray<Rejection>, Outage>
   /** For exactly once: the offset up to which the other side has the records, if it knows. Its `send` skips the records before it. */
   position?(partition: Partition): Effect.Effect<number | undefined, Outage>
+  /** With `position`: it changes when the connector is given another target, which is not owed the earlier records. */
+  readonly targetId?: number
   /** For exactly once: the other side keeps where each batch begins and ends, so that a repeated one is the same. */
   readonly ranges?: {
     /** Where the last began, if it ends after `position`; else that. `isStored`: no batch spans the position. */

@@ -34,10 +34,10 @@ import { type Placement, serveGroup, type Work, type WorkList } from "./serveGro
 import type { JobKind } from "./Tallies.js"
 import { tryReaders } from "./tryReaders.js"
 
-const workOfRule = (host: JobHost, { name, tenant, value }: Definitions.Defined<Rule>): Work => {
+const workOfRule = (host: JobHost, { name, revision, tenant, value }: Definitions.Defined<Rule>): Work => {
   const compiled = new CompiledRule(value)
   const mayRead = mayReadSources(host.metadata, tenant, compiled.query.sources)
-  const rule = new RunningRule(new Job(host, "rule", tenant, name, value, mayRead), compiled)
+  const rule = new RunningRule(new Job(host, "rule", tenant, name, { ...value, revision }, mayRead), compiled)
   const named = (is: string) =>
     rule.compiled.query.sources.flatMap((source) => (source.is === is && "name" in source ? [source.name] : []))
   const queues = named("queue")
@@ -102,7 +102,7 @@ const feedOf = (options: AnyConnectorOptions): Work["feed"] => {
 
 const workOfConnector = (
   host: JobHost,
-  { name, tenant, value: { options, run, startOffsets } }: Definitions.Defined<Stored>
+  { name, revision, tenant, value: { options, run, startOffsets } }: Definitions.Defined<Stored>
 ): Work => {
   const { deadLetterTopic = ownDeadLetterTopicOf(name), isPaused, user } = options
   const topic = sentTopicOf(name, options)
@@ -111,7 +111,7 @@ const workOfConnector = (
     topic === undefined || feedOf(options) !== undefined
       ? () => false
       : mayReadSources(host.metadata, tenant, [{ is: "topic", name: topic }])
-  const job = new Job(host, "connector", tenant, name, { run, startOffsets, deadLetterTopic, isPaused, user }, mayRead)
+  const job = new Job(host, "connector", tenant, name, { run, startOffsets, revision, deadLetterTopic, isPaused, user }, mayRead)
   return {
     job,
     topics: topic === undefined ? [] : [topic],

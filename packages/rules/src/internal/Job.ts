@@ -41,6 +41,8 @@ export interface JobHost {
 export interface JobSettings {
   readonly run: string
   readonly startOffsets: Readonly<Record<string, ReadonlyArray<number>>>
+  /** The version of the metadata that last changed its definition. */
+  readonly revision?: number | undefined
   readonly user?: string | undefined
   readonly deadLetterTopic?: string | undefined
   readonly isPaused?: boolean | undefined

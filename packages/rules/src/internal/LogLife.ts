@@ -1,6 +1,8 @@
 /**
- * Tells apart the lives of a partition's log. A log in memory is emptied by a restart or a failover, and then uses its offsets again; a
- * drain or a reassignment copies it, and its life goes on.
+ * The history of a partition's log, as all rules and connectors of a shard group see it: the life of the log, and the forks within it.
+ *
+ * A log that has lost its end forks, which `PartitionHistory` records. A log in memory begins a new life when a restart or a failover empties it.
+ * A drain or a reassignment copies it, and its life goes on.
  *
  * Beside the readers' positions stand the id of the life and an anchor: the end of the log and the checksum of the batch there. A log
  * that has the anchored batch is the same log. Any other gets a new id and is read from its start. That is exact also where retention took
@@ -13,6 +15,8 @@ import { randomInt } from "node:crypto"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
+import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { type Outage, outageOf } from "./Connector.js"
@@ -42,15 +46,20 @@ const anchorAt = (shard: Shard, offset: number): Effect.Effect<Anchor | undefine
 /** Of a log that was never in memory. Another installation gives the same topic ids, but not the same time. */
 export const firstLifeOf = ({ createdAtMs }: Topic): number => createdAtMs
 
+const noForks: ReadonlyArray<Fork> = []
+
 export class LogLife {
   private anchor: Anchor | undefined = undefined
+  /** The highest offset that this owner has let a sink store as its position. */
+  private reached = 0
 
   private constructor(
     readonly id: number,
     private readonly shard: Shard,
     private readonly topic: () => Topic,
     private readonly positions: StreamPositions,
-    private readonly witness: StreamPositions | undefined
+    private readonly witness: StreamPositions | undefined,
+    private readonly history: PartitionHistory | undefined
   ) {}
 
   /** Once for each shard, before any of it is read. `witness`: of a log in memory. */
@@ -58,7 +67,8 @@ export class LogLife {
     shard: Shard,
     topic: () => Topic,
     positions: StreamPositions,
-    witness?: StreamPositions
+    witness?: StreamPositions,
+    history?: PartitionHistory
   ): Effect.Effect<LogLife, Outage> {
     return Effect.gen(function* () {
       const stored = (key: string) => positions.get(topic().topicId, shard.id.partition, key)
@@ -70,11 +80,31 @@ export class LogLife {
       const isWhole = shard.committedOffset() >= (offset ?? 0)
       const isWitnessed = compacts(topic().cleanup) && isWhole && witnessed === (stored(keys.id) ?? firstLifeOf(topic()))
       const id = isAnchored || isWitnessed ? (stored(keys.id) ?? firstLifeOf(topic())) : randomInt(2 ** 47, 2 ** 48)
-      const life = new LogLife(id, shard, topic, positions, witness)
+      const life = new LogLife(id, shard, topic, positions, witness, history)
       yield* life.observe()
       life.save()
       return life
     })
+  }
+
+  forks(): ReadonlyArray<Fork> {
+    return this.history?.forks() ?? noForks
+  }
+
+  /** Must succeed before an offset up to `until` is sent or stored. */
+  expose(until: number): Effect.Effect<void, Outage> {
+    return this.history === undefined ? Effect.void : Effect.mapError(this.history.expose(until), outageOf)
+  }
+
+  reach(offset: number): void {
+    this.reached = Math.max(this.reached, offset)
+  }
+
+  /** Forks if no owner of this log can have given out the position, and says whether it did. */
+  forkIfUnreached(position: number): Effect.Effect<boolean, Outage> {
+    const { history } = this
+    if (history === undefined || position <= Math.max(history.openedAt, this.reached)) return Effect.succeed(false)
+    return Effect.as(Effect.mapError(history.fork(), outageOf), true)
   }
 
   /** Moves the anchor to the end of the log. It also follows a batch that compaction has rewritten. */

@@ -12,7 +12,6 @@ import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { TopicHandle } from "@effectmq/metadata/TopicHandle"
 import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
-import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -22,7 +21,8 @@ import * as Schedule from "effect/Schedule"
 import { attempt, type LogRecord, Outage, outageOf, PositionLost, type Sink } from "./Connector.js"
 import { finishFirst } from "./finishFirst.js"
 import type { Job } from "./Job.js"
-import { firstLifeOf, LogLife } from "./LogLife.js"
+import { LogLife } from "./LogLife.js"
+import { ReaderPosition } from "./ReaderPosition.js"
 
 export interface GroupPositions {
   readonly positions: StreamPositions
@@ -43,7 +43,8 @@ const lifeOf = ({ lives, opening, positions, witness }: GroupPositions, shard: S
   opening(
     Effect.gen(function* () {
       const inMemory = topic().engine === "memory" ? yield* witness : undefined
-      const life = lives.get(shard) ?? (yield* LogLife.open(shard, topic, positions, inMemory))
+      const history = (yield* ShardEngines).historyOf?.(topic().topicId, shard.id.partition)
+      const life = lives.get(shard) ?? (yield* LogLife.open(shard, topic, positions, inMemory, history))
       lives.set(shard, life)
       return life
     })
@@ -72,6 +73,12 @@ const batchOf = (reader: TopicReader, topic: Topic, from: number, limits: ReadLi
     Effect.map(({ isFull, nextOffset, records }) => ({ isFull, until: nextOffset, records: withTopics(records, topic) }))
   )
 
+const endingAt = ({ records }: { readonly records: ReadonlyArray<LogRecord> }, until: number) => ({
+  isFull: true,
+  until,
+  records: records.filter(({ offset }) => offset < until)
+})
+
 /** Waits until a read from there may give more. */
 const more = (reader: TopicReader, shard: Shard, from: number) =>
   Effect.async<void>((resume) => {
@@ -86,7 +93,7 @@ const more = (reader: TopicReader, shard: Shard, from: number) =>
 export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
-      const { name, topicId } = given
+      const { name } = given
       const { positions, savers } = group
       const { settings, tally } = job
       const handle = new TopicHandle(yield* Metadata, given)
@@ -94,37 +101,14 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       const engine = yield* Effect.mapError((yield* ShardEngines).engine(topic().engine), outageOf)
       const shard = yield* Effect.mapError(openPartitionIn(engine, topic(), partition), outageOf)
       const life = yield* lifeOf(group, shard, topic)
-      const place = { name, logId: `${life.id}${topicId}`, partition }
-      const isOwn = job.kind === "connector" && name === ownTopicOf(job.name)
-      const stored = positions.get(topicId, partition, settings.run)
-      let position = stored ?? settings.startOffsets[topicId]?.[partition] ?? shard.startOffset()
-      // A position, or a start offset, holds only in the life of the log in which it was taken.
-      const lifeReader = `${settings.run}/life`
-      const lifeBefore = positions.get(topicId, partition, lifeReader) ?? (stored === undefined ? life.id : firstLifeOf(given))
-      const isSameLife = lifeBefore === life.id
-      if (!isSameLife) {
-        position = Math.min(position, shard.startOffset())
-        positions.set(topicId, partition, position, settings.run)
-      }
-      positions.set(topicId, partition, life.id, lifeReader)
-      // The log has lost its end, which only a weaker durability than fsync allows.
-      if (position > shard.committedOffset()) position = engine.name === "memory" ? shard.startOffset() : shard.committedOffset()
-      if (sink.ranges !== undefined && settings.isPaused !== true) {
-        position = yield* sink.ranges.lastFrom(place, position, stored !== undefined && isSameLife)
-      }
+      const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
+      yield* position.resume()
 
-      if (sink.position !== undefined && settings.isPaused !== true) {
-        position = Math.min(position, (yield* sink.position(place)) ?? position)
-      }
-
-      const lag = () => Math.max(0, shard.committedOffset() - Math.max(position, shard.startOffset()))
-      const saveNow = () => {
-        life.save()
-        if (settings.isPaused !== true) positions.set(topicId, partition, position, settings.run)
-      }
+      const lag = () => Math.max(0, shard.committedOffset() - Math.max(position.offset, shard.startOffset()))
+      const saveNow = () => position.save()
       const save = Effect.map(Effect.ignore(life.observe()), saveNow)
       const trim = Effect.suspend(() =>
-        isOwn && position > shard.startOffset() ? Effect.ignore(shard.trim(position)) : Effect.void
+        position.isOwn && position.offset > shard.startOffset() ? Effect.ignore(shard.trim(position.offset)) : Effect.void
       )
       yield* Effect.acquireRelease(
         Effect.sync(() => {
@@ -142,19 +126,11 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       yield* Effect.forkScoped(Effect.repeat(Effect.zipRight(save, trim), Schedule.spaced(saveEveryMs)))
 
       const reader = new TopicReader(given, partition, shard)
-      const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position, limits)
+      const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position.offset, limits)
       let ahead: { readonly from: number; readonly read: Effect.Effect.Success<ReturnType<typeof batchOf>> } | undefined
       // A read that fails here is repeated, and reported, when its turn comes.
       const readAhead = (from: number) =>
         Effect.ignore(Effect.map(batchOf(reader, topic(), from, sink), (read) => (ahead = { from, read })))
-      const passRemoved = () => {
-        const removed = shard.startOffset() - position
-        if (removed <= 0) return
-        position += removed
-        if (isOwn && topic().retentionMs === undefined && topic().retentionBytes === undefined) return
-        tally.skipped += removed
-        job.note(`retention removed offsets of ${name} before they were read`)
-      }
       // Every kind of sink gets its batches from here. The check precedes each read and each attempt to send.
       const admitted = Effect.suspend(() => {
         const refusal = job.refusalOfTopic(topic())
@@ -162,33 +138,30 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       })
       const step = Effect.gen(function* () {
         yield* admitted
+        yield* position.follow()
         // The end of a range that was claimed holds even if retention has taken its beginning.
-        const from = position
-        passRemoved()
-        let read = ahead?.from === position ? ahead.read : yield* readBatch(sink)
+        const from = position.offset
+        position.passRemoved()
+        let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(sink)
         ahead = undefined
+        if (read.until > position.until) read = endingAt(read, position.until)
         yield* life.observe()
-        if (read.records.length > 0 && (sink.ranges ?? sink.position) !== undefined) {
-          // A claim or a position must not outlast the anchor, nor records that a weaker durability has yet to sync.
-          life.save()
-          yield* Effect.mapError(positions.store(topicId, partition, life.id, lifeReader), outageOf)
-        }
-        if (read.records.length > 0 && sink.ranges !== undefined) {
-          const until = yield* sink.ranges.claim(place, from, read.until)
-          if (until <= position) read = { records: [], until, isFull: true }
-          else if (until !== read.until) read = yield* readBatch({ end: until })
-          position = from
-        }
+        if (read.records.length === 0) return { ...read, from }
+        yield* position.expose(read.until)
+        const until = yield* position.claim(from, read.until)
+        if (until === undefined || until <= position.offset) read = { records: [], until: until ?? from, isFull: true }
+        else if (until !== read.until) read = yield* readBatch({ end: until })
+        if (sink.ranges !== undefined) position.offset = from
         return { ...read, from }
       })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
         const pass = () => {
           if (job.kind === "connector") tally.received += records.length
-          position = until
+          position.offset = until
         }
         // The position advances within the send, so that it also does when the reader is being stopped.
-        const sendAndPass = Effect.tap(sink.send({ ...place, from, records }), (rejections) => {
+        const sendAndPass = Effect.tap(sink.send({ ...position.place, from, records }), (rejections) => {
           if (rejections.length === 0) pass()
         })
         const send = Effect.catchIf(
@@ -211,7 +184,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       })
       working()
       for (let isBehind = false; ; ) {
-        if (ahead === undefined) yield* more(reader, shard, position)
+        if (ahead === undefined) yield* more(reader, shard, position.offset)
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)
         // A sink that takes turns gives up its turn and its batch while it waits.
         const { turns } = sink

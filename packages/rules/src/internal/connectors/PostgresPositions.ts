@@ -3,6 +3,8 @@
  *
  * Invariant: a transaction locks its partition's position before it writes a row, and moves the position before it commits.
  */
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import type pg from "pg"
 import { type Batch, type Partition, PositionLost } from "../Connector.js"
 import type { Job } from "../Job.js"
@@ -29,18 +31,20 @@ export const preparePositions = async (client: pg.Client, table: string): Promis
   return positions
 }
 
+/** Identifies the server, the database and the table, whatever the login and the parameters of the URL. */
+export const targetIdOf = ({ table, url }: OptionsOf<"postgres">): number =>
+  crc32c(Buffer.from(`${url.replace(/\?.*/s, "").replace(/^.*(@|\/\/)/s, "")} ${table}`))
+
 export class PostgresPositions {
   /** The positions that the server was last seen to have. */
   private readonly seenByPartition = new Map<string, number>()
-  /** Where this connector began to write. A server that has lost even the row of a position gets the records from there on. */
-  private readonly firstByPartition = new Map<string, number>()
 
   constructor(private readonly job: Job) {}
 
   async read({ client, positions }: PositionsConnection, partition: Partition): Promise<number | undefined> {
     const key = this.keyOf(partition)
     const [row] = (await client.query<{ next_offset: string }>(`SELECT next_offset FROM ${positions} ${where}`, key)).rows
-    const offset = row === undefined ? this.firstByPartition.get(key.join()) : Number(row.next_offset)
+    const offset = row === undefined ? undefined : Number(row.next_offset)
     this.seenByPartition.set(key.join(), offset ?? 0)
     return offset
   }
@@ -48,16 +52,16 @@ export class PostgresPositions {
   /** Returns the partition's position, which is locked until the open transaction ends. */
   async lock({ client, positions }: PositionsConnection, batch: Batch): Promise<number> {
     const key = this.keyOf(batch)
-    const first = this.firstByPartition.get(key.join()) ?? batch.from
-    this.firstByPartition.set(key.join(), first)
+    const seen = this.seenByPartition.get(key.join()) ?? 0
     const locked = await client.query<{ next_offset: string }>(
       `INSERT INTO ${positions} AS own VALUES ($1, $2, $3, $4)
         ON CONFLICT (connector, log, partition) DO UPDATE SET next_offset = own.next_offset RETURNING next_offset`,
-      [...key, first]
+      // A row that was seen and is missing now counts as a position that has gone back.
+      [...key, seen > 0 ? 0 : batch.from]
     )
     const from = Number(locked.rows[0].next_offset)
-    if (from >= (this.seenByPartition.get(key.join()) ?? 0)) return from
-    throw new PositionLost("PostgreSQL has lost committed rows: they are written again")
+    if (from >= seen) return from
+    throw new PositionLost("PostgreSQL has lost committed rows: they are written again if the topic still has them")
   }
 
   /** Moves the locked position, and commits the transaction. */

@@ -6,7 +6,7 @@ import type pg from "pg"
 import { attempt, type Connector } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { Link } from "./Link.js"
-import { PostgresPositions, preparePositions } from "./PostgresPositions.js"
+import { targetIdOf, PostgresPositions, preparePositions } from "./PostgresPositions.js"
 import { clientOf } from "./postgresClient.js"
 import { type Connection, postgresRows, tableOf } from "./postgresRows.js"
 
@@ -42,6 +42,7 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         recordsMax: options.batchSize ?? 5000,
         bytesMax: batchBytesMax,
         readsAhead: true,
+        targetId: targetIdOf(options),
         position: (partition) => use((connection) => positions.read(connection, partition)),
         send: (batch) => use((connection) => write(connection, batch))
       }

@@ -1,0 +1,96 @@
+/**
+ * Gives the partitions of one shard group their `PartitionHistory`. It replaces the group's `ShardEngines`, because a fork has to be
+ * recorded between the opening of a partition and its first append.
+ */
+import { topicWithId } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
+import type { Shard } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import type { TopicShardOptions } from "@effectmq/storage/TopicShard"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { ForkTable } from "./ForkTable.js"
+import type { ActiveGroup } from "./ShardGroupsPort.js"
+import { StoredHistory } from "./StoredHistory.js"
+
+const keyOf = (topicId: number, partition: number): string => `${topicId}/${partition}`
+
+const make = (group: Pick<ActiveGroup, "carry">) =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    const engines = yield* ShardEngines
+    // A composition may have no disk.
+    const home = engines.all.find(({ name }) => name === "file") ?? engines.all.find(({ name }) => name === "memory")
+    if (home === undefined) return engines
+    const table = new ForkTable(home)
+    const historiesByKey = new Map<string, StoredHistory>()
+    const image = () => metadata.image()
+
+    // A topic's id is the version of the metadata that created it, so an older image proves no deletion.
+    const forgetDeleted = () => {
+      const { topicsByName, version } = image()
+      const topicIds = new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId))
+      table.removeWhere((key) => Number.parseInt(key, 10) <= version && !topicIds.has(Number.parseInt(key, 10)))
+    }
+    const stop = metadata.onChange(({ topics }) => {
+      for (const { partitions, topicId } of topics.removed.values()) {
+        for (let partition = 0; partition < partitions; partition++) historiesByKey.delete(keyOf(topicId, partition))
+      }
+      if (topics.removed.size > 0 && !table.isEmpty()) forgetDeleted()
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
+
+    const check = (engine: ShardEngineService, shard: Shard, topicId: number) =>
+      Effect.flatMap(table.load(), () => {
+        const { partition, tenant, topic: name } = shard.id
+        const topic = topicWithId(image(), tenant, name, topicId)
+        if (topic === undefined) return Effect.void
+        const key = keyOf(topicId, partition)
+        const history = historiesByKey.get(key) ?? new StoredHistory(table, key, image)
+        historiesByKey.set(key, history)
+        // A shared store keeps its records through restores and recoveries.
+        return engine.isShared === true ? Effect.sync(() => history.share()) : history.check(topic, shard)
+      })
+    const watch = (engine: ShardEngineService): ShardEngineService => ({
+      ...engine,
+      open: (id, options: TopicShardOptions) => {
+        const { topicId } = options
+        const opening = engine.open(id, options)
+        return topicId === undefined ? opening : Effect.tap(opening, (shard) => check(engine, shard, topicId))
+      }
+    })
+
+    group.carry?.("forks", {
+      save: ({ topicId }, partition) =>
+        Effect.map(table.load(), () => {
+          const row = table.get(keyOf(topicId, partition))
+          return row && Buffer.from(JSON.stringify(row))
+        }),
+      load: ({ topicId }, partition, state) =>
+        Effect.gen(function* () {
+          const row = yield* Effect.try({
+            try: () => state && parseChecked(PartitionForks, state),
+            catch: (error) => ({ message: `the history of the partition cannot be read: ${(error as SyntaxError).message}` })
+          })
+          yield* table.load()
+          yield* table.store(keyOf(topicId, partition), row)
+          historiesByKey.delete(keyOf(topicId, partition))
+        })
+    })
+
+    const watchedByEngine = new Map(engines.all.map((engine) => [engine, watch(engine)]))
+    const service: ShardEnginesService = {
+      ...engines,
+      all: [...watchedByEngine.values()],
+      engine: (name) => Effect.map(engines.engine(name), (engine) => watchedByEngine.get(engine) ?? watch(engine)),
+      historyOf: (topicId, partition) => historiesByKey.get(keyOf(topicId, partition))
+    }
+    return service
+  })
+
+/** To be built before anything opens a partition. */
+export const layer = (group: Pick<ActiveGroup, "carry">): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
+  Layer.scoped(ShardEngines, make(group))

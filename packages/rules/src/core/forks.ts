@@ -1,0 +1,23 @@
+/**
+ * Reads the forks of a partition. They divide its offsets into branches, and a record keeps the id of its branch for good.
+ */
+import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+
+/** The offsets from `from` up to `until`. The first branch of a partition has no fork. */
+export interface Branch {
+  readonly forkId: number | undefined
+  readonly from: number
+  readonly until: number
+}
+
+/** The first offset that these forks have given to other records. It is infinite if there are none. */
+export const divergenceOf = (forks: ReadonlyArray<Fork>): number => Math.min(...forks.map(({ offset }) => offset))
+
+export const branchAt = (forks: ReadonlyArray<Fork>, offset: number): Branch => {
+  const at = forks.findLastIndex((fork) => fork.offset <= offset)
+  return { forkId: forks[at]?.id, from: forks[at]?.offset ?? 0, until: divergenceOf(forks.slice(at + 1)) }
+}
+
+/** The forks after the one with this id. All are returned if the id is absent or unknown. */
+export const forksAfter = (forks: ReadonlyArray<Fork>, forkId: number | undefined): ReadonlyArray<Fork> =>
+  forks.slice(forks.findIndex(({ id }) => id === forkId) + 1)

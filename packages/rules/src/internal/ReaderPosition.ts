@@ -1,0 +1,238 @@
+/**
+ * Where one run of a rule or connector is in one partition, and in which history of its log.
+ *
+ * Invariants
+ * - A batch lies within one branch of the log, and its `logId` names that branch. So `logId` and an offset never name two records.
+ * - The position never lies beyond a fork that is newer than the position.
+ * - Records that a sink has lost are read again, or are counted as skipped once.
+ *
+ * | key among the positions | value                                                             |
+ * | ----------------------- | ----------------------------------------------------------------- |
+ * | `<run>`                 | the position                                                      |
+ * | `<run>/life`            | the `LogLife` in which the position was taken                     |
+ * | `<run>/fork`            | the id of the newest fork when the position was taken             |
+ * | `<run>/target`          | the `targetId` of the sink                                        |
+ * | `<run>/first`           | the first offset that this target has to get again if it loses it |
+ */
+import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+import type { Shard } from "@effectmq/storage/Shard"
+import * as Effect from "effect/Effect"
+import { type Branch, branchAt, divergenceOf, forksAfter } from "../core/forks.js"
+import { type Outage, outageOf, type Partition, type Sink } from "./Connector.js"
+import type { Job } from "./Job.js"
+import { firstLifeOf, type LogLife } from "./LogLife.js"
+
+type Key = "" | "/life" | "/fork" | "/target" | "/first"
+
+export interface ReadLog {
+  readonly topic: () => Topic
+  readonly shard: Shard
+  readonly life: LogLife
+  readonly positions: StreamPositions
+}
+
+export class ReaderPosition {
+  /** The next offset to send. */
+  offset = 0
+  /** The log is the connector's own topic, which is trimmed up to the position. */
+  readonly isOwn: boolean
+  private forks: ReadonlyArray<Fork> = []
+  private branch: Branch = branchAt([], 0)
+
+  constructor(
+    private readonly job: Job,
+    private readonly sink: Pick<Sink, "position" | "ranges" | "targetId">,
+    private readonly log: ReadLog
+  ) {
+    this.isOwn = job.kind === "connector" && log.topic().name === ownTopicOf(job.name)
+  }
+
+  /** Names the branch that the position is in. */
+  get place(): Partition {
+    return this.placeOf(this.branch)
+  }
+
+  /** Where that branch ends. */
+  get until(): number {
+    return this.branch.until
+  }
+
+  /** Finds the position from what is stored here and at the sink. It must succeed before any other member is used. */
+  resume(): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { life, shard, topic } = this.log
+      const { settings } = this.job
+      const stored = this.get("")
+      const lifeBefore = this.get("/life")
+      const isSameLife = (lifeBefore ?? (stored === undefined ? life.id : firstLifeOf(topic()))) === life.id
+      this.offset = stored ?? this.startOffset() ?? shard.startOffset()
+      this.set("/life", life.id)
+      if (!isSameLife) this.goBack(Math.min(this.offset, shard.startOffset()), "was emptied")
+      // A reader that has not run here yet took its start offset when it was defined.
+      const isNew = stored === undefined && lifeBefore === undefined
+      this.followForks(isNew ? (settings.revision ?? 0) : 0)
+      if (this.offset > shard.committedOffset()) {
+        if (stored !== undefined && (yield* life.forkIfUnreached(this.offset))) this.followForks(0)
+        this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
+      }
+      if (settings.isPaused === true) return
+      yield* this.findLost()
+      yield* this.enter(stored !== undefined && isSameLife)
+    })
+  }
+
+  /** Precedes each read. It follows new forks, and enters the next branch at the end of one. */
+  follow(): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { life, shard } = this.log
+      while (life.forks() !== this.forks || Math.max(this.offset, shard.startOffset()) >= this.until) {
+        this.followForks(0)
+        const isAtBatch = this.offset >= shard.startOffset()
+        this.passRemoved()
+        // If the sink cannot be asked now, the next call tries again.
+        this.branch = { ...this.branch, until: 0 }
+        yield* this.enter(isAtBatch)
+      }
+    })
+  }
+
+  /** Must succeed before the records up to `until` are sent. */
+  expose(until: number): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { life, positions, shard, topic } = this.log
+      yield* life.expose(until)
+      if ((this.sink.ranges ?? this.sink.position) === undefined) return
+      // A claim or a position must not outlast the anchor of a log in memory, nor the first offset of its target.
+      life.save()
+      const reader = `${this.job.settings.run}/life`
+      yield* Effect.mapError(positions.store(topic().topicId, shard.id.partition, life.id, reader), outageOf)
+    })
+  }
+
+  /**
+   * Fixes the end of the batch from `from`, which would be `until` if no earlier attempt had claimed another. undefined: the earlier claim
+   * proves that the log was rolled back, so the batch belongs to another branch.
+   */
+  claim(from: number, until: number): Effect.Effect<number | undefined, Outage> {
+    return Effect.gen(this, function* () {
+      const { life } = this.log
+      const { ranges } = this.sink
+      const claimed = ranges === undefined ? undefined : yield* ranges.claim(this.place, from, until)
+      if (claimed !== undefined && claimed !== until && (yield* this.isRolledBack(claimed))) return undefined
+      if ((ranges ?? this.sink.position) !== undefined) life.reach(claimed ?? until)
+      return Math.min(claimed ?? until, this.until)
+    })
+  }
+
+  /** Moves past the records that retention or a trim has removed. */
+  passRemoved(): void {
+    const removed = this.log.shard.startOffset() - this.offset
+    if (removed <= 0) return
+    this.offset += removed
+    if (this.isOnlyTrimmed()) return
+    this.job.tally.skipped += removed
+    this.job.note(`retention removed offsets of ${this.log.topic().name} before they were read`)
+  }
+
+  save(): void {
+    this.log.life.save()
+    if (this.job.settings.isPaused !== true) this.set("", this.offset)
+  }
+
+  /** Goes back to the first record that the sink has lost, and counts those that the log no longer has. */
+  private findLost(): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { job, log, sink } = this
+      if (sink.position === undefined) return
+      // After a crash, the stored position can be older than the last trim.
+      const sent = this.isOnlyTrimmed() ? Math.max(this.offset, log.shard.startOffset()) : this.offset
+      let branch = branchAt(this.forks, sent)
+      let known = yield* sink.position(this.placeOf(branch))
+      while (known === undefined && branch.from > 0) {
+        branch = branchAt(this.forks, branch.from - 1)
+        known = yield* sink.position(this.placeOf(branch))
+      }
+      if (this.get("/target") !== (sink.targetId ?? 0)) {
+        this.set("/target", sink.targetId ?? 0)
+        this.set("/first", known === undefined ? sent : Math.min(sent, known, this.startOffset() ?? 0))
+      }
+      const lostFrom = Math.max(Math.min(known ?? 0, branch.until), this.get("/first") ?? 0)
+      const keptFrom = Math.min(sent, Math.max(lostFrom, log.shard.startOffset()))
+      if (keptFrom > lostFrom) {
+        job.tally.skipped += keptFrom - lostFrom
+        job.note(
+          `the target has lost offsets ${lostFrom} to ${keptFrom - 1} of ${this.name()}, which no longer has them: they are skipped`
+        )
+        this.set("/first", keptFrom)
+      }
+      this.offset = keptFrom
+    })
+  }
+
+  /** Enters the branch of the position. `isAtBatch`: no claimed range spans the position. */
+  private enter(isAtBatch: boolean): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { position, ranges } = this.sink
+      const branch = branchAt(this.forks, this.offset)
+      const place = this.placeOf(branch)
+      const lastFrom = ranges === undefined ? this.offset : yield* ranges.lastFrom(place, this.offset, isAtBatch)
+      const known = position === undefined ? 0 : ((yield* position(place)) ?? 0)
+      this.branch = branch
+      if (!(yield* this.isRolledBack(Math.max(lastFrom, known)))) this.offset = Math.min(lastFrom, branch.until)
+    })
+  }
+
+  /** A data directory that was replaced by an older copy cannot know it. A sink that has offsets which the log never had proves it. */
+  private isRolledBack(sinkOffset: number): Effect.Effect<boolean, Outage> {
+    const isNewest = this.log.life.forks() === this.forks && this.until === Number.POSITIVE_INFINITY
+    return isNewest && sinkOffset > this.offset ? this.log.life.forkIfUnreached(sinkOffset) : Effect.succeed(false)
+  }
+
+  /** Forks from before that version of the metadata are older than the position. */
+  private followForks(sinceVersion: number): void {
+    this.forks = this.log.life.forks()
+    const news = forksAfter(this.forks, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
+    const divergence = divergenceOf(news)
+    if (news.length > 0) this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`)
+    this.set("/fork", this.forks.at(-1)?.id)
+  }
+
+  private goBack(offset: number, reason: string): void {
+    const first = this.get("/first")
+    this.offset = offset
+    this.set("", offset)
+    if (first !== undefined) this.set("/first", Math.min(first, offset))
+    this.job.note(`${this.name()} ${reason}: the ${this.job.kind} continues from offset ${offset}`)
+  }
+
+  private startOffset(): number | undefined {
+    return this.job.settings.startOffsets[this.log.topic().topicId]?.[this.log.shard.id.partition]
+  }
+
+  private isOnlyTrimmed(): boolean {
+    const { retentionBytes, retentionMs } = this.log.topic()
+    return this.isOwn && retentionMs === undefined && retentionBytes === undefined
+  }
+
+  private placeOf({ forkId }: Branch): Partition {
+    const { life, shard, topic } = this.log
+    return { name: topic().name, logId: `${life.id}${topic().topicId}${forkId ?? ""}`, partition: shard.id.partition }
+  }
+
+  private name(): string {
+    return `partition ${this.log.shard.id.partition} of ${this.log.topic().name}`
+  }
+
+  private get(key: Key): number | undefined {
+    const { positions, shard, topic } = this.log
+    return positions.get(topic().topicId, shard.id.partition, this.job.settings.run + key)
+  }
+
+  private set(key: Key, value: number | undefined): void {
+    const { positions, shard, topic } = this.log
+    positions.set(topic().topicId, shard.id.partition, value, this.job.settings.run + key)
+  }
+}

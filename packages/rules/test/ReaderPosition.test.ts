@@ -1,0 +1,139 @@
+import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import { systemTime } from "@effectmq/messaging/Time"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import type { Shard } from "@effectmq/storage/Shard"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished } from "vitest"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
+import type { Sink } from "../src/internal/Connector.js"
+import type { Job, JobSettings } from "../src/internal/Job.js"
+import { LogLife } from "../src/internal/LogLife.js"
+import { ReaderPosition } from "../src/internal/ReaderPosition.js"
+
+const run = Effect.runPromise
+
+/** A log with the id 51, and a sink that stores a position for each log id, as PostgreSQL does. */
+const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
+  const scope = await run(Scope.make())
+  onTestFinished(() => run(Scope.close(scope, Exit.void)))
+  const engine = await run(Scope.extend(MemoryEngine.make(), scope))
+  const table = await run(
+    engine.open({ tenant: "default", topic: "p", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+  )
+  const positions = await run(StreamPositions.open(table, systemTime))
+  const log = { start: 0, end: 0, forks: [] as ReadonlyArray<Fork> }
+  const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
+  const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
+  const notes: Array<string> = []
+  const tally = { skipped: 0 }
+  const note = (text: string) => void notes.push(text)
+  const job = { kind: "connector", name: "c", settings: { run: "r", startOffsets: {}, ...settings }, tally, note } as Job
+  const rows = new Map<string, number>()
+  const database = { targetId: 1, position: ({ logId }: { logId: string }) => Effect.sync(() => rows.get(logId)) }
+  const fork = (offset: number, version = 10) => {
+    log.forks = [...log.forks, { id: 7 + log.forks.length, offset, version }]
+  }
+  /** Starts a new owner, lets the log grow to `end`, and returns the ranges that the sink is given. */
+  const read = async (end: number, sink: Pick<Sink, "position" | "ranges" | "targetId"> = database) => {
+    const openedAt = log.end
+    const history = { openedAt, forks: () => log.forks, expose: () => Effect.void, fork: () => Effect.sync(() => fork(openedAt)) }
+    log.end = end
+    const life = await run(LogLife.open(shard, topic, positions, undefined, history))
+    const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
+    await run(position.resume())
+    const sent: Array<string> = []
+    while (position.offset < end) {
+      await run(position.follow())
+      position.passRemoved()
+      const { offset, place } = position
+      const until = offset < end ? await run(position.claim(offset, Math.min(end, position.until))) : undefined
+      if (until === undefined) continue
+      sent.push(`${place.logId}: ${offset}-${until}`)
+      rows.set(place.logId, Math.max(until, rows.get(place.logId) ?? 0))
+      position.offset = until
+    }
+    position.save()
+    return sent
+  }
+  /** Puts the log and the stored position back. */
+  const rewind = (end: number, position = end) => {
+    log.end = end
+    positions.set(1, 0, position, "r")
+  }
+  return { database, fork, log, notes, read, rewind, rows, tally }
+}
+
+it("records before a fork keep their log id, and later ones get another", async () => {
+  const { fork, notes, read, rewind } = await world()
+  expect(await read(600)).toEqual(["51: 0-600"])
+  rewind(100, 50)
+  fork(100)
+  expect(await read(800)).toEqual(["51: 50-100", "517: 100-800"])
+  expect(await read(900)).toEqual(["517: 800-900"])
+  expect(notes).toEqual(["partition 0 of orders has a new history from offset 100 on: the connector continues from offset 50"])
+})
+
+it("a position beyond a fork goes back to it, also if a later fork is the lower one", async () => {
+  const { fork, read } = await world()
+  await read(600, {})
+  fork(400)
+  fork(300)
+  expect(await read(800, {})).toEqual(["518: 300-800"])
+})
+
+it.each([
+  [9, "517: 0-800"],
+  [11, "517: 500-800"]
+])("a start offset goes back only to a fork that is newer than the definition (revision %i)", async (revision, sent) => {
+  const { fork, read } = await world("orders", { startOffsets: { 1: [500] }, revision })
+  fork(0)
+  expect(await read(800)).toEqual([sent])
+})
+
+it("a position at the sink that the log has never reached proves a rollback", async () => {
+  const { read, rewind } = await world()
+  await read(600)
+  rewind(100)
+  expect(await read(800)).toEqual(["517: 100-800"])
+})
+
+it("so does a claimed range", async () => {
+  const { read, rewind } = await world()
+  const ranges: Sink["ranges"] = {
+    lastFrom: (_, position) => Effect.succeed(position),
+    claim: ({ logId }, _, until) => Effect.succeed(logId === "51" ? 600 : until)
+  }
+  rewind(100, 80)
+  expect(await read(800, { ranges })).toEqual(["51: 80-100", "517: 100-800"])
+})
+
+it("rows that the sink has lost are sent again, across a fork and without any row of a position", async () => {
+  const { database, fork, read, rows } = await world("orders", { startOffsets: { 1: [20] } })
+  await read(100)
+  fork(100)
+  await read(200)
+  rows.delete("517")
+  rows.set("51", 70)
+  expect(await read(200)).toEqual(["51: 70-100", "517: 100-200"])
+  rows.clear()
+  expect(await read(200)).toEqual(["51: 20-100", "517: 100-200"])
+  rows.clear()
+  expect(await read(210, { ...database, targetId: 2 })).toEqual(["517: 200-210"])
+})
+
+it("lost rows that the connector's own topic no longer has are counted once", async () => {
+  const { log, read, rewind, rows, tally } = await world("connector.c")
+  await read(200)
+  log.start = 180
+  rewind(200, 150)
+  await read(200)
+  expect(tally.skipped).toBe(0)
+  rows.set("51", 100)
+  expect(await read(200)).toEqual(["51: 180-200"])
+  rows.set("51", 100)
+  await read(200)
+  expect(tally.skipped).toBe(80)
+})
