@@ -76,6 +76,20 @@ it("lets a new group begin with a majority of its replicas once it has waited lo
   expect(ownerStep(begun, upTo(3), false)).toEqual({ is: "changeReplicas", replicas: [1, 2, 3] })
 })
 
+it("does not return a group to a preferred node whose disk is full", () => {
+  const group = changed(implicitGroup(1), { copies: 3, replicas: [1, 2, 3], inSync: [1, 2, 3], target: [2, 1, 3] })
+  const progress = (isDiskFull: boolean) => () => ({
+    isInSync: true,
+    canOwn: true,
+    hasAll: true,
+    lagBytes: 0,
+    copiedBytes: 0,
+    isDiskFull
+  })
+  expect(ownerStep(group, progress(false), false)).toMatchObject({ is: "handOver", to: 2 })
+  expect(ownerStep(group, progress(true), false)).toBeUndefined()
+})
+
 it("names the groups that go with a node", () => {
   expect(lossOf(clusterOf(1, {}, {}), 1, []).lostGroups).toEqual([1, 1001])
   expect(lossOf(clusterOf(3, {}, {}, {}), 1, [])).toMatchObject({ lostGroups: [], reducedGroups: [] })

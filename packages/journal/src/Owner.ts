@@ -43,6 +43,8 @@ export interface ReplicaProgress {
   /** undefined while it is not connected, or is being copied. */
   readonly lagBytes: number | undefined
   readonly copiedBytes: number
+  /** Even the reserve of its disk is used up. */
+  readonly isDiskFull?: boolean
 }
 
 interface Pending {
@@ -150,7 +152,8 @@ export class Owner implements ReplicaWriter, JournalWriter {
       canOwn: isOwn ? fault === undefined : follower?.canOwn === true,
       hasAll: synced === tail.last && this.callbacks.length === 0,
       lagBytes: synced < 0 ? undefined : tail.bytesBetween(synced, tail.last),
-      copiedBytes: follower?.copiedBytes ?? 0
+      copiedBytes: follower?.copiedBytes ?? 0,
+      isDiskFull: isOwn ? this.replica.options.logEngine.space?.isExhausted() === true : follower?.room.isExhausted === true
     }
   }
 
@@ -288,7 +291,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
 
   private afterRemoval(done: Done): Done {
     return (error) => {
-      if (error === undefined) for (const follower of this.followers.values()) follower.skipEntriesIfFull()
+      if (error === undefined) for (const follower of this.followers.values()) follower.removalCommitted(this.replica.committed)
       done(error)
     }
   }

@@ -384,7 +384,8 @@ export class Replica {
   }
 
   private async giveUpWhole(): Promise<void> {
-    await this.save({ ...this.state, isWhole: false, formerEnd: this.position.end })
+    // A replica that is not whole never reads its entries again. On a full disk they would pin the segments of removed shards.
+    await this.save({ ...this.state, isWhole: false, formerEnd: this.position.end, offset: this.store.endOffset })
     this.resetToCheckpoint()
   }
 

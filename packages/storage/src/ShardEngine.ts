@@ -23,6 +23,8 @@ export interface EngineSpace {
   isExhausted(): boolean
   /** Records are about to be removed. If the disk is full, the engine may use more of the ballast for the writes that precede that. */
   expectRemoval(): void
+  /** The chosen shards that have records. `trim` removes the records that a shard has now, and needs no free space. */
+  prepareTrims?(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }>
 }
 
 export interface ShardEngineService {

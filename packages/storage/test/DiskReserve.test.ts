@@ -143,9 +143,32 @@ describe("on a disk that another program keeps full", () => {
       }
       await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
       expect(reserve.ballast.sizeBytes).toBeGreaterThan(reserve.ballast.targetBytes / 4)
+      reserve.measure()
       engine.space?.expectRemoval()
       await until(() => engine.fenced() === undefined)
-      await write(offsets, 100)
+      const large = write(await open("journal"), 300_000)
+      await Promise.all([expect(large).rejects.toMatchObject({ reason: "full" }), write(offsets, 100)])
+    } finally {
+      end()
+    }
+    await close()
+  })
+
+  it("a prepared trim frees a shard without a write to the log, and leaves later records", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, engine, open } = await startOn(disk)
+    const [deleted, renewed] = [await open("deleted"), await open("renewed")]
+    for (let count = 0; count < 10; count++) await write(deleted, 300_000)
+    await write(renewed, 100)
+    const trims = engine.space?.prepareTrims?.(() => true) ?? []
+    await write(renewed, 100)
+    await run(engine.clean)
+    const end = fillGreedily(() => disk)
+    try {
+      while (engine.fenced() === undefined) await write(renewed, 20_000).catch(() => undefined)
+      for (const { trim } of trims) trim()
+      await until(() => segmentBytes(disk) < mebibyte)
+      expect([deleted.startOffset(), renewed.startOffset()]).toEqual([10, 1])
     } finally {
       end()
     }

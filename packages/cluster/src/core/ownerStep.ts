@@ -39,7 +39,10 @@ export const ownerStep = (
   const close = target.filter(isClose)
   const hasMajority = close.length >= quorumOf(target)
   if (hasMajority && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))) {
-    const to = (target.includes(primary) ? [preferred] : target).find(canTake)
+    // A node with a full disk would have to give the group away again after a few writes.
+    const to = (target.includes(primary) ? [preferred] : target).find(
+      (nodeId) => canTake(nodeId) && !progressOf(nodeId).isDiskFull
+    )
     if (to !== undefined) return { is: "handOver", to, replicas: target }
     if (target.includes(primary) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
   } else if (isOverdue && hasMajority && close.includes(primary) && close.length > replicas.length)

@@ -260,16 +260,18 @@ export class Tenure {
     const { host, replica } = this
     const isStopping = host.isStopping()
     const progressOf = (nodeId: number) => {
-      const { canOwn, copiedBytes, hasAll, isInSync, lagBytes } = owner.progressOf(nodeId)
+      const { canOwn, isInSync, ...progress } = owner.progressOf(nodeId)
       return {
-        copiedBytes,
-        hasAll,
-        lagBytes,
+        ...progress,
         isInSync: isInSync && isAlive(host.metadata.image(), nodeId),
         canOwn: canOwn && (isStopping || !this.hasFailed())
       }
     }
-    return ownerStep(group, progressOf, isStopping || replica.options.logEngine.fenced() !== undefined, this.isOverdue(group))
+    const { logEngine } = replica.options
+    // A full disk may still take small writes, while it refuses the entry that the replica needs next.
+    const isDiskUnusable =
+      logEngine.fenced() !== undefined || (replica.fault !== undefined && logEngine.space?.isExhausted() === true)
+    return ownerStep(group, progressOf, isStopping || isDiskUnusable, this.isOverdue(group))
   }
 
   /** A group that is written directly has nobody to keep up with, whatever an epoch with a journal has reported. */

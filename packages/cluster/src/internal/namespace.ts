@@ -6,6 +6,9 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 
+/** The tenant of a shard as the node's engine lists it, whichever group it belongs to. */
+export const tenantOfStored = ({ tenant }: ShardId): string => tenant.split("~")[0] as string
+
 export const namespace = (engine: ShardEngineService, groupId: number, nodeId: number): ShardEngineService => {
   const suffix = groupId === nodeId ? undefined : String(groupId)
   const stored = (id: ShardId): ShardId => (suffix === undefined ? id : { ...id, tenant: `${id.tenant}~${suffix}` })

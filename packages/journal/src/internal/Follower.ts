@@ -73,6 +73,8 @@ export class Follower implements PingedReplica {
   private linkedAtMs = 0
   private isClosed = false
   private isCopyWanted = false
+  /** The latest removal that the replica may lack; -1 if there is none. */
+  private removalIndex = -1
   /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
@@ -104,6 +106,7 @@ export class Follower implements PingedReplica {
     if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
       this.link?.close("the replica does not answer during a handover")
     if (++this.ticks % reportCleaningTicks === 0 && this.sent !== undefined) this.reportCleaning(this.cleaning)
+    this.skipEntriesIfFull()
     const isRepeatDue = !this.repeatsCommits && this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
     if (isRepeatDue || !this.canOwn) this.commit = undefined
@@ -138,11 +141,9 @@ export class Follower implements PingedReplica {
     this.link?.send({ is: "ping", number })
   }
 
-  /** A replica that cannot store the entries before a removal would never free its space. A copy begins by removing what the group has removed. */
-  skipEntriesIfFull(): void {
-    if (!this.room.isExhausted || this.canOwn || this.isInSync) return
-    this.isCopyWanted = true
-    this.link?.close("the replica has no space for the entries before a removal")
+  /** The group has committed the removal of a shard, in this entry or before. */
+  removalCommitted(index: number): void {
+    this.removalIndex = index
   }
 
   async sendVolatile(): Promise<void> {
@@ -162,6 +163,15 @@ export class Follower implements PingedReplica {
     this.isClosed = true
     clearTimeout(this.redial)
     this.link?.close("the owner needs the link no more")
+  }
+
+  /** A replica that cannot store the entries before a removal would never free its space. A copy begins by removing what the group has removed. */
+  private skipEntriesIfFull(): void {
+    if (this.synced >= this.removalIndex) this.removalIndex = -1
+    if (this.removalIndex < 0 || !this.room.isExhausted || this.canOwn || this.isInSync) return
+    this.removalIndex = -1
+    this.isCopyWanted = true
+    this.link?.close("the replica has no space for the entries before a removal")
   }
 
   private reportCleaning(reports: CleaningReports | undefined): void {
@@ -234,7 +244,6 @@ export class Follower implements PingedReplica {
     if (contradicts(replica.position, position)) throw new Error(contradiction)
     const common = commonIndex({ ...replica.position, end: tail.endAt(tail.last) }, position)
     const isCopied = common < tail.base || this.isCopyWanted
-    this.isCopyWanted = false
     const after = tail.endAt(isCopied ? replica.applied : common)
     this.needsAfter = after.index
     // The replica may need this space for the copy. The regular reports repeat everything, because a copy can replace shards.
@@ -242,6 +251,7 @@ export class Follower implements PingedReplica {
       this.reportCleaning(new CleaningReports())
     if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() })
     if (link.isClosed) return
+    this.isCopyWanted = false
     this.lateCopies = after.index < tail.base ? this.lateCopies + 1 : 0
     link.send({ is: "follow", after, ...(isCopied ? { wholeAt: tail.last } : {}) })
     this.sent = after.index

@@ -1,6 +1,7 @@
 /**
  * The reserve of the data directory's disk as the settings say, with its alarms and metrics.
  */
+import { freeDeletedTopics } from "@effectmq/cluster/freeDeletedTopics"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -56,5 +57,7 @@ export const watchDiskReserve: Layer.Layer<never, never, Alarms | Metadata | Met
       if (mayFreeSpace) for (const { space } of engines.all) space?.expectRemoval()
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
+    const spaces = engines.all.flatMap(({ space }) => space ?? [])
+    yield* freeDeletedTopics({ metadata, spaces, isLow: () => reserve.isLow() })
   })
 )

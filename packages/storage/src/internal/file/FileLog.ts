@@ -31,7 +31,7 @@ import { SegmentWriter } from "./SegmentWriter.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { storeReferenced } from "./storeReferenced.js"
 import type { WalFiles } from "./WalFiles.js"
-import { type FrameFields, frameKind } from "./WalFrame.js"
+import { type FrameFields, frameKind, frameSizeBytes } from "./WalFrame.js"
 import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
@@ -39,6 +39,7 @@ const noBytes = new Uint8Array(0)
 /** Cleaning looks at so many before clients have their turn. */
 const shardsPerTurn = 256
 const referenceTicksMax = 5
+const smallBatchBytesMax = 32 * 1024
 
 export interface FileLogHooks {
   readonly now: () => number
@@ -133,8 +134,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   // Shards
 
-  refusal(): StorageError | undefined {
+  refusal(batchBytes = 0): StorageError | undefined {
     if (this.wal.error !== undefined) return this.wal.error
+    // If the log accepted the batch, it would refuse all waiting entries with it, including the small ones that free space.
+    if (batchBytes > smallBatchBytesMax && this.files.lacksRoomFor(frameSizeBytes(batchBytes)))
+      return definiteError({ reason: "full", message: this.files.needs, isDeviceFault: true })
     const bytesMax = this.options.gatheredBytesMax
     if (this.wal.gatheredBytes < bytesMax) return undefined
     return definiteError({ reason: "full", message: `${bytesMax} bytes wait to be written already` })

@@ -56,8 +56,8 @@ export interface ShardHost {
   readonly reserve: Reserve | undefined
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead
-  /** Why nothing can be appended now. */
-  refusal(): StorageError | undefined
+  /** Why a batch of this size, or any other entry, cannot be appended now. */
+  refusal(batchBytes?: number): StorageError | undefined
   isCongested(): boolean
   log(entry: LogEntry): void
   /** The shard has a tail that wants to be written behind some day. */
@@ -112,8 +112,8 @@ export class FileShard extends BaseShard implements Shard {
     return this.host.isCongested()
   }
 
-  protected refusal(): StorageError | undefined {
-    return this.host.refusal()
+  protected refusal(batchBytes: number): StorageError | undefined {
+    return this.host.refusal(batchBytes)
   }
 
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {

@@ -1,6 +1,7 @@
 /**
  * The file engine's part in the `DiskReserve`: it tells the reserve what the log has yet to write, and frees space early when there is little.
  */
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
@@ -28,6 +29,15 @@ class LogSpace implements DiskUser, EngineSpace {
 
   expectRemoval(): void {
     this.log.files.isRemovalExpected = true
+  }
+
+  prepareTrims(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }> {
+    return [...this.log.shardsByNumber.values()]
+      .filter(({ committed, id, start }) => start < committed && isChosen(id))
+      .map((shard) => {
+        const { committed, id } = shard
+        return { id, trim: () => shard.moveStart(committed) }
+      })
   }
 
   owedBytes(): number {

@@ -151,17 +151,31 @@ export class WalFiles {
 
   /** Makes a small spare that can take a frame of this size, from the ballast if necessary. Rejects with `cause` if it may not. */
   async prepareSmall(frameBytes: number, cause: unknown): Promise<void> {
-    const { directory, fileBytes, reserve } = this.options
+    const { reserve } = this.options
     if (reserve === undefined || !isNoSpace(cause)) throw cause
     const { ballast } = reserve
-    const sizeBytes = Math.min(fileBytes, Math.max(smallFileBytes, walHeaderSizeBytes + frameBytes))
-    const leftBytes = ballast.sizeBytes + (this.disk.space?.(directory)?.freeBytes ?? 0) - sizeBytes
+    const sizeBytes = this.#smallBytesFor(frameBytes)
+    const leftBytes = ballast.sizeBytes + (this.disk.space?.(this.options.directory)?.freeBytes ?? 0) - sizeBytes
     if (leftBytes < ballast.targetBytes / 2) {
       // The last part is for the catalog and the metadata.
       if (!this.isRemovalExpected || sizeBytes > smallFileBytes || leftBytes < ballast.targetBytes / 8) throw cause
       this.isRemovalExpected = false
     }
     await this.#prepareOnce(ballast.drawingDisk(), sizeBytes)
+  }
+
+  /** Whether the disk is full, and neither the files nor the part of the ballast for ordinary writes can take a frame of this size. */
+  lacksRoomFor(frameBytes: number): boolean {
+    const { current } = this
+    const { reserve } = this.options
+    if (reserve?.isExhausted !== true || this.hasSpare(frameBytes)) return false
+    if (current?.sealed === false && current.position + current.referencedBytes + frameBytes <= current.sizeBytes) return false
+    const { ballast, freeBytes } = reserve
+    return ballast.sizeBytes + freeBytes - this.#smallBytesFor(frameBytes) < ballast.targetBytes / 2
+  }
+
+  #smallBytesFor(frameBytes: number): number {
+    return Math.min(this.options.fileBytes, Math.max(smallFileBytes, walHeaderSizeBytes + frameBytes))
   }
 
   #prepareOnce(disk: DiskService, fileBytes: number): Promise<void> {
