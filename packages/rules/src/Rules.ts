@@ -13,6 +13,7 @@ import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Controller } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
@@ -104,6 +105,13 @@ export const layer: Layer.Layer<
  * rules whose outputs an interceptor changes is not stopped.
  */
 export const chains: Layer.Layer<never, never, Metadata> = Layer.unwrapEffect(Effect.map(Metadata, guardChains))
+
+/** Raises the alarm `connector-stalled` while a connector on this node makes no progress. */
+export const alarms: Layer.Layer<never, never, Alarms | NodeRules> = Layer.effectDiscard(
+  Effect.flatMap(Effect.all([Alarms, NodeRules]), ([alarms, { tallies }]) =>
+    alarms.watch({ name: "connector-stalled", check: () => tallies.stalledConnectors(performance.now()) })
+  )
+)
 
 /** A node without protocols passes such requests on to a broker. */
 export const admin: Layer.Layer<ServedProtocols, never, Authenticator | Metadata | NodeRules | ServedProtocols | ShardEngines> =

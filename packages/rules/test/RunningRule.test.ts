@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import { Tally } from "../src/core/Tally.js"
-import type { LogRecord } from "../src/internal/Connector.js"
+import type { LogRecord, Outcomes } from "../src/internal/Connector.js"
 import type { Job } from "../src/internal/Job.js"
 import { RunningRule } from "../src/internal/RunningRule.js"
 
@@ -23,7 +23,9 @@ const sourceIdsOf = async (
   const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
   const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
   const batch = { name: "in", logId, partition: 0, from: offset, records: [record] }
-  await Effect.runPromise(rule.connector([], () => false).sink?.send(batch) ?? Effect.void)
+  await Effect.runPromise(
+    rule.connector([], () => false).sink?.send(batch, { skipped: () => undefined } as unknown as Outcomes) ?? Effect.void
+  )
   return sourceIds
 }
 

@@ -19,6 +19,7 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "retained-bytes-near-limit": "Delete unused retained messages, or raise mqtt.retained.bytesMax.",
   "delayed-near-limit": "Cancel delayed messages, or raise mqtt.delayed.countMax.",
   "delayed-bytes-near-limit": "Cancel delayed messages, or raise mqtt.delayed.bytesMax.",
+  "connector-stalled": "Fix the cause at the target; effectmq connector show has the details. Messages wait meanwhile.",
   "metadata-fault": "Check this node's log, fix its disk and restart it.",
   "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes.",
   "data-unreachable": "Restart the offline nodes: they hold the only copy of some data.",

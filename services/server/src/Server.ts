@@ -131,6 +131,7 @@ const roles = (
       Layer.mergeAll(
         AlarmRules.layer(liveWithRoom),
         ClusterAlarms.layer,
+        Rules.alarms,
         Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
         watchDiskReserve,
         StorageFault.layer,

@@ -19,7 +19,7 @@ export interface TableColumn {
 }
 
 export interface Row {
-  /** The positions of the columns that it leaves out, as text. Rows that leave out the same columns can share a statement. */
+  /** The positions of the columns that it leaves out, as text, or `deletion`. Rows that have the same text can share a statement. */
   readonly omitted: string
   /** For each other column, an element of an array literal. */
   readonly cells: ReadonlyArray<string>
@@ -30,6 +30,9 @@ interface SentColumn extends TableColumn {
   readonly isDirect: boolean
   readonly holds: "bytes" | "time" | "json" | "other"
 }
+
+/** In place of the omitted columns of a row that has only its keys, and deletes the row with those keys. */
+const deletion = "deletion"
 
 const among = (names: string): ReadonlySet<string> => new Set(names.split(" "))
 /** These types have no modifier, such as a scale, that could make two different keys equal. */
@@ -118,25 +121,39 @@ export class PostgresTable {
     return givenCount === 0 ? fail("the record has a value for no column") : { omitted, cells }
   }
 
-  /** Inserts rows that leave out the same columns. */
-  queryOf(rows: ReadonlyArray<Row>): { readonly text: string; readonly values: Array<string> } {
-    const values = rows[0].cells.map((_, at) => `{${rows.map(({ cells }) => cells[at]).join()}}`)
-    return { text: this.statementOf(rows[0].omitted), values }
+  /** Throws `RuleError`. */
+  deletionOf(keys: Fields, frame: Frame): Row {
+    return { omitted: deletion, cells: this.rowOf(keys, frame).cells }
   }
 
-  private statementOf(omitted: string): string {
+  /** Writes rows that can share a statement. With `convert`, the server only converts their values to the types of the columns. */
+  queryOf(
+    rows: ReadonlyArray<Row>,
+    purpose: "write" | "convert" = "write"
+  ): { readonly text: string; readonly values: Array<string> } {
+    const values = rows[0].cells.map((_, at) => `{${rows.map(({ cells }) => cells[at]).join()}}`)
+    return { text: this.statementOf(rows[0].omitted, purpose), values }
+  }
+
+  private statementOf(omitted: string, purpose: "write" | "convert"): string {
+    const omittedPositions = new Set(omitted.split(","))
     const used = this.sentColumns
-      .filter((_, at) => !omitted.split(",").includes(String(at)))
-      .map((column, at) => ({ ...column, at, source: column.isDirect ? `c${at}` : `r${at}.value` }))
+      .filter(({ name }, at) => (omitted === deletion ? this.upsertKeys.includes(name) : !omittedPositions.has(String(at))))
+      .map((column, at) => ({ ...column, at, source: column.isDirect ? `given.c${at}` : `r${at}.value` }))
     const list = (text: (column: (typeof used)[number]) => string, of = used) => of.map(text).join(", ")
     const insert = `INSERT INTO ${this.sqlName} (${list(({ sqlName }) => sqlName)})`
     const sources = list(({ source }) => source)
     // A cast to the column's own type would cut a text that is too long. Assigning the base type refuses it.
     const arrays = list(({ at, baseType, isDirect }) => `$${at + 1}::pg_catalog.${isDirect ? baseType : "json"}[]`)
     const records = used.flatMap(({ at, isDirect, sqlType }) =>
-      isDirect ? [] : [`, json_to_record(c${at}) AS r${at} (value ${sqlType})`]
+      isDirect ? [] : [`, json_to_record(given.c${at}) AS r${at} (value ${sqlType})`]
     )
     const rows = `unnest(${arrays}) WITH ORDINALITY AS given (${list(({ at }) => `c${at}`)}, ordinality)${records.join("")}`
+    if (purpose === "convert") return `SELECT count(*) FROM ${rows}`
+    if (omitted === deletion) {
+      const matches = used.map(({ source, sqlName }) => `target.${sqlName} = ${source}`)
+      return `DELETE FROM ${this.sqlName} AS target USING ${rows} WHERE ${matches.join(" AND ")}`
+    }
     if (this.upsertKeys.length === 0) return `${insert} SELECT ${sources} FROM ${rows} ORDER BY ordinality`
     const keys = used.filter(({ name }) => this.upsertKeys.includes(name))
     const others = used.filter((column) => !keys.includes(column))

@@ -6,12 +6,23 @@ import type { Permissions } from "@effectmq/security/Authorizer"
 
 const errorsMax = 10
 const messageLengthMax = 500
+const failingMsMax = 60_000
+/** The longest timeout of a webhook. */
+const unansweredMsMax = 300_000
 
 /** Of an error that may quote a message. */
 export interface Restriction {
   /** What those see who may not read the message. */
   readonly summary: string
   readonly mayRead: (permissions: Permissions) => boolean
+}
+
+/** Why a part of a job is retrying. */
+export interface Problem {
+  readonly message: string
+  readonly restriction: Restriction | undefined
+  /** When the part began to fail, by the monotonic clock. */
+  readonly sinceMs: number
 }
 
 type KeptError = JobStatus["errors"][number] & { readonly restriction: Restriction | undefined }
@@ -26,11 +37,20 @@ export class Tally {
   /** One for each partition that is read. */
   readonly lags = new Set<() => number>()
   /** By the part that is retrying. */
-  readonly problems = new Map<object, string>()
+  readonly problems = new Map<object, Problem>()
+  /** The requests that wait for an answer. */
+  readonly requests = new Set<{ readonly sinceMs: number }>()
   private errors: ReadonlyArray<KeptError> = []
 
   get lag(): number {
     return [...this.lags].reduce((sum, lag) => sum + lag(), 0)
+  }
+
+  /** Why a part of the job has made no progress for too long. The text quotes no message. */
+  stallCause(nowMs: number): string | undefined {
+    const problem = [...this.problems.values()].find(({ sinceMs }) => nowMs - sinceMs >= failingMsMax)
+    if (problem !== undefined) return (problem.restriction?.summary ?? problem.message).slice(0, messageLengthMax)
+    return [...this.requests].some(({ sinceMs }) => nowMs - sinceMs >= unansweredMsMax) ? "the target does not answer" : undefined
   }
 
   note(given: string, atMs: number, restriction?: Restriction): void {
@@ -44,12 +64,12 @@ export class Tally {
 
   /** `callerMay` applies a test to the permissions of the user who asks. */
   status(callerMay: (may: Restriction["mayRead"]) => boolean): JobStatus {
-    const errors = this.errors.map(({ restriction, ...error }) =>
-      restriction === undefined || callerMay(restriction.mayRead) ? error : { ...error, message: restriction.summary }
-    )
+    const shown = ({ message, restriction }: Pick<Problem, "message" | "restriction">) =>
+      restriction === undefined || callerMay(restriction.mayRead) ? message : restriction.summary
+    const errors = this.errors.map((error) => ({ atMs: error.atMs, message: shown(error), count: error.count }))
     const { deadLetters, failed, filtered, lag, received, sent, skipped } = this
     const [problem] = this.problems.values()
-    return { received, filtered, sent, failed, deadLetters, skipped, lag, problem, errors }
+    return { received, filtered, sent, failed, deadLetters, skipped, lag, problem: problem && shown(problem), errors }
   }
 }
 

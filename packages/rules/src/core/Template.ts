@@ -88,6 +88,17 @@ export class Template {
     )
   }
 
+  /** Like `text`, but returns undefined where a value is missing or null. */
+  textIfComplete(frame: Frame, encode: (value: string, isInQuotes: boolean) => string): string | undefined {
+    let isComplete = true
+    const text = this.fill(frame, (value, { isInString }) => {
+      if (value !== undefined && value !== null) return encode(wellFormed(toText(value, frame)), isInString)
+      isComplete = false
+      return ""
+    })
+    return isComplete ? text : undefined
+  }
+
   /** In a template of JSON, values are written as JSON. In any other, bytes stay as they are. */
   bytes(frame: Frame): Buffer {
     const [only] = this.placeholders

@@ -2,7 +2,7 @@
  * The port of a connector. An adapter only talks to the other system: positions, retries, dead letters, lag and failover are the engine's.
  */
 import type { ExportRecord } from "@effectmq/export/ExportRecord"
-import type { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import type { FairQueue, InTurn } from "@effectmq/schemas/limits/FairQueue"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import * as Effect from "effect/Effect"
 import { messageOf } from "../core/CompiledRule.js"
@@ -13,10 +13,28 @@ export class Outage {
   readonly _tag = "Outage"
 
   constructor(
+    /** It is logged and shown to viewers, so it must not quote a record. */
     readonly message: string,
     /** The least pause, where the other side names one. */
-    readonly pauseMs = 0
+    readonly pauseMs = 0,
+    /** A longer message that may quote a record. */
+    readonly detail: string | undefined = undefined
   ) {}
+}
+
+/** The target works, but has no room for the record now. */
+export class Backpressure extends Outage {}
+
+/** An outage that counts against a sink's `attemptsMax`. */
+export class ErrorResponse extends Outage {
+  constructor(
+    message: string,
+    pauseMs: number,
+    detail: string | undefined,
+    readonly mayBeAboutRecord: boolean
+  ) {
+    super(message, pauseMs, detail)
+  }
 }
 
 /** The other side has lost records that it had accepted. The partition is read again from the sink's `position`. */
@@ -64,8 +82,32 @@ export interface Batch extends Partition {
   readonly records: ReadonlyArray<LogRecord>
 }
 
-/** A record that will never be taken, and why. */
-export type Rejection = readonly [LogRecord, reason: string]
+/** Why a record will never be taken. */
+export class Refusal {
+  constructor(
+    /** It is logged and shown to viewers, so it must not quote a record. */
+    readonly summary: string,
+    /** For the dead letter. It may quote the record. */
+    readonly reason = summary
+  ) {}
+}
+
+export const notConverted = (error: unknown): Refusal => new Refusal("a message cannot be converted", messageOf(error))
+
+export type Rejection = readonly [LogRecord, Refusal]
+
+/** A sink reports each record's outcome here as soon as it knows it. Records without an outcome are sent again. */
+export interface Outcomes<A = LogRecord> {
+  stored(records: ReadonlyArray<A>): void
+  /** There is nothing to send for these records, for example because the target already has them. */
+  skipped(records: ReadonlyArray<A>): void
+  refused(record: A, refusal: Refusal): void
+  /** For a sink that commits a position: it awaits this before the commit, and reports the record as refused after the commit. */
+  storeDeadLetter(record: A, refusal: Refusal): Promise<void>
+}
+
+/** Why some records of a request have no outcome. A `Refusal` says that at least one of them is bad, and `Delivery` then searches for it. */
+export type Objection = Refusal | Outage | undefined
 
 /** Of the event loop, for records in a row. */
 const turnMsMax = 10
@@ -79,7 +121,7 @@ export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: 
     try {
       converted.push(convert(record))
     } catch (error) {
-      rejections.push([record, messageOf(error)])
+      rejections.push([record, notConverted(error)])
     }
     if (performance.now() - sinceMs < turnMsMax) continue
     await new Promise((resolve) => setImmediate(resolve))
@@ -88,22 +130,16 @@ export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: 
   return { converted, rejections }
 }
 
-/**
- * Offers the items in order. If the other side objects to several, they are offered again in halves, until the bad ones stand alone.
- * `offer` returns the objection, or undefined if the items were taken.
- */
-export const offerInHalves = async <A>(
-  items: ReadonlyArray<A>,
-  offer: (some: ReadonlyArray<A>) => Promise<string | undefined>,
-  reject: (item: A, reason: string) => void
-): Promise<void> => {
-  const objection = items.length === 0 ? undefined : await offer(items)
-  if (objection === undefined) return
-  if (items.length === 1) return reject(items[0], objection)
-  for (const half of [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]) await offerInHalves(half, offer, reject)
+export interface DeliveryLimits {
+  /** A record becomes a dead letter after this many `ErrorResponse`s. */
+  readonly attemptsMax?: number | undefined
+  /** The sink never refuses a request of up to this many records as a whole. */
+  readonly classifiedTogether?: number | undefined
+  /** Limits the requests that are in flight for all partitions together. */
+  readonly inTurn?: InTurn | undefined
 }
 
-export interface Sink {
+export interface Sink extends DeliveryLimits {
   readonly recordsMax: number
   readonly bytesMax: number
   /** How long records gather before a batch that is not full is sent. */
@@ -114,8 +150,8 @@ export interface Sink {
   readonly savesEachBatch?: boolean
   /** Large batches: this lets only some of the node's be in memory at once. */
   readonly turns?: FairQueue
-  /** Succeeds once the other side has all but those that it rejects. After an outage it is given the same batch. */
-  send(batch: Batch): Effect.Effect<ReadonlyArray<Rejection>, Outage>
+  /** Makes one attempt. `batch.records` are those that have no outcome yet, or the first of them. `batch.from` stays the same. */
+  send(batch: Batch, outcomes: Outcomes): Effect.Effect<Objection, Outage>
   /** For exactly once: the offset up to which the other side has the records, if it knows. Its `send` skips the records before it. */
   position?(partition: Partition): Effect.Effect<number | undefined, Outage>
   /** With `position`: it changes when the connector is given another target, which is not owed the earlier records. */

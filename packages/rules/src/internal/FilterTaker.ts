@@ -78,11 +78,11 @@ export class FilterTaker implements MessageTaker {
     const chain = rule.job.chainOf(input.header(chainHeader), payload)
     const letter = { key: Buffer.from(message.topic), value: payload, headers }
     const failed = (error: unknown) => {
-      const { message: reason } = outageOf(error)
-      rule.job.note(reason)
+      const outage = outageOf(error)
+      rule.job.noteOutage(outage)
       if (pending?.isAccepted === true) return void space.time.after(againMs, () => this.again(message, pending))
       rule.job.tally.failed++
-      pending?.done(definiteError({ reason: "full", message: `rule ${rule.job.name}: ${reason}` }))
+      pending?.done(definiteError({ reason: "full", message: `rule ${rule.job.name}: ${outage.message}` }))
     }
     rule
       .act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned })

@@ -53,6 +53,12 @@ const warningEveryMs = 10_000
 export const pauseMs = (failures: number): number =>
   backoffMs({ firstMs: 100, maxMs: 30_000, jitter: [0.75, 1] }, failures, Math.random())
 
+/** The reason for an invalid message comes from a schema or an interceptor, and can quote the message. */
+const outageOfFailure = (summary: string, { code, reason }: PublishFailure): Outage =>
+  code === "invalid"
+    ? new Outage(`${summary}: its topic refuses it`, 0, `${summary}: ${reason}`)
+    : new Outage(`${summary}: ${reason}`)
+
 export class Job {
   readonly sender: Sender
   readonly tally: Tally
@@ -62,6 +68,8 @@ export class Job {
   /** Undefined for a job without a user, which has all rights in its tenant. */
   private readonly actor: Actor | undefined
   private warnedAtMs = Number.NEGATIVE_INFINITY
+  /** The target has asked for no requests before this time of the monotonic clock. */
+  private targetPausedUntilMs = 0
 
   constructor(
     readonly host: JobHost,
@@ -119,6 +127,43 @@ export class Job {
     this.warn(summary)
   }
 
+  noteOutage({ detail, message }: Outage): void {
+    if (detail === undefined) this.note(message)
+    else this.noteAboutMessage(detail, message)
+  }
+
+  /** Shows the outage in the job's status until `part` is deleted from the tally's problems. */
+  noteProblem(part: object, outage: Outage, sinceMs: number): void {
+    const { detail, message } = outage
+    if (this.host.publisher.isStarted) this.noteOutage(outage)
+    const restriction = detail === undefined ? undefined : { summary: message, mayRead: this.mayReadSources }
+    this.tally.problems.set(part, { message: detail ?? message, restriction, sinceMs })
+  }
+
+  pauseTarget(ms: number): void {
+    this.targetPausedUntilMs = Math.max(this.targetPausedUntilMs, performance.now() + ms)
+  }
+
+  /** Waits for the end of the pauses that the target has asked for, in an answer for any partition. */
+  awaitTarget(): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const ms = this.targetPausedUntilMs - performance.now()
+      return ms > 0 ? Effect.zipRight(Effect.sleep(Math.ceil(ms)), this.awaitTarget()) : Effect.void
+    })
+  }
+
+  /** Lets the tally notice a request that never ends. */
+  watched<A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.suspend(() => {
+      const entry = { sinceMs: performance.now() }
+      this.tally.requests.add(entry)
+      return Effect.ensuring(
+        request,
+        Effect.sync(() => this.tally.requests.delete(entry))
+      )
+    })
+  }
+
   private warn(error: string): void {
     const nowMs = Date.now()
     if (Math.abs(nowMs - this.warnedAtMs) < warningEveryMs) return
@@ -155,30 +200,38 @@ export class Job {
       const content = { payload: value, headers: all, isDurable: true, sourceId }
       const sender: Sender = { ...(isOwn ? { tenant, clientId } : this.sender), cause: "dead-letter" }
       const failure = await this.publish({ to: "topic", topic, key }, content, sender)
-      if (failure !== undefined) throw new Outage(`a dead letter cannot be stored: ${failure.reason}`)
+      if (failure !== undefined) throw outageOfFailure("a dead letter cannot be stored", failure)
       this.tally.deadLetters++
     }
     this.tally.failed++
   }
 
-  /** Runs it until it succeeds, with growing pauses. It calls `working` to say that the outage is over. */
-  retried<A, R>(effect: (working: () => void) => Effect.Effect<A, Outage, R>): Effect.Effect<A, never, R> {
+  /**
+   * Runs the effect until it succeeds, with growing pauses. The effect calls `working` once it is connected, which ends the outage if it
+   * lasts. It calls `advanced` when it has made progress, which ends the outage at once.
+   */
+  retried<A, R>(effect: (working: () => void, advanced: () => void) => Effect.Effect<A, Outage, R>): Effect.Effect<A, never, R> {
     return Effect.suspend(() => {
       let failures = 0
+      let failingSinceMs = 0
       let workingSinceMs = Number.POSITIVE_INFINITY
       const working = () => {
         workingSinceMs = Math.min(workingSinceMs, performance.now())
         this.tally.problems.delete(working)
       }
+      const advanced = () => {
+        failures = 0
+        working()
+      }
       const pause = (outage: Outage) => {
         // A link that breaks as soon as it is up is one outage.
         if (performance.now() - workingSinceMs > 5000) failures = 0
+        if (failures === 0) failingSinceMs = performance.now()
         workingSinceMs = Number.POSITIVE_INFINITY
-        if (this.host.publisher.isStarted) this.note(outage.message)
-        this.tally.problems.set(working, outage.message)
+        this.noteProblem(working, outage, failingSinceMs)
         return Effect.sleep(Math.max(outage.pauseMs, pauseMs(failures++)))
       }
-      return Effect.suspend(() => effect(working)).pipe(
+      return Effect.suspend(() => effect(working, advanced)).pipe(
         Effect.catchAllDefect((defect) => Effect.fail(new Outage(String(defect)))),
         Effect.tapError(pause),
         Effect.eventually,

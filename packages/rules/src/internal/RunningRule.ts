@@ -146,7 +146,7 @@ export class RunningRule {
         recordsMax: 1000,
         bytesMax: 1024 * 1024,
         savesEachBatch: true,
-        send: ({ logId, name, records }) =>
+        send: ({ logId, name, records }, outcomes) =>
           attempt(async (signal) => {
             let open: Array<Promise<void>> = []
             let sinceMs = performance.now()
@@ -162,7 +162,9 @@ export class RunningRule {
               sinceMs = performance.now()
             }
             await Promise.all(open)
-            return []
+            // The rule has counted its outputs itself.
+            outcomes.skipped(records)
+            return undefined
           })
       },
       feed:
@@ -222,9 +224,11 @@ export class RunningRule {
       const reason = `${destinationInWords(destination)}: ${failure.reason}`
       if (!mayPass(failure)) return reason
       const isTooLate = !origin.isAccepted && waitedMs >= publisherWaitMsMax
-      if (isTooLate || job.isStopped || origin.isAbandoned()) throw new Outage(reason)
-      if (job.host.publisher.isStarted) job.note(reason)
-      job.tally.problems.set(outgoing, reason)
+      // A name or a routing key that a template has filled in can quote the message.
+      const mayQuote = !isFixed || (destination.to === "exchange" && destination.exchange !== "")
+      const outage = mayQuote ? new Outage(`the destination of an output is ${failure.code}`, 0, reason) : new Outage(reason)
+      if (isTooLate || job.isStopped || origin.isAbandoned()) throw outage
+      job.noteProblem(outgoing, outage, performance.now() - waitedMs)
       // Outputs that failed together are sent again in their order, so there is no jitter.
       const ms = backoffMs({ firstMs: 100, maxMs: 2000 }, failures)
       waitedMs += ms

@@ -9,6 +9,8 @@ type Figure = "received" | "sent" | "failed" | "deadLetters"
 
 const figures: ReadonlyArray<Figure> = ["received", "sent", "failed", "deadLetters"]
 
+const namedMax = 5
+
 export class Tallies {
   /** By tenant and name. */
   private readonly byKind = { rule: new Map<string, Tally>(), connector: new Map<string, Tally>() }
@@ -28,6 +30,16 @@ export class Tallies {
 
   total(kind: JobKind, figure: Figure): number {
     return [...this.byKind[kind].values()].reduce((sum, tally) => sum + tally[figure], this.removed[kind][figure])
+  }
+
+  /** Names the connectors that make no progress, each with its cause. */
+  stalledConnectors(nowMs: number): string | undefined {
+    const stalled = [...this.byKind.connector].flatMap(([key, tally]) => {
+      const cause = tally.stallCause(nowMs)
+      return cause === undefined ? [] : [`connector ${key} makes no progress: ${cause}`]
+    })
+    const more = stalled.length > namedMax ? [`and ${stalled.length - namedMax} more`] : []
+    return stalled.length === 0 ? undefined : [...stalled.slice(0, namedMax), ...more].join("; ")
   }
 
   lags(kind: JobKind): ReadonlyArray<LabelledValue> {

@@ -18,8 +18,8 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import { attempt, type LogRecord, Outage, outageOf, PositionLost, type Sink } from "./Connector.js"
-import { finishFirst } from "./finishFirst.js"
+import { type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
+import { deliverBatch } from "./deliverBatch.js"
 import type { Job } from "./Job.js"
 import { LogLife } from "./LogLife.js"
 import { ReaderPosition } from "./ReaderPosition.js"
@@ -93,7 +93,6 @@ const more = (reader: TopicReader, shard: Shard, from: number) =>
 export const followPartition = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions) =>
   job.retried((working) =>
     Effect.gen(function* () {
-      const { name } = given
       const { positions, savers } = group
       const { settings, tally } = job
       const handle = new TopicHandle(yield* Metadata, given)
@@ -156,29 +155,12 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
-        const pass = () => {
-          if (job.kind === "connector") tally.received += records.length
-          position.offset = until
+        const pass = (next: LogRecord | undefined) => {
+          position.offset = next?.offset ?? until
         }
-        // The position advances within the send, so that it also does when the reader is being stopped.
-        const sendAndPass = Effect.tap(sink.send({ ...position.place, from, records }), (rejections) => {
-          if (rejections.length === 0) pass()
-        })
-        const send = Effect.catchIf(
-          Effect.zipRight(admitted, finishFirst(sendAndPass, group.isLost)),
-          (outage) => outage instanceof PositionLost,
-          Effect.succeed
-        )
-        const sent = sink.turns === undefined ? job.retried(() => send) : send
-        const overlapped =
-          sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
-        const rejections = records.length === 0 ? [] : yield* overlapped
-        if (rejections instanceof Outage) return yield* Effect.fail(rejections)
-        const rejected = rejections.map(([record, reason]) =>
-          job.retried(() => attempt(() => job.reject(record, `${name}/${partition}/${record.offset}`, reason)))
-        )
-        yield* Effect.all(rejected, { concurrency: "unbounded", discard: true })
-        if (records.length === 0 || rejections.length > 0) pass()
+        const sent = deliverBatch(job, sink, { ...position.place, from, records }, { admitted, isLost: group.isLost, pass })
+        if (records.length === 0) pass(undefined)
+        else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
         if (isFull && sink.savesEachBatch === true) saveNow()
         return isFull
       })

@@ -3,7 +3,16 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as Effect from "effect/Effect"
-import { attempt, type Batch, type Connector, type LogRecord, Outage, offerInHalves, type Rejection } from "../Connector.js"
+import {
+  attempt,
+  type Batch,
+  type Connector,
+  type LogRecord,
+  type Objection,
+  Outage,
+  type Outcomes,
+  Refusal
+} from "../Connector.js"
 import type { Job } from "../Job.js"
 import { errorNameOf } from "./KafkaCluster.js"
 import { type Connection, kafkaLink, leaderOf, partitionFor, refreshed } from "./kafkaLink.js"
@@ -18,45 +27,41 @@ const rejecting: ReadonlySet<string> = new Set([
 
 export const kafkaSink = (job: Job, options: OptionsOf<"kafka">) =>
   Effect.gen(function* () {
-    const { tally } = job
     const partitionsOf = (name: string): number => topicOf(job.host.metadata.image(), job.tenant, name)?.partitions ?? 1
     const link = yield* kafkaLink(job, options)
 
-    const send = async (connection: Connection, { name, partition, records }: Batch): Promise<ReadonlyArray<Rejection>> => {
+    const send = async (connection: Connection, { name, partition, records }: Batch, outcomes: Outcomes): Promise<Objection> => {
       const [fromCount, toCount] = [partitionsOf(name), (await refreshed(connection)).length]
       const recordsByPartition = new Map<number, Array<LogRecord>>()
       for (const record of records) {
         const to = partitionFor(record.key, partition, fromCount, toCount)
         if (recordsByPartition.get(to)?.push(record) === undefined) recordsByPartition.set(to, [record])
       }
-      const rejections: Array<Rejection> = []
-      const offer = async (to: number, some: ReadonlyArray<LogRecord>) => {
+      const produce = async ([to, some]: readonly [number, ReadonlyArray<LogRecord>]): Promise<Objection> => {
+        if (connection.leaders[to] === undefined) return new Outage(`partition ${to} of ${options.remoteTopic} has no leader`)
         const builder = new RecordBatchBuilder()
         for (const one of some) builder.append(one.timestampMs, one.key, one.value, one.encodedHeaders ?? one.headers)
         const errorCode = await connection.cluster.produce(leaderOf(connection, to), to, builder.finish())
-        if (errorCode === 0) return undefined
+        if (errorCode === 0) return void outcomes.stored(some)
         const reason = `the Kafka cluster answered ${errorNameOf(errorCode)}`
-        if (!rejecting.has(errorNameOf(errorCode))) throw new Outage(reason)
-        return reason
+        return rejecting.has(errorNameOf(errorCode)) ? new Refusal(reason) : new Outage(reason)
       }
-      await Promise.all(
-        Array.from(recordsByPartition, ([to, all]) =>
-          offerInHalves(
-            all,
-            (some) => offer(to, some),
-            (record, reason) => rejections.push([record, reason])
-          )
-        )
-      )
-      tally.sent += records.length - rejections.length
-      return rejections
+      // A failure closes all connections, so the answers of the other leaders are awaited first.
+      const objections = (await Promise.allSettled(Array.from(recordsByPartition, produce))).map((result) => {
+        if (result.status === "rejected") throw result.reason
+        return result.value
+      })
+      const outage = objections.find((objection) => objection instanceof Outage)
+      // A leader may have changed. The connections stay open, because other partitions have requests in flight.
+      if (outage !== undefined) connection.leadersAtMs = Number.NEGATIVE_INFINITY
+      return outage ?? objections.find((objection) => objection !== undefined)
     }
 
     const sending: Connector = {
       sink: {
         recordsMax: 5000,
         bytesMax: 512 * 1024,
-        send: (batch) => attempt(() => link.use((connection) => send(connection, batch)))
+        send: (batch, outcomes) => attempt(() => link.use((connection) => send(connection, batch, outcomes)))
       }
     }
     return sending

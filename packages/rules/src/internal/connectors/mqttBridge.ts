@@ -15,8 +15,18 @@ import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { agreedNowMs, postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
-import { connect, type IClientPublishOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt"
-import { attempt, type Batch, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
+import { connect, type IClientPublishOptions, type IConnackPacket, type IPublishPacket, type MqttClient, type Packet } from "mqtt"
+import {
+  attempt,
+  Backpressure,
+  type Batch,
+  type Connector,
+  type LogRecord,
+  type Objection,
+  Outage,
+  type Outcomes,
+  Refusal
+} from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { Placement } from "../serveGroup.js"
 import { limitPackets, mqttLength } from "./limitPackets.js"
@@ -61,6 +71,13 @@ const propertiesOf = ({ headers, value = empty }: LogRecord): IClientPublishOpti
 const hasDisallowed = (topic: string, properties: IClientPublishOptions["properties"]): boolean => {
   const { contentType = "", responseTopic = "", userProperties = {} } = properties ?? {}
   return [topic, contentType, responseTopic, ...Object.entries(userProperties).flat(2)].some((text) => disallowed.test(text))
+}
+
+/** The other broker's reason string can quote the message. */
+const objectionOf = ({ message }: Error, { properties, reasonCode }: Extract<Packet, { cmd: "puback" }>): Objection => {
+  const summary = `the other broker refused it: ${message}`
+  const detail = properties?.reasonString === undefined ? undefined : `${summary}: ${properties.reasonString}`
+  return rejecting.has(reasonCode) ? new Refusal(summary, detail) : new Backpressure(summary, 0, detail)
 }
 
 const headersOf = ({ properties = {} }: IPublishPacket, payload: Buffer) =>
@@ -125,57 +142,55 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       return { ready, close: () => void client.end(true) }
     })
 
-    const sendOne = async (
-      { client, offers }: Connection,
-      record: LogRecord,
-      isRepeated: boolean
-    ): Promise<ReadonlyArray<Rejection>> => {
+    /** The records that were published and got no answer. */
+    const unanswered = new WeakSet<LogRecord>()
+
+    const sendOne = async ({ client, offers }: Connection, record: LogRecord): Promise<Objection | "skipped"> => {
       const expiresAtMs = Number(headerOf(record, headerName.expiry) ?? Number.NaN)
       if (
         headerOf(record, headerName.publisher) === job.sender.clientId ||
         expiresAtMs + postponedMs(record.timestampMs) <= agreedNowMs()
       )
-        return []
+        return "skipped"
       const { headers, key, value = empty } = record
       const isBound = options.filter !== undefined || options.topic !== undefined
       const topic = remotePrefix + ((isBound ? undefined : headerText(key)) || record.topic)
       const problem = topicNameError(topic, topicLimits)
-      if (problem !== undefined) return [[record, `the topic is not valid: ${problem}`]]
+      if (problem !== undefined) return new Refusal("the topic is not valid", `the topic is not valid: ${problem}`)
       const bytes = headers.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0) + 5, value.length + 32)
       if (bytes + Buffer.byteLength(topic) > (offers.maximumPacketSize ?? 2 ** 28))
-        return [[record, "too large for the other broker"]]
+        return new Refusal("too large for the other broker")
       const retain = headerOf(record, headerName.retain) === "1" && offers.retainAvailable !== false
       const messageExpiryInterval = Math.min(
         Math.ceil((expiresAtMs + postponedMs(record.timestampMs) - agreedNowMs()) / 1000),
         2 ** 32 - 1
       )
       const properties = { ...propertiesOf(record), ...(messageExpiryInterval > 0 && { messageExpiryInterval }) }
-      if (isRepeated && hasDisallowed(topic, isVersion5 ? properties : undefined)) {
-        return [[record, "the other broker did not take it, and its topic or properties have a control character"]]
+      if (unanswered.has(record) && hasDisallowed(topic, isVersion5 ? properties : undefined)) {
+        return new Refusal("the other broker did not take it, and its topic or properties have a control character")
       }
-      try {
-        await client.publishAsync(topic, value, { qos: 1, retain, ...(isVersion5 && { properties }) })
-        tally.sent++
-        return []
-      } catch (error) {
-        if (!rejecting.has((error as { readonly code?: unknown }).code)) throw error
-        return [[record, `the other broker refused it: ${(error as Error).message}`]]
-      }
+      unanswered.add(record)
+      return new Promise((resolve, reject) => {
+        client.publish(topic, value, { qos: 1, retain, ...(isVersion5 && { properties }) }, (error, packet) => {
+          if (!error) return resolve(undefined)
+          if (packet?.cmd !== "puback") return reject(error)
+          unanswered.delete(record)
+          resolve(objectionOf(error, packet))
+        })
+      })
     }
 
-    const begun = new WeakSet<Batch>()
-    const send = async (connection: Connection, batch: Batch) => {
-      const { records } = batch
-      const isRepeated = begun.has(batch)
-      begun.add(batch)
-      const window = connection.offers.receiveMaximum ?? 100
-      const rejections: Array<Rejection> = []
-      for (let at = 0; at < records.length; at += window) {
-        rejections.push(
-          ...(await Promise.all(records.slice(at, at + window).map((record) => sendOne(connection, record, isRepeated)))).flat()
-        )
+    const send = async (connection: Connection, { records }: Batch, outcomes: Outcomes): Promise<Objection> => {
+      const classify = async (record: LogRecord): Promise<Outage | undefined> => {
+        const result = await sendOne(connection, record)
+        if (result instanceof Outage) return result
+        if (result instanceof Refusal) outcomes.refused(record, result)
+        else if (result === "skipped") outcomes.skipped([record])
+        else outcomes.stored([record])
+        return undefined
       }
-      return rejections
+      const window = connection.offers.receiveMaximum ?? 100
+      return (await Promise.all(records.slice(0, window).map(classify))).find((outage) => outage !== undefined)
     }
 
     const listen = (working: () => void): Promise<never> => {
@@ -183,13 +198,13 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       return new Promise(() => {})
     }
 
-    // The window is the connection's, so partitions take turns.
-    const sending = inTurns(1)
     const connector: Connector = {
       sink: {
         recordsMax: 200,
         bytesMax: 1024 * 1024,
-        send: (batch) => sending(attempt(() => link.use((connection) => send(connection, batch))))
+        // The window is the connection's, so partitions take turns.
+        inTurn: inTurns(1),
+        send: (batch, outcomes) => attempt(() => link.use((connection) => send(connection, batch, outcomes)))
       },
       feed: (working) => attempt(() => link.use(() => listen(working), 0))
     }

@@ -18,7 +18,16 @@ import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { attempt, type Batch, type Connector, type LogRecord, Outage, outageOf, type Partition } from "../Connector.js"
+import {
+  attempt,
+  type Batch,
+  type Connector,
+  type LogRecord,
+  Outage,
+  type Outcomes,
+  outageOf,
+  type Partition
+} from "../Connector.js"
 import type { Job } from "../Job.js"
 
 interface Target {
@@ -89,6 +98,9 @@ const inBucket = ({ accessKeyId, secretAccessKey, ...place }: NonNullable<Option
     return target
   })
 
+/** An error of the encoder can quote a value. */
+const notEncoded = (error: unknown) => new Outage("a Parquet file cannot be encoded", 0, outageOf(error).message)
+
 const padded = (offset: number): string => String(offset).padStart(16, "0")
 /** Readers pass over names that begin with a dot or an underscore. */
 const nameOf = ({ logId, name, partition }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${logId}-${partition}`
@@ -146,9 +158,9 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           bytes = 0
         }
         return Buffer.concat([...parts, yield* encoder.end])
-      }).pipe(Effect.scoped, Effect.provideService(Metadata, metadata), Effect.mapError(outageOf))
+      }).pipe(Effect.scoped, Effect.provideService(Metadata, metadata), Effect.mapError(notEncoded))
 
-    const send = (batch: Batch) =>
+    const send = (batch: Batch, outcomes: Outcomes) =>
       Effect.gen(function* () {
         const recordsByPeriod = byPeriod(batch.records, periodMs)
         if (recordsByPeriod.size > periodsMax) {
@@ -158,10 +170,11 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           const time = new Date(period * periodMs).toISOString()
           const directory = `date=${time.slice(0, 10)}${partitionBy === "hour" ? `/hour=${time.slice(11, 13)}` : ""}`
           const key = `${directory}/${nameOf(batch)}-${padded(batch.from)}.parquet`
-          if (yield* target.has(key)) continue
-          if (yield* target.create(key, yield* encode(batch.name, records))) job.tally.sent += records.length
+          const isNew = !(yield* target.has(key)) && (yield* target.create(key, yield* encode(batch.name, records)))
+          if (isNew) outcomes.stored(records)
+          else outcomes.skipped(records)
         }
-        return []
+        return undefined
       })
 
     const connector: Connector = {

@@ -8,14 +8,14 @@ import type { Job } from "../Job.js"
 import { Link } from "./Link.js"
 import { targetIdOf, PostgresPositions, preparePositions } from "./PostgresPositions.js"
 import { clientOf } from "./postgresClient.js"
-import { type Connection, postgresRows, tableOf } from "./postgresRows.js"
+import { type Connection, postgresRows, singleRowsMax, tableOf, withTimeouts } from "./postgresRows.js"
 
 const batchBytesMax = 1024 * 1024
 
 const prepare = async (client: pg.Client, options: OptionsOf<"postgres">): Promise<Connection> => {
   await client.connect()
   const table = await tableOf(client, options)
-  return { client, table, positions: await preparePositions(client, options.table), expectsBadRows: false }
+  return { client, table, positions: await preparePositions(client, options.table) }
 }
 
 export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
@@ -25,17 +25,20 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
     const link = yield* Link.make<Connection>((broken) => {
       const client = clientOf(options.url, job.name)
       client.on("error", broken).on("end", () => broken("PostgreSQL closed the connection"))
-      return { ready: prepare(client, options), close: () => void client.end().catch(() => undefined) }
+      const close = () => {
+        // The client waits for the statements in flight, which a server that hangs never answers.
+        setTimeout(() => client.connection.stream.destroy(), 1000).unref()
+        client.end().catch(() => undefined)
+      }
+      return { ready: prepare(client, options), close }
     })
 
     // The partitions of a shard group share the connection.
     const inTurn = inTurns(1)
     const use = <A>(act: (connection: Connection) => Promise<A>) =>
-      inTurn(
-        Effect.onInterrupt(
-          attempt(() => link.use(act)),
-          () => Effect.sync(() => link.drop())
-        )
+      Effect.onInterrupt(
+        attempt(() => link.use(act)),
+        () => Effect.sync(() => link.drop())
       )
     const connector: Connector = {
       sink: {
@@ -43,8 +46,11 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         bytesMax: batchBytesMax,
         readsAhead: true,
         targetId: targetIdOf(options),
-        position: (partition) => use((connection) => positions.read(connection, partition)),
-        send: (batch) => use((connection) => write(connection, batch))
+        classifiedTogether: singleRowsMax,
+        inTurn,
+        position: (partition) =>
+          inTurn(use((connection) => withTimeouts(connection, () => positions.read(connection, partition)))),
+        send: (batch, outcomes) => use((connection) => write(connection, batch, outcomes))
       }
     }
     return connector

@@ -14,6 +14,8 @@ export const clientOf = (text: string, connector: string): pg.Client => {
     ssl: mode !== "disable",
     application_name: `effectmq ${connector}`,
     connectionTimeoutMillis: 15_000,
+    // Rows that cannot share a statement are sent without a round trip for each.
+    pipeline: true,
     keepAlive: true
   })
 }

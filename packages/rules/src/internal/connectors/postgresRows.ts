@@ -6,6 +6,7 @@
  * - The transaction locks the position first, and skips the records before it. So a retry, or a deposed owner, writes nothing twice.
  * - A batch is committed only if the table still has the columns that it was converted for. An older type could round or refuse values.
  * - Dead letters are stored before the commit, because the records are skipped after it.
+ * - A slow server gets fewer rows in each statement and in each transaction, so that every transaction can finish.
  */
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import pg from "pg"
@@ -14,32 +15,63 @@ import { StoredInput } from "../../core/Inputs.js"
 import { PostgresTable, type Row, type TableColumn } from "../../core/PostgresTable.js"
 import { compileColumns } from "../../core/Query.js"
 import { type Fields, fail, isMap } from "../../core/Values.js"
-import { type Batch, convertAll, fieldsOf, type LogRecord, offerInHalves, type Rejection } from "../Connector.js"
+import {
+  type Batch,
+  convertAll,
+  fieldsOf,
+  type LogRecord,
+  type Objection,
+  type Outcomes,
+  Refusal,
+  type Rejection
+} from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { PositionsConnection, PostgresPositions } from "./PostgresPositions.js"
+import { outageOfError, refusalOfError } from "./postgresErrors.js"
 
 export interface Connection extends PositionsConnection {
   table: PostgresTable
-  /** The last batch had a row that the server refused, so the next is written with savepoints. */
-  expectsBadRows: boolean
 }
 
 interface RecordRow extends Row {
   readonly record: LogRecord
 }
 
-const partRecordsMax = 500
-/** A node that has vanished within a transaction holds its locks for this long. */
-const idleInTransactionMsMax = 30_000
+/** The records that a transaction has dealt with, from the first on. */
+interface Written {
+  readonly count: number
+  readonly rejections: ReadonlyArray<Rejection>
+}
 
-/** The SQLSTATE classes that object to a row: its data, a constraint, its size, or an exception that a trigger has raised. */
-const rejecting = /^(22|23|54|P0001)/
+/** Once the server has refused up to this many rows, they are written one by one, each with a savepoint. */
+export const singleRowsMax = 32
+const partRecordsMax = 500
+const slowPartMs = 5000
+/** A transaction begins no further part after this time. */
+const transactionMsMax = 10_000
+
+/**
+ * The server stops a statement of a connector that has given up or vanished only at these limits. They are below the time that `Link` waits
+ * for an answer, so abandoned sessions do not accumulate. Lower limits of the database or of the user are kept.
+ */
+const begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET CONSTRAINTS ALL IMMEDIATE;
+  SET LOCAL idle_in_transaction_session_timeout = '30s';
+  SELECT set_config(name, most, true) FROM (VALUES ('lock_timeout', '10s'), ('statement_timeout', '30s')) AS limits (name, most)
+  WHERE current_setting(name)::interval NOT BETWEEN '1ms' AND most::interval`
 
 const columnsQuery = `
   SELECT attname AS name, quote_ident(attname) AS "sqlName", format_type(atttypid, atttypmod) AS "sqlType",
     coalesce(base.typname, own.typname) AS "baseType", atthasdef OR attidentity <> '' OR own.typdefault IS NOT NULL AS "hasDefault"
   FROM pg_attribute JOIN pg_type own ON own.oid = atttypid LEFT JOIN pg_type base ON base.oid = own.typbasetype
   WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND attidentity <> 'a' ORDER BY attnum`
+
+/** Runs the queries in a transaction, because the limits apply only there. */
+export const withTimeouts = async <A>({ client }: Connection, queries: () => Promise<A>): Promise<A> => {
+  await client.query(begin)
+  const result = await queries()
+  await client.query("COMMIT")
+  return result
+}
 
 export const tableOf = async (
   client: pg.Client,
@@ -61,40 +93,31 @@ const runsOf = (rows: ReadonlyArray<RecordRow>): ReadonlyArray<ReadonlyArray<Rec
   return runs
 }
 
-const isRejecting = (error: unknown): error is pg.DatabaseError =>
-  error instanceof pg.DatabaseError && rejecting.test(error.code ?? "")
+/** Returns the server's error. Any other failure is thrown. */
+const errorOf = (query: Promise<unknown>): Promise<pg.DatabaseError | undefined> =>
+  query.then(
+    () => undefined,
+    (error) => (error instanceof pg.DatabaseError ? error : Promise.reject(error))
+  )
 
-/** Returns the server's objection to one of the rows, after which none of them is written. */
-const offer = async ({ client, table }: Connection, rows: ReadonlyArray<RecordRow>): Promise<string | undefined> => {
-  await client.query("RELEASE part; SAVEPOINT part")
-  try {
-    await client.query(table.queryOf(rows))
-    return undefined
-  } catch (error) {
-    if (!isRejecting(error)) throw error
-    await client.query("ROLLBACK TO part")
-    return `PostgreSQL refused it (${error.code}): ${error.message}`
-  }
-}
-
-/** If bad rows are expected, it adds them to `rejected` and returns their number. Otherwise a bad row ends the transaction. */
-const insertPart = async (
-  connection: Connection,
-  rows: ReadonlyArray<RecordRow>,
-  rejected: Array<Rejection>
-): Promise<number> => {
-  const { client, expectsBadRows, table } = connection
-  let refusedCount = 0
-  const reject = ({ record }: RecordRow, reason: string) => {
-    rejected.push([record, reason])
-    refusedCount++
-  }
-  if (expectsBadRows) await client.query("SAVEPOINT part")
-  for (const run of runsOf(rows)) {
-    if (expectsBadRows) await offerInHalves(run, (some) => offer(connection, some), reject)
-    else await client.query(table.queryOf(run))
-  }
-  return refusedCount
+/**
+ * Sends the statements for the rows without waiting between them. If the server refuses a row, this rolls back with `rollback` and returns
+ * the refusal. Any other error is thrown.
+ */
+const writeRows = async ({ client, table }: Connection, rows: ReadonlyArray<RecordRow>, rollback: string) => {
+  const runs = runsOf(rows)
+  const errors = await Promise.all(runs.map((run) => errorOf(client.query(table.queryOf(run)))))
+  const failedAt = errors.findIndex((error) => error !== undefined)
+  const error = errors[failedAt]
+  if (error === undefined) return undefined
+  // After a fatal error the connection is closed, and the error says more than the failed rollback.
+  await client.query(rollback).catch(() => Promise.reject(outageOfError(error)))
+  const refusal = await refusalOfError(error, async () => {
+    const converting = await errorOf(client.query(table.queryOf(runs[failedAt], "convert")))
+    if (converting !== undefined && rollback !== "ROLLBACK") await client.query(rollback)
+    return converting
+  })
+  return refusal ?? Promise.reject(outageOfError(error))
 }
 
 const propertiesOf = ({ input }: Frame): Fields => {
@@ -102,63 +125,96 @@ const propertiesOf = ({ input }: Frame): Fields => {
   return isMap(value) ? value : fail("the payload is not a JSON object")
 }
 
+const keysOfTombstone = ({ columns, upsertKeys = [] }: OptionsOf<"postgres">): ((frame: Frame) => Fields) =>
+  columns === undefined
+    ? () => fail("a tombstone has no payload, so it deletes a row only if the columns take the upsert keys from the record's key")
+    : compileColumns(Object.fromEntries(upsertKeys.map((key) => [key, columns[key]])))
+
 export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions: PostgresPositions) => {
   const valuesOf = options.columns === undefined ? propertiesOf : compileColumns(options.columns)
+  const keysOf = options.upsertKeys === undefined ? undefined : keysOfTombstone(options)
+  let partRecords = partRecordsMax
 
   const rowsOf = (table: PostgresTable, records: ReadonlyArray<LogRecord>) =>
     convertAll(records, (record): RecordRow => {
       const frame = new Frame(new StoredInput(record.value, record.headers, fieldsOf(record)), job.environment)
-      const { cells, omitted } = table.rowOf(valuesOf(frame), frame)
+      const isDeletion = record.value === undefined && keysOf !== undefined
+      const { cells, omitted } = isDeletion ? table.deletionOf(keysOf(frame), frame) : table.rowOf(valuesOf(frame), frame)
       return { record, omitted, cells }
     })
 
-  /** Converts each part of the records while the server inserts the part before it. Returns the records that are not written. */
-  const insertAll = async (connection: Connection, records: ReadonlyArray<LogRecord>): Promise<ReadonlyArray<Rejection>> => {
-    const rejected: Array<Rejection> = []
-    let inserting = Promise.resolve(0)
-    let refusedCount = 0
-    for (let start = 0; start < records.length; start += partRecordsMax) {
-      const [{ converted, rejections }, refused] = await Promise.all([
-        rowsOf(connection.table, records.slice(start, start + partRecordsMax)),
-        inserting
-      ])
-      refusedCount += refused
-      rejected.push(...rejections)
-      inserting = insertPart(connection, converted, rejected)
-    }
-    connection.expectsBadRows = refusedCount + (await inserting) > 0
-    return rejected.sort(([one], [other]) => one.offset - other.offset)
+  const writePart = async (connection: Connection, rows: ReadonlyArray<RecordRow>): Promise<Refusal | undefined> => {
+    const startMs = performance.now()
+    const shrink = () => (partRecords = Math.ceil(rows.length / 8))
+    const refusal = await writeRows(connection, rows, "ROLLBACK").catch((error) => {
+      // The failure may be a timeout.
+      shrink()
+      throw error
+    })
+    const tookMs = performance.now() - startMs
+    if (tookMs > slowPartMs) shrink()
+    else if (tookMs < slowPartMs / 4) partRecords = Math.min(partRecordsMax, 2 * partRecords)
+    return refusal
   }
 
-  const write = async (connection: Connection, batch: Batch): Promise<ReadonlyArray<never>> => {
-    const { client } = connection
-    const again = () => client.query("ROLLBACK").then(() => write(connection, batch))
-    await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; SET CONSTRAINTS ALL IMMEDIATE;
-      SET LOCAL idle_in_transaction_session_timeout = ${idleInTransactionMsMax}`)
-    const from = await positions.lock(connection, batch)
-    const records = batch.records.filter(({ offset }) => offset >= from)
-    const rejected = await insertAll(connection, records).catch((error) => {
-      if (connection.expectsBadRows || !isRejecting(error)) throw error
-    })
-    if (rejected === undefined) {
-      connection.expectsBadRows = true
-      return again()
+  /** Converts each part of the records while the server writes the part before it. A refusal ends the transaction. */
+  const writeInParts = async (connection: Connection, records: ReadonlyArray<LogRecord>): Promise<Written | Refusal> => {
+    const endMs = performance.now() + transactionMsMax
+    const rejections: Array<Rejection> = []
+    let writing: Promise<Refusal | undefined> = Promise.resolve(undefined)
+    let count = 0
+    while (count < records.length) {
+      const part = records.slice(count, count + partRecords)
+      const [rows, refusal] = await Promise.all([rowsOf(connection.table, part), writing])
+      if (refusal !== undefined) return refusal
+      if (count > 0 && performance.now() > endMs) break
+      if (part.length > partRecords) continue
+      count += part.length
+      rejections.push(...rows.rejections)
+      if (rows.converted.length > 0) writing = writePart(connection, rows.converted)
     }
-    const until = Math.max(from, batch.records[batch.records.length - 1].offset + 1)
-    // The columns are read after the inserts, whose lock keeps the table from being altered until the commit.
-    const { rows: columns } = await client.query<TableColumn>(columnsQuery, [options.table])
-    const table = connection.table.withColumns(columns)
+    return (await writing) ?? { count, rejections }
+  }
+
+  const writeSingly = async (connection: Connection, records: ReadonlyArray<LogRecord>): Promise<Written> => {
+    const { client, table } = connection
+    const endMs = performance.now() + transactionMsMax
+    const rejections: Array<Rejection> = []
+    let count = 0
+    await client.query("SAVEPOINT one")
+    for (; count < records.length && (count === 0 || performance.now() < endMs); count++) {
+      const rows = await rowsOf(table, [records[count]])
+      const refusal = rows.rejections.at(0)?.[1] ?? (await writeRows(connection, rows.converted, "ROLLBACK TO one"))
+      if (refusal === undefined) await client.query("RELEASE one; SAVEPOINT one")
+      else rejections.push([records[count], refusal])
+    }
+    return { count, rejections }
+  }
+
+  const write = async (connection: Connection, batch: Batch, outcomes: Outcomes, isSingly = false): Promise<Objection> => {
+    const { client } = connection
+    await client.query(begin)
+    const from = await positions.lock(connection, batch)
+    const skipped = batch.records.filter(({ offset }) => offset < from)
+    const records = batch.records.slice(skipped.length)
+    outcomes.skipped(skipped)
+    const written = await (isSingly ? writeSingly : writeInParts)(connection, records)
+    if (written instanceof Refusal) return records.length > singleRowsMax ? written : write(connection, batch, outcomes, true)
+    // The columns are read after the rows are written, whose lock keeps the table from being altered until the commit.
+    const table = connection.table.withColumns((await client.query<TableColumn>(columnsQuery, [options.table])).rows)
     if (table !== connection.table) {
       table.check(Object.keys(options.columns ?? {}))
       connection.table = table
-      return again()
+      await client.query("ROLLBACK")
+      return write(connection, batch, outcomes)
     }
-    await Promise.all(
-      rejected.map(([record, reason]) => job.reject(record, `${batch.name}/${batch.partition}/${record.offset}`, reason))
-    )
-    await positions.commit(connection, batch, until)
-    job.tally.sent += records.length - rejected.length
-    return []
+    const done = records.slice(0, written.count)
+    await Promise.all(written.rejections.map(([record, refusal]) => outcomes.storeDeadLetter(record, refusal)))
+    await positions.commit(connection, batch, Math.max(from, (done.at(-1)?.offset ?? -1) + 1))
+    for (const [record, refusal] of written.rejections) outcomes.refused(record, refusal)
+    const refused = new Set(written.rejections.map(([record]) => record))
+    outcomes.stored(done.filter((record) => !refused.has(record)))
+    return undefined
   }
 
   return write

@@ -3,109 +3,35 @@
  *
  * Invariant: a message is acknowledged at its source only when the destination has confirmed it, or its dead letter is stored.
  */
-import type { AmqpProperties, PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { headerText, propertiesOfHeaders } from "@effectmq/messaging/MessageHeaders"
+import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
-import { keyOfTopic } from "@effectmq/schemas/RoutingKey"
-import { type ConfirmChannel, connect, type Options } from "amqplib"
 import * as Effect from "effect/Effect"
-import { chainHeader, isOutOfReturns, tooManyReturns } from "../../core/Chain.js"
-import { attempt, type Connector, type LogRecord, Outage, type Rejection } from "../Connector.js"
+import * as Queue from "effect/Queue"
+import { attempt, Backpressure, type Connector, Outage } from "../Connector.js"
 import { consumeQueue } from "../consumeQueue.js"
+import { Delivery } from "../Delivery.js"
 import type { Job } from "../Job.js"
-import { readExactHeaders } from "./exactHeaders.js"
-import { type Dial, Link } from "./Link.js"
+import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
+import { Link } from "./Link.js"
+import { type Parcel, parcelOfRecord } from "./parcelOfRecord.js"
+import { type Send, toLocal, toRemote } from "./shovelTargets.js"
 
-type Parcel = Omit<QueueDelivery, "acknowledge">
-/** Answers why it will never be taken. */
-type Send = (parcel: Parcel) => Promise<string | undefined>
+/** A message of a queue that waits for its outcome. */
+interface Taken {
+  readonly parcel: Parcel
+  settled(): void
+}
 
-const empty = Buffer.alloc(0)
+interface Progress {
+  /** No message has arrived yet. */
+  isIdle: boolean
+  working(): void
+}
 
-/** Declares the end's queue unless it exists, as RabbitMQ's shovel does. */
-const dial =
-  (url: string, queue: string | undefined): Dial<ConfirmChannel> =>
-  (broken) => {
-    const address = new URL(url)
-    if (!address.searchParams.has("heartbeat")) address.searchParams.set("heartbeat", "15")
-    const abort = new AbortController()
-    const socketOptions = { timeout: 15_000, noDelay: true, signal: abort.signal }
-    // While the destination is down, the shovel gives its messages back again and again. That must not use up their delivery limit.
-    const connecting = connect(address.href, { ...socketOptions, clientProperties: { effectmq_counts_failures_only: true } })
-    const ready = connecting.then(async (connection) => {
-      connection.on("error", broken).on("close", (error) => broken(error ?? "the other broker closed the connection"))
-      readExactHeaders(connection)
-      const probe = (await connection.createChannel()).on("error", () => {})
-      const isMissing =
-        queue !== undefined &&
-        (await probe.checkQueue(queue).then(
-          () => false,
-          () => true
-        ))
-      const channel = await connection.createConfirmChannel()
-      channel.on("error", broken)
-      if (isMissing) await channel.assertQueue(queue, { durable: true })
-      return channel
-    })
-    const close = () => {
-      // A broker that hangs does not answer the close.
-      setTimeout(() => abort.abort(), 1000).unref()
-      connecting.then((connection) => connection.close()).catch(() => undefined)
-    }
-    return { ready, close }
-  }
-
-const addressOf = ({ exchange, queue, routingKey }: ShovelEnd, parcel: Parcel) =>
-  queue === undefined
-    ? { exchange: exchange ?? parcel.exchange, routingKey: routingKey ?? parcel.routingKey }
-    : { exchange: "", routingKey: queue }
-
-/** A nack has no reason, but EffectMQ refuses such a message every time. amqplib tells a nack from a closed channel only by its text. */
-const isRefusedAsLoop = (error: unknown, { headers }: AmqpProperties): boolean =>
-  error instanceof Error && error.message === "message nacked" && isOutOfReturns(String(Reflect.get(headers ?? {}, chainHeader)))
-
-const toRemote = (url: string, to: ShovelEnd) =>
-  Effect.map(
-    Link.make(dial(url, to.queue)),
-    (link): Send =>
-      (parcel) =>
-        link.use(
-          (channel) =>
-            new Promise((resolve, reject) => {
-              const { exchange, routingKey } = addressOf(to, parcel)
-              // The other broker checks user-id against the shovel's own login.
-              const { bytesByName, userId: _, ...properties } = parcel.content.amqp ?? {}
-              const binary = Object.keys(bytesByName ?? {}).find((name) => name !== "userId")
-              if (binary !== undefined) return resolve(`it cannot be encoded: its ${binary} is not UTF-8`)
-              const options = { ...properties, mandatory: to.queue !== undefined } as Options.Publish
-              // A return comes before its confirm.
-              if (channel.listenerCount("return") === 0) {
-                channel.on("return", () => channel.emit("error", new Outage(`the other broker has no queue ${to.queue}`)))
-              }
-              const confirmed = (error: unknown) => {
-                if (!error) resolve(undefined)
-                else if (isRefusedAsLoop(error, properties)) resolve(tooManyReturns)
-                else setImmediate(reject, new Outage("the other broker did not confirm a message"))
-              }
-              try {
-                channel.publish(exchange, routingKey, parcel.content.payload ?? empty, options, confirmed)
-              } catch (error) {
-                if (error instanceof TypeError || error instanceof RangeError) resolve(`it cannot be encoded: ${error.message}`)
-                else reject(error)
-              }
-            })
-        )
-  )
-
-const toLocal =
-  (job: Job, to: ShovelEnd): Send =>
-  async (parcel) => {
-    const failure = await job.publish({ to: "exchange", ...addressOf(to, parcel) }, parcel.content)
-    const isNamed = (to.queue ?? to.exchange) !== undefined
-    if (failure?.code === "unavailable" || (failure?.code === "missing" && isNamed)) throw new Outage(failure.reason)
-    return failure?.reason
-  }
+/** For all partitions of a shard group. Each request needs a channel. */
+const requestsMax = 32
 
 const declareLocal = (job: Job, end: ShovelEnd) =>
   attempt(async () => {
@@ -117,21 +43,6 @@ const declareLocal = (job: Job, end: ShovelEnd) =>
     )
     if (failure !== undefined) throw new Outage(failure.reason)
   })
-
-const parcelOfRecord = ({ headers, key, timestampMs, topic, value = empty }: LogRecord, isKeyed: boolean): Parcel => {
-  const { contentType, correlationData, responseTopic, userProperties = [] } = propertiesOfHeaders(headers, value) ?? {}
-  const amqp = {
-    contentType,
-    correlationId: correlationData && headerText(correlationData),
-    replyTo: responseTopic,
-    deliveryMode: 2,
-    timestamp: Math.max(0, Math.floor(timestampMs / 1000)),
-    // These would choose further queues.
-    headers: Object.fromEntries(userProperties.filter(([name]) => name !== "CC" && name !== "BCC"))
-  }
-  const routingKey = keyOfTopic((isKeyed ? headerText(key) : undefined) || topic)
-  return { exchange: "", routingKey, content: { payload: value, headers, isDurable: true, amqp } }
-}
 
 /** A number that JavaScript has no type for is written as its digits. */
 const textOfField = (field: unknown): string => {
@@ -152,12 +63,13 @@ const fromRemote = (
   url: string,
   prefetch: number,
   take: (parcel: Parcel) => Promise<void>,
-  working: () => void
+  connected: () => void
 ) =>
   Effect.gen(function* () {
     const { exchange: bound, queue = `effectmq.shovel.${job.name}`, routingKey: key = "" } = from
-    const link = yield* Link.make(dial(url, queue))
-    const consume = async (channel: ConfirmChannel): Promise<never> => {
+    const link = yield* Link.make(dialAmqp(url, queue))
+    const consume = async ({ broken, model }: AmqpConnection): Promise<never> => {
+      const channel = (await model.createChannel()).on("error", broken)
       if (bound !== undefined) await channel.bindQueue(queue, bound, key)
       await channel.prefetch(prefetch)
       return new Promise((_, reject) => {
@@ -170,45 +82,74 @@ const fromRemote = (
             .then(() => channel.ack(message))
             .catch(reject)
         })
-        consuming.then(working, reject)
+        consuming.then(connected, reject)
       })
     }
     return yield* attempt(() => link.use(consume, 0))
   }).pipe(Effect.scoped)
 
+/** Delivers the messages that have arrived, batch by batch. It waits while the destination is full, and fails at any other outage. */
+const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequeue<Taken>, progress: Progress) =>
+  Effect.gen(function* () {
+    const batch = Array.from(yield* Queue.takeBetween(arrived, 1, Number.MAX_SAFE_INTEGER))
+    progress.isIdle = false
+    const delivery = new Delivery<Taken>(job, batch, {
+      send: (some, outcomes) => attempt(() => send(some, ({ parcel }) => parcel, outcomes)),
+      storeDeadLetter: ({ parcel: { content, routingKey } }, { reason, summary }) => {
+        const letter = { key: Buffer.from(routingKey), value: content.payload, headers: content.headers }
+        return job.reject(letter, `queue ${from.queue ?? from.exchange}`, reason, summary)
+      },
+      onSettled: (settled) => {
+        job.tally.received += settled.length
+        for (const taken of settled) taken.settled()
+        progress.working()
+      }
+    })
+    const outage = yield* job.retried((_, advanced) =>
+      Effect.catchIf(delivery.run(advanced), (outage) => !(outage instanceof Backpressure), Effect.succeed)
+    )
+    if (outage instanceof Outage) return yield* Effect.fail(outage)
+  }).pipe(Effect.forever)
+
+/** When it fails, the messages that are not settled return to their queue. */
+const moveQueue = (job: Job, from: ShovelEnd, prefetch: number, send: Send, working: () => void) =>
+  Effect.gen(function* () {
+    // The prefetch limits this queue.
+    const arrived = yield* Queue.unbounded<Taken>()
+    const take = (parcel: Parcel) => new Promise<void>((settled) => Queue.unsafeOffer(arrived, { parcel, settled }))
+    const progress: Progress = { isIdle: true, working }
+    // A source that has messages works only once one of them is delivered.
+    const workingIfIdle = Effect.delay(
+      Effect.sync(() => progress.isIdle && working()),
+      1000
+    )
+    const connected = yield* Effect.makeLatch(from.url === undefined)
+    yield* Effect.forkScoped(connected.whenOpen(workingIfIdle))
+    const consume =
+      from.url === undefined
+        ? consumeQueue(job, from.queue as string, prefetch, take)
+        : fromRemote(job, from, from.url, prefetch, take, () => connected.unsafeOpen())
+    return yield* Effect.raceFirst(consume, deliverTaken(job, from, send, arrived, progress))
+  }).pipe(Effect.scoped)
+
 export const shovel = (job: Job, { filter, from, prefetch = 200, to, topic }: OptionsOf<"shovel">) =>
   Effect.gen(function* () {
-    const { tally } = job
     const send = to.url === undefined ? toLocal(job, to) : yield* toRemote(to.url, to)
-    const take = async (parcel: Parcel): Promise<void> => {
-      const refusal = await send(parcel)
-      const { content, routingKey } = parcel
-      tally.received++
-      if (refusal === undefined) return void tally.sent++
-      const letter = { key: Buffer.from(routingKey), value: content.payload, headers: content.headers }
-      await job.reject(letter, `queue ${from?.queue ?? from?.exchange}`, refusal)
-    }
-    const sendRecord = async (record: LogRecord): Promise<ReadonlyArray<Rejection>> => {
-      const refusal = await send(parcelOfRecord(record, (filter ?? topic) === undefined))
-      if (refusal === undefined) tally.sent++
-      return refusal === undefined ? [] : [[record, refusal]]
-    }
+    const isKeyed = (filter ?? topic) === undefined
     const connector: Connector = {
       sink: {
         recordsMax: prefetch,
         bytesMax: 4 * 1024 * 1024,
-        send: ({ records }) => attempt(async () => (await Promise.all(records.map(sendRecord))).flat())
+        inTurn: inTurns(requestsMax),
+        send: ({ records }, outcomes) => attempt(() => send(records, (record) => parcelOfRecord(record, isKeyed), outcomes))
       },
       feed:
         from &&
         ((working) =>
-          Effect.gen(function* () {
-            yield* Effect.all([declareLocal(job, from), declareLocal(job, to)])
-            const moved = (parcel: Parcel) => take(parcel).then(working)
-            if (from.url !== undefined) return yield* fromRemote(job, from, from.url, prefetch, moved, working)
-            yield* Effect.forkScoped(Effect.delay(Effect.sync(working), 1000))
-            return yield* consumeQueue(job, from.queue as string, prefetch, moved)
-          }).pipe(Effect.scoped))
+          Effect.zipRight(
+            Effect.all([declareLocal(job, from), declareLocal(job, to)]),
+            moveQueue(job, from, prefetch, send, working)
+          ))
     }
     return connector
   })

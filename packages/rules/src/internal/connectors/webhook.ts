@@ -1,15 +1,15 @@
 /**
  * Sends records in HTTP requests, singly or in batches, one request after the other within a partition. Redirects are not followed.
  */
-import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { type BatchFormat, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
-import { messageOf } from "../../core/CompiledRule.js"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
 import { Template } from "../../core/Template.js"
-import { fail, getField } from "../../core/Values.js"
+import { fail } from "../../core/Values.js"
 import {
   attempt,
   type Batch,
@@ -17,16 +17,19 @@ import {
   convertAll,
   fieldsOf,
   type LogRecord,
-  offerInHalves,
+  notConverted,
+  type Objection,
   Outage,
-  type Rejection,
+  type Outcomes,
+  Refusal,
   type Sink
 } from "../Connector.js"
 import type { Job } from "../Job.js"
+import { bulkOutcomes } from "./bulkOutcomes.js"
+import { httpObjection, quoterOf } from "./httpObjection.js"
 
-/** The server objects to this very record. */
-const rejecting: ReadonlySet<number> = new Set([400, 409, 413, 414, 415, 422, 431])
-const retryAfterMsMax = 3_600_000
+/** For all partitions of a shard group. Each request needs a connection. */
+const requestsMax = 64
 const answerBytesMax = 64 * 1024
 
 const inUrl = (value: string): string =>
@@ -34,7 +37,7 @@ const inUrl = (value: string): string =>
 const inHeader = (value: string): string => value.replace(/[^ -~]+|%/g, encodeURIComponent)
 
 /** Elasticsearch answers with a result for each document. */
-const bulkAnswerBytesMax = 4 * 1024 * 1024
+const bulkAnswerBytesMax = 16 * 1024 * 1024
 const batchBytesMax = 1024 * 1024
 const gatherMs = 100
 
@@ -49,27 +52,12 @@ interface Lines {
   readonly text: string
 }
 
-/** Why Elasticsearch has refused each document, or undefined if it took it. Throws where a document may pass later. */
-const bulkRefusals = (answer: Uint8Array | undefined, count: number): ReadonlyArray<string | undefined> => {
-  const parsed: unknown = JSON.parse(Buffer.from(answer ?? []).toString() || "{}")
-  if (getField(parsed, "errors") === false) return []
-  const items = getField(parsed, "items")
-  if (!Array.isArray(items) || items.length !== count) throw new Outage("the answer is not one of the bulk API")
-  return items.map((item) => {
-    const result = getField(item, "index")
-    const status = Number(getField(result, "status"))
-    if (status < 300) return undefined
-    const reason = `the server answered ${status} for a document: ${String(getField(getField(result, "error"), "type")).slice(0, 100)}`
-    if (!rejecting.has(status)) throw new Outage(reason)
-    return reason
-  })
-}
-
 export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
-  const { attemptsMax = Number.POSITIVE_INFINITY, batchSize = 1000, method = "POST", timeoutSeconds = 15 } = options
+  const { attemptsMax, batchSize = 1000, method = "POST", timeoutSeconds = 15 } = options
   const urlTemplate = new Template(options.url)
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
-  const attemptsByBatch = new WeakMap<Batch, number>()
+  const quoted = quoterOf(options)
+  const limits = { attemptsMax, inTurn: inTurns(requestsMax) }
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
   const idOf = ({ logId, partition }: Batch, { offset }: LogRecord) => `${job.settings.run}-${logId}-${partition}-${offset}`
 
@@ -87,8 +75,8 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     return { url, headers, body }
   }
 
-  /** Returns the server's answer, or its objection as text. Throws where the request is to be tried again. */
-  const post = async (batch: Batch, { body, headers, url }: Request, stopped: AbortSignal) => {
+  /** Returns the server's answer, or its objection. Throws if there is no response. */
+  const post = async ({ body, headers, url }: Request, stopped: AbortSignal) => {
     const abort = new AbortController()
     const timer = setTimeout(() => abort.abort(new Outage(`no answer within ${timeoutSeconds} s`)), timeoutSeconds * 1000)
     const stop = () => abort.abort()
@@ -98,14 +86,8 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       const response = await fetch(url, { method, headers, body, redirect: "manual", signal: abort.signal })
       // Read to its end, a short answer leaves the connection open for the next request.
       const bytesMax = options.batch === "elasticsearch" ? bulkAnswerBytesMax : answerBytesMax
-      const answer = await readBody(response.body, bytesMax).catch(() => undefined)
-      if (response.ok) return answer
-      const reason = `the server answered ${response.status}`
-      if (rejecting.has(response.status)) return reason
-      const attempts = 1 + (attemptsByBatch.get(batch) ?? 0)
-      attemptsByBatch.set(batch, attempts)
-      if (attempts >= attemptsMax) return reason
-      throw new Outage(reason, Math.min(retryAfterMsMax, retryAfterMs(response.headers, Date.now())))
+      const answer = await readBody(response.body, bytesMax).catch(() => Buffer.alloc(0))
+      return response.ok ? answer : httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
     } finally {
       clearTimeout(timer)
       stopped.removeEventListener("abort", stop)
@@ -122,29 +104,29 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       const usual = /^\s*[[{]/.test(body.toString("latin1", 0, 16)) ? "application/json" : "application/octet-stream"
       return requestOf(frame, body, given === undefined ? usual : inHeader(given), idOf(batch, record))
     }
-    const send = async (batch: Batch, stopped: AbortSignal): Promise<ReadonlyArray<Rejection>> => {
-      const [record] = batch.records
+    const send = async (batch: Batch, outcomes: Outcomes, stopped: AbortSignal): Promise<Objection> => {
       let request: Request
       try {
-        request = requestFor(batch, record)
+        request = requestFor(batch, batch.records[0])
       } catch (error) {
-        return [[record, messageOf(error)]]
+        return notConverted(error)
       }
-      const answer = await post(batch, request, stopped)
-      if (typeof answer === "string") return [[record, answer]]
-      job.tally.sent++
-      return []
+      const answer = await post(request, stopped)
+      if (!Buffer.isBuffer(answer)) return answer
+      outcomes.stored(batch.records)
+      return undefined
     }
-    return { recordsMax: 1, bytesMax: 1, send: (batch) => attempt((signal) => send(batch, signal)) }
+    return {
+      ...limits,
+      recordsMax: 1,
+      bytesMax: 1,
+      send: (batch, outcomes) => attempt((signal) => send(batch, outcomes, signal))
+    }
   }
 
   const inBatches = (format: BatchFormat): Sink => {
     const linesOf = compileLines(format, options.body)
-    /** After an outage, the parts of a batch that the server has answered are not sent again. */
-    const progressByBatch = new WeakMap<Batch, { next: number; readonly refused: Array<Rejection> }>()
-    const send = async (batch: Batch, stopped: AbortSignal): Promise<ReadonlyArray<Rejection>> => {
-      const progress = progressByBatch.get(batch) ?? { next: 0, refused: [] }
-      progressByBatch.set(batch, progress)
+    const send = async (batch: Batch, outcomes: Outcomes, stopped: AbortSignal): Promise<Objection> => {
       const { converted, rejections } = await convertAll(
         batch.records,
         (record): Lines => ({
@@ -152,33 +134,30 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
           text: linesOf(new Frame(inputOf(record), job.environment), idOf(batch, record))
         })
       )
-      const settle = ({ record }: Lines, refusal: string | undefined) => {
-        progress.next = record.offset + 1
-        if (refusal === undefined) job.tally.sent++
-        else progress.refused.push([record, refusal])
-      }
-      const offer = async (some: ReadonlyArray<Lines>) => {
-        const [{ record: first }, { record: last }] = [some[0], some[some.length - 1]]
-        const body = Buffer.from(some.map(({ text }) => text).join(""))
-        const frame = new Frame(inputOf(first), job.environment)
-        const answer = await post(
-          batch,
-          requestOf(frame, body, contentTypeByFormat[format], `${idOf(batch, first)}-${last.offset}`),
-          stopped
-        )
-        if (typeof answer === "string") return answer
-        const refusals = format === "elasticsearch" ? bulkRefusals(answer, some.length) : []
-        for (const [at, lines] of some.entries()) settle(lines, refusals[at])
-        return undefined
-      }
-      await offerInHalves(
-        converted.filter(({ record }) => record.offset >= progress.next),
-        offer,
-        settle
+      for (const [record, refusal] of rejections) outcomes.refused(record, refusal)
+      if (converted.length === 0) return undefined
+      const records = converted.map(({ record }) => record)
+      const [first, last] = [records[0], records[records.length - 1]]
+      const body = Buffer.from(converted.map(({ text }) => text).join(""))
+      const frame = new Frame(inputOf(first), job.environment)
+      const answer = await post(
+        requestOf(frame, body, contentTypeByFormat[format], `${idOf(batch, first)}-${last.offset}`),
+        stopped
       )
-      return [...rejections, ...progress.refused]
+      if (!Buffer.isBuffer(answer)) return answer
+      const objections = format === "elasticsearch" ? bulkOutcomes(answer, records.length, quoted) : []
+      outcomes.stored(records.filter((_, at) => objections[at] === undefined))
+      for (const [at, objection] of objections.entries())
+        if (objection instanceof Refusal) outcomes.refused(records[at], objection)
+      return objections.find((objection) => objection instanceof Outage)
     }
-    return { recordsMax: batchSize, bytesMax: batchBytesMax, gatherMs, send: (batch) => attempt((signal) => send(batch, signal)) }
+    return {
+      ...limits,
+      recordsMax: batchSize,
+      bytesMax: batchBytesMax,
+      gatherMs,
+      send: (batch, outcomes) => attempt((signal) => send(batch, outcomes, signal))
+    }
   }
 
   return { sink: options.batch === undefined ? singly() : inBatches(options.batch) }

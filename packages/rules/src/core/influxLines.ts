@@ -1,0 +1,53 @@
+/**
+ * Fills a template of InfluxDB's line protocol: `measurement,tag=value field=value,field=value timestamp`.
+ *
+ * The protocol has no null, so a field without a value is left out. Tags and the timestamp identify the point, so they must have values.
+ */
+import type { Frame } from "./Frame.js"
+import { Template } from "./Template.js"
+import { fail } from "./Values.js"
+
+export const withoutBreak = (value: string): string => (/[\r\n]/.test(value) ? fail("a value has a line break") : value)
+
+/** Outside a string, the line protocol has no escape for a quote or a backslash. */
+const escaped = (value: string, isInQuotes: boolean): string => {
+  if (isInQuotes) return withoutBreak(value).replace(/["\\]/g, "\\$&")
+  return /["\\]|^#/.test(value)
+    ? fail("a value outside quotes has a quote or a backslash, or begins with #")
+    : withoutBreak(value).replace(/[,= ]/g, "\\$&")
+}
+
+/** Splits at each separator that is not in a placeholder, in a string or behind a backslash. */
+const split = (source: string, separator: string): ReadonlyArray<string> => {
+  const parts = [""]
+  let isInQuotes = false
+  for (const [token] of source.matchAll(/\$\{[^}]*\}|\\[^$]|[\s\S]/g)) {
+    if (token === '"') isInQuotes = !isInQuotes
+    if (token === separator && !isInQuotes) parts.push("")
+    else parts[parts.length - 1] += token
+  }
+  return parts
+}
+
+/** The function returns undefined if no field has a value. */
+const compileLine = (source: string): ((frame: Frame) => string | undefined) => {
+  const [series, fieldSet, ...rest] = split(source, " ").filter((part) => part !== "")
+  if (fieldSet === undefined || series.startsWith("#")) {
+    const whole = new Template(source)
+    return (frame) => whole.text(frame, escaped)
+  }
+  const [head, tail] = [new Template(series), new Template(["", ...rest].join(" "))]
+  const fields = split(fieldSet, ",").map((field) => new Template(field))
+  return (frame) => {
+    const present = fields.flatMap((field) => field.textIfComplete(frame, escaped) ?? [])
+    return present.length === 0 ? undefined : `${head.text(frame, escaped)} ${present.join()}${tail.text(frame, escaped)}`
+  }
+}
+
+/** The function throws `RuleError`. */
+export const compileInfluxLines = (source: string): ((frame: Frame) => string) => {
+  const lines = split(source, "\n")
+    .filter((line) => line.trim() !== "")
+    .map(compileLine)
+  return (frame) => lines.flatMap((line) => line(frame) ?? []).join("\n") || fail("the record has a value for no field")
+}

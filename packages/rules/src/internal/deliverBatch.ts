@@ -1,0 +1,56 @@
+/** Runs the delivery loop for a batch of a stored topic. */
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import * as Effect from "effect/Effect"
+import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "./Connector.js"
+import { Delivery } from "./Delivery.js"
+import { finishFirst } from "./finishFirst.js"
+import type { Job } from "./Job.js"
+
+export interface BatchReader {
+  /** Is checked before each request. */
+  readonly admitted: Effect.Effect<void, Outage>
+  /** Whether no position can be stored any more. */
+  isLost(): boolean
+  /** The records before `next` are settled, or all records if it is undefined. This is also reported while the reader is being stopped. */
+  pass(next: LogRecord | undefined): void
+}
+
+/** Retries until all records are settled. It fails only with `PositionLost`, or for a sink with `turns`, which gives up its batch to wait. */
+export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchReader): Effect.Effect<void, Outage> => {
+  const { logId, name, partition, records } = batch
+  let passedCount = 0
+  const delivery = new Delivery<LogRecord>(job, records, {
+    attemptsMax: sink.attemptsMax,
+    classifiedTogether: sink.classifiedTogether,
+    inTurn: sink.inTurn,
+    send: (some, outcomes) => sink.send({ ...batch, records: some }, outcomes),
+    around: (request) => Effect.zipRight(reader.admitted, finishFirst(request, reader.isLost)),
+    storeDeadLetter: (record, { reason, summary }) => {
+      const { offset, timestampMs, value } = record
+      const source = `${name}/${partition}/${offset}`
+      // An offset is used again if its record was lost, so the id also covers the record's time and content.
+      const sourceId = sourceIdOf(
+        "connector",
+        job.settings.run,
+        logId,
+        source,
+        timestampMs,
+        value === undefined ? "" : crc32c(value)
+      )
+      return job.reject(record, source, reason, summary, sourceId)
+    },
+    onSettled: (_, leadingCount) => {
+      // A claimed range is always written from its beginning.
+      if (leadingCount === passedCount || (sink.ranges !== undefined && leadingCount < records.length)) return
+      if (job.kind === "connector") job.tally.received += leadingCount - passedCount
+      passedCount = leadingCount
+      reader.pass(records.at(leadingCount))
+    }
+  })
+  if (sink.turns !== undefined) return delivery.run(() => undefined)
+  const untilLost = job.retried((_, advanced) =>
+    Effect.catchIf(delivery.run(advanced), (outage) => outage instanceof PositionLost, Effect.succeed)
+  )
+  return Effect.flatMap(untilLost, (lost) => (lost instanceof PositionLost ? Effect.fail(lost) : Effect.void))
+}
