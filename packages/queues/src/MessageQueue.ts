@@ -43,7 +43,7 @@ import { Claims } from "./core/Claims.js"
 import { answerRepeat, isFull, lanePriorityOf } from "./internal/admission.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
-import { hasExpired, timeToLiveMs } from "./internal/messageExpiry.js"
+import { deadlineOf, hasExpired, timeToLiveMs } from "./internal/messageExpiry.js"
 import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -151,7 +151,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.enteredCount++
     this.readyCount++
     this.readyBytes += message.bodySize
-    if (!lane.publish(message, mustStore, this.turns.now(), publisher, tag)) this.receipts.add(publisher, tag, true)
+    const nowMs = this.turns.now()
+    this.timer.observe(nowMs)
+    if (!lane.publish(message, mustStore, nowMs, publisher, tag)) this.receipts.add(publisher, tag, true)
   }
 
   private laneOf(priority: number): Lane {
@@ -214,10 +216,11 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   /** The next message that can be given out. What has expired before it leaves. */
   private first(nowMs: number): Entry | undefined {
+    this.timer.observe(nowMs)
     for (let index = 0; index < this.lanes.length; index++) {
       const lane = this.lanes[index] as Lane
       for (let entry = lane.first(); entry !== undefined; entry = lane.first()) {
-        if (!hasExpired(entry, this.settings, nowMs) || lane.isFresh(entry)) return entry
+        if (!hasExpired(entry, nowMs, this.timer.clockSinceMs) || lane.isFresh(entry)) return entry
         if (!this.deadLetters.hasRoom()) return undefined
         this.bury(this.take(entry), "expired")
       }
@@ -318,7 +321,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   /** Says when the queue has to look again although nothing happens. */
   private lookAhead(nowMs: number): void {
     const head = this.first(nowMs)
-    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY) this.timer.expiresAt(head.expiresAtMs, nowMs)
+    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY)
+      this.timer.expiresAt(deadlineOf(head, nowMs, this.timer.clockSinceMs), nowMs)
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
     if (this.claims.dueMs <= nowMs) cancelOverdue(this, this.claims, nowMs)

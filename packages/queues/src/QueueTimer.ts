@@ -2,6 +2,7 @@
  * The one timer of a queue: it looks again at the earliest time that somebody asked for. A time that turns out to be needless costs one
  * look; nothing is taken back.
  */
+import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Time } from "./Time.js"
 
@@ -10,6 +11,9 @@ export class QueueTimer {
   usedAtMs = 0
   /** Until then it is not idle. */
   sparedUntilMs = 0
+  /** When the queue first read the clock, or last saw it go back. */
+  clockSinceMs = 0
+  private lastReadingMs = Number.POSITIVE_INFINITY
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
 
@@ -17,6 +21,12 @@ export class QueueTimer {
     private readonly time: Time,
     private readonly wake: () => void
   ) {}
+
+  /** Takes each reading of the clock by which the queue stamps or expires messages. */
+  observe(nowMs: number): void {
+    if (nowMs < this.lastReadingMs - toleranceMs) this.clockSinceMs = nowMs
+    this.lastReadingMs = nowMs
+  }
 
   used(nowMs: number): void {
     this.usedAtMs = nowMs

@@ -3,6 +3,7 @@
  *
  * Those that rest equally long are due in the order in which they came, so a row for each length needs no sorting.
  */
+import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import type { Entry } from "./Entry.js"
 import { Fifo } from "./core/Fifo.js"
 import type { QueueSettings } from "./QueueSettings.js"
@@ -41,7 +42,9 @@ export class RestingEntries {
 
   takeDue(nowMs: number, take: (entry: Entry) => void): void {
     for (const [restMs, row] of this.rowByRestMs) {
-      for (; row.length > 0 && (row.at(0) as Resting).dueMs <= nowMs; this.count--) take((row.shift() as Resting).entry)
+      // A due time further away than the rest itself was set by a clock that has gone back since.
+      const isDue = ({ dueMs }: Resting) => dueMs <= nowMs || dueMs > nowMs + restMs + toleranceMs
+      for (; row.length > 0 && isDue(row.at(0) as Resting); this.count--) take((row.shift() as Resting).entry)
       if (row.length === 0) this.rowByRestMs.delete(restMs)
     }
   }

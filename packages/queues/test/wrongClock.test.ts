@@ -37,3 +37,18 @@ it("a message that arrives after a jump expires on time", () => {
   pass(1_000)
   expect(world.letters).toHaveLength(1)
 })
+
+it("messages that were stamped by a clock far ahead expire together once the clock is corrected", () => {
+  const { pass, world } = guardedWorld()
+  const queue = world.queue({ deadLetterExchange: "x", messageTtlMs: 60_000 })
+  world.time.setClock(8 * dayMs)
+  for (const number of [1, 2]) queue.publish(messageOf(number), undefined, 0)
+  pass(0)
+  world.time.setClock(-8 * dayMs)
+  queue.publish(messageOf(3), undefined, 0)
+  pass(0)
+  pass(59_000)
+  expect(world.letters).toHaveLength(0)
+  pass(2_000)
+  expect(world.letters).toHaveLength(3)
+})

@@ -1,6 +1,7 @@
 /**
  * When a message in a queue expires.
  */
+import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Entry } from "../Entry.js"
 import type { QueueMessage } from "../QueueMessage.js"
@@ -12,7 +13,16 @@ export const timeToLiveMs = (
   { expirationMs }: QueueMessage
 ): number => (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs))
 
+/**
+ * A message that was stamped by a clock far ahead would block the expiry of all later ones until that time comes. Its time to live
+ * is counted from `clockSinceMs` instead, which is when the queue began to follow the present clock.
+ */
+export const deadlineOf = ({ arrivedAtMs, expiresAtMs }: Entry, nowMs: number, clockSinceMs: number): number =>
+  arrivedAtMs > nowMs + toleranceMs ? expiresAtMs - arrivedAtMs + clockSinceMs : expiresAtMs
+
 /** While the clock is in doubt, a message that arrived before the doubt expires by the earlier time. */
-export const hasExpired = ({ expiresAtMs, message }: Entry, settings: QueueSettings, nowMs: number): boolean =>
-  expiresAtMs <= nowMs &&
-  expiresAtMs + postponedMs(message === undefined ? 0 : expiresAtMs - timeToLiveMs(settings, message)) <= nowMs
+export const hasExpired = (entry: Entry, nowMs: number, clockSinceMs: number): boolean => {
+  const deadlineMs = deadlineOf(entry, nowMs, clockSinceMs)
+  const startedAtMs = deadlineMs === entry.expiresAtMs ? entry.arrivedAtMs : clockSinceMs
+  return deadlineMs <= nowMs && deadlineMs + postponedMs(startedAtMs) <= nowMs
+}
