@@ -58,6 +58,13 @@ export interface Supervisor {
   crashed(error: unknown): void
 }
 
+/**
+ * kafkajs keeps a timer for each connection that is set for a time in 1970, and sets it again whenever it fires. At Node's rate of once
+ * a millisecond, these timers would be most of a simulation's work. So such a timer is late, as any timer in Node may be.
+ */
+const pastMsMin = 365 * 86_400_000
+const pastTimerMs = 100
+
 export class VirtualProcess implements Running {
   supervisor: Supervisor | undefined
   /** Rises with every start and every kill. */
@@ -242,7 +249,8 @@ export class VirtualProcess implements Running {
   }
 
   timer(task: () => void, delayMs: number, repeats: boolean): VirtualTimer {
-    // Node's: anything below 1 ms is 1 ms.
+    if (delayMs < -pastMsMin) return this.push(pastTimerMs, task, repeats)
+    // As in Node, a delay below 1 ms is 1 ms.
     return this.push(delayMs > 1 ? delayMs : 1, task, repeats)
   }
 

@@ -19,6 +19,8 @@ const kibibyte = 1024
 const someBytes = 3 * kibibyte * kibibyte
 /** The producer gives up after it has been refused for so long. */
 const refusedMsMax = 4_000
+/** Within this time, a node notices that its disk has less space. */
+const measuredWithinMs = 1_100
 const storageError = 56
 /** No other client writes this much to one partition. */
 const largeSegmentBytes = 200 * kibibyte
@@ -47,11 +49,13 @@ const attempt = async (run: Run, what: string, steps: (client: Client) => Promis
   await run.until(`a client ${what}`, () => (problem === undefined ? [] : [problem]))
 }
 
-const produce = (run: Run, bytesMax: number): Promise<void> => {
+/** The producer also stops, whatever its errors, once `isOver` says so. */
+const produce = (run: Run, bytesMax: number, isOver = () => false): Promise<void> => {
   const { random, world } = run
   const value = Buffer.alloc(random.pick([100, 300]) * kibibyte, "x")
   let writtenBytes = 0
   return attempt(run, "fills a topic", async (client) => {
+    if (isOver()) return
     const admin = new KafkaConnection(client)
     await admin.createTopic(topic, partitions, -1)
     const fill = async (index: number) => {
@@ -85,7 +89,12 @@ export const fillDisks = async (run: Run): Promise<void> => {
   // Little space is left, so that the run is short, and some disks have less than others.
   for (const { disk } of isByProducer ? nodes : [])
     disk.foreignBytes = disk.availableBytes - random.pick([8, 11]) * kibibyte * kibibyte
+  if (isByProducer) await world.sleep(measuredWithinMs)
   await produce(run, isByProducer ? Number.POSITIVE_INFINITY : someBytes)
+  // Large writes may be under way when the space goes. No replica can then store them, and their group waits.
+  let isBurstOver = false
+  const burst = cause === "another program" && random.chance(0.5) ? produce(run, someBytes, () => isBurstOver) : undefined
+  if (burst !== undefined) await world.sleep(random.int(5, 25))
   let isTakingSpace = !isByProducer
   const takeSpace = async () => {
     for (; isTakingSpace; await world.sleep(20)) for (const { disk } of victims) disk.foreignBytes += disk.availableBytes
@@ -95,6 +104,8 @@ export const fillDisks = async (run: Run): Promise<void> => {
   run.count(`disks filled by ${cause}`)
   if (victims !== nodes) await produce(run, someBytes)
   await world.sleep(3_000)
+  isBurstOver = true
+  await burst
   const full = isByProducer ? nodes.find(({ disk }) => disk.availableBytes < disk.totalBytes / 100) : undefined
   if (full !== undefined)
     run.violation(`a producer has left only ${full.disk.availableBytes} bytes on the disk of node ${full.nodeId}`)
