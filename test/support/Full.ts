@@ -70,6 +70,7 @@ export const extended = [
   "test/conformance/kafka/transactions.test.ts",
   "test/conformance/registry.test.ts",
   "test/conformance/schemas.test.ts",
+  "test/conformance/sinks.test.ts",
   "test/conformance/tier.test.ts",
   "test/conformance/tracing.test.ts",
   "test/install/",

@@ -120,7 +120,7 @@ export interface Request {
 
 /** `taken`: the requests that it answered with 200. */
 export const webhookServer = async (
-  statusOf: (request: Request) => number = () => 200,
+  statusOf: (request: Request) => number | readonly [status: number, text: string] = () => 200,
   beforeAnswer?: () => Promise<unknown>
 ) => {
   const taken: Array<Request> = []
@@ -129,10 +129,11 @@ export const webhookServer = async (
     request.on("data", (chunk) => chunks.push(chunk))
     request.on("end", async () => {
       const seen = { url: request.url ?? "", headers: request.headers, body: String(Buffer.concat(chunks)) }
-      const status = statusOf(seen)
+      const answer = statusOf(seen)
+      const [status, text] = typeof answer === "number" ? [answer] : answer
       if (status === 200) taken.push(seen)
       await beforeAnswer?.()
-      response.writeHead(status, { location: "/elsewhere" }).end()
+      response.writeHead(status, { location: "/elsewhere" }).end(text)
     })
   })
   await once(server.listen(0, "127.0.0.1"), "listening")

@@ -78,6 +78,23 @@ it("a shovel waits for a missing exchange, and reads one", async () => {
   expect(got).toEqual(["down x"])
 })
 
+it("a shovel repeats nothing into a queue that is full", async () => {
+  const { channel } = await amqpAt(rabbit.port)
+  await channel.assertQueue("bounded", { arguments: { "x-max-length": 100, "x-overflow": "reject-publish" } })
+  await admin.put("connectors/bounded", { type: "shovel", filter: "bounded", to: { url, queue: "bounded" } })
+  await admin.call("POST", "connectors/bounded/pause")
+  const { send } = await mqttAt(broker.port)
+  const all = Array.from({ length: 500 }, (_, n) => n)
+  await Promise.all(all.map((n) => send("bounded", n)))
+  await admin.call("POST", "connectors/bounded/resume")
+  await admin.status("connectors/bounded", ({ problem, sent }) => sent === 100 && problem !== undefined)
+  const got: Array<number> = []
+  await channel.consume("bounded", (message) => got.push(Number(String(message?.content))), { noAck: true })
+  await admin.countersReach("connectors/bounded", { sent: 500, lag: 0 })
+  await reaches(got, 500)
+  expect(got.sort((one, other) => one - other)).toEqual(all)
+})
+
 it("a wrong password is reported without being shown", async () => {
   await admin.put("connectors/wrong", {
     type: "shovel",

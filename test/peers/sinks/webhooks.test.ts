@@ -1,16 +1,26 @@
 /**
  * The manual's recipes for batched webhooks, against ClickHouse, InfluxDB, and OpenSearch, which has Elasticsearch's bulk API.
  */
-import { writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
-import { adminOf } from "../../support/Pipelines.js"
+import { adminOf, producerAt } from "../../support/Pipelines.js"
 import { installed } from "../installs.mjs"
 import { type PeerCommand, startPeer } from "../PeerProcess.js"
 
 let broker: BrokerProcess
+const manual = readFileSync(new URL("../../../docs/reference/connectors.md", import.meta.url), "utf8")
+
+/** The URL, with this base, and the options of the manual's webhook of that name. */
+const recipe = (name: string, base: string): [url: string, ...options: Array<string>] => {
+  const [, path, batch, body] =
+    new RegExp(`webhook ${name} 'http://db:\\d+(.*)' --topic readings --batch (\\w+)(?: \\\\\\s+--body '(.*)')?`).exec(manual) ??
+    []
+  return [base + path, "--batch", batch, ...(body === undefined ? [] : ["--body", body])]
+}
+
 const id = "1795292668348461057"
 const note = 'say "hi", a=b \\'
 
@@ -55,6 +65,16 @@ const sends = async (name: string, url: string, ...more: ReadonlyArray<string>) 
   expect(status).toMatchObject({ sent: 2, deadLetters: 1 })
 }
 
+/** Sends a new topic of two partitions, whose records all have the same timestamp. */
+const connect = async (name: string, values: ReadonlyArray<object>, options: ReadonlyArray<string>) => {
+  await adminOf(broker).put(`topics/${name}`, { partitions: 2 })
+  const timestamp = String(Date.now())
+  const messages = values.map((value, at) => ({ value: JSON.stringify(value), timestamp, partition: at % 4 < 2 ? 0 : 1 }))
+  await (await producerAt(broker.kafkaPort)).send({ topic: name, messages })
+  const added = await broker.command("connector", "webhook", name, ...options, "--topic", name, "--start", "earliest")
+  expect(added.code, added.stderr).toBe(0)
+}
+
 it("ClickHouse", async () => {
   const base = await start("clickhouse", "/ping", async (folder, port) => {
     const home = installed("clickhouse")
@@ -76,7 +96,7 @@ it("ClickHouse", async () => {
   })
   await post(base, "CREATE TABLE readings (id Int64, device String, celsius Float64, note String) ENGINE = MergeTree ORDER BY id")
   // This version answers 500 to the bad row, where later ones answer 400.
-  await sends("clickhouse", `${base}/?query=INSERT+INTO+readings+FORMAT+JSONEachRow`, "--batch", "jsonl", "--attempts", "2")
+  await sends("clickhouse", ...recipe("clickhouse", base))
   expect(JSON.parse(await post(base, "SELECT * FROM readings ORDER BY id FORMAT JSONCompact")).data).toEqual([
     ["3", "fridge", 4.5, "ok"],
     [id, "big oven,1", 95.5, note]
@@ -100,6 +120,13 @@ it("InfluxDB", async () => {
   const answer = await post(`${base}/query?db=plant&q=SELECT+device,celsius,note,id+FROM+readings`)
   expect(answer).toContain(`"big oven,1",95.5,${JSON.stringify(note)},${id}]`)
   expect(JSON.parse(answer).results[0].series[0].values).toHaveLength(2)
+
+  // A device uploads its buffer within one millisecond, and reports only what has changed.
+  const readings = Array.from({ length: 500 }, (_, n) => ({ device: "oven", [n % 2 === 0 ? "celsius" : "battery"]: n }))
+  await connect("buffered", readings, recipe("influx", base))
+  await adminOf(broker).countersReach("connectors/buffered", { sent: 500 })
+  const counts = await post(`${base}/query?db=plant&q=SELECT+count(celsius),count(battery)+FROM+readings+WHERE+device='oven'`)
+  expect(JSON.parse(counts).results[0].series[0].values[0].slice(1)).toEqual([250, 250])
 })
 
 it("the bulk API of Elasticsearch", async () => {
@@ -119,9 +146,34 @@ it("the bulk API of Elasticsearch", async () => {
       ]
     }
   })
-  await sends("search", `${base}/readings/_bulk?filter_path=errors,items.*.status,items.*.error.type`, "--batch", "elasticsearch")
+  await sends("search", ...recipe("search", base))
   await post(`${base}/readings/_refresh`)
   const answer = await (await fetch(`${base}/readings/_search`)).text()
   expect(answer).toContain(`"id":${id}`)
   expect(JSON.parse(answer).hits.total.value).toBe(2)
+  const { call, countersReach, status } = adminOf(broker)
+  expect((await call("GET", "connectors/search")).status.errors[0].message).toContain("failed to parse field [celsius]")
+
+  const put = async (path: string, body: object = {}) => {
+    const headers = { "content-type": "application/json" }
+    expect((await fetch(`${base}/${path}`, { method: "PUT", headers, body: JSON.stringify(body) })).status).toBe(200)
+  }
+  await put("_index_template/streams", { index_patterns: ["stream"], data_stream: {} })
+  await put("closed")
+  await post(`${base}/closed/_close`)
+  const documents = Array.from({ length: 10 }, (_, n) => ({ "@timestamp": new Date().toISOString(), n }))
+  for (const index of ["stream", "closed"]) {
+    await connect(
+      index,
+      documents,
+      recipe("search", base).map((word) => word.replace("/readings/", `/${index}/`))
+    )
+  }
+  await status("connectors/closed", ({ problem }) => problem?.includes("index_closed_exception") === true)
+  await post(`${base}/closed/_open`)
+  for (const index of ["stream", "closed"]) {
+    await countersReach(`connectors/${index}`, { sent: 10, deadLetters: 0 })
+    await post(`${base}/${index}/_refresh`)
+    expect(await (await fetch(`${base}/${index}/_count`)).json()).toMatchObject({ count: 10 })
+  }
 })

@@ -25,9 +25,12 @@ const causeByCode: Readonly<Record<string, string>> = {
   "57P01": "the server shuts down or has ended the session"
 }
 
+export class StatementTimeout extends Outage {}
+
 export const outageOfError = ({ code = "", message }: pg.DatabaseError): Outage => {
   const summary = `PostgreSQL answered ${code}`
-  return new Outage(code in causeByCode ? `${summary}: ${causeByCode[code]}` : summary, 0, `${summary}: ${message}`)
+  const Kind = code === "57014" ? StatementTimeout : Outage
+  return new Kind(code in causeByCode ? `${summary}: ${causeByCode[code]}` : summary, 0, `${summary}: ${message}`)
 }
 
 /**

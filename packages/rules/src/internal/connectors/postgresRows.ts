@@ -27,7 +27,7 @@ import {
 } from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { PositionsConnection, PostgresPositions } from "./PostgresPositions.js"
-import { outageOfError, refusalOfError } from "./postgresErrors.js"
+import { outageOfError, refusalOfError, StatementTimeout } from "./postgresErrors.js"
 
 export interface Connection extends PositionsConnection {
   table: PostgresTable
@@ -46,7 +46,8 @@ interface Written {
 /** Once the server has refused up to this many rows, they are written one by one, each with a savepoint. */
 export const singleRowsMax = 32
 const partRecordsMax = 500
-const slowPartMs = 5000
+const slowPartMs = 15_000
+const smallPartsMs = 60_000
 /** A transaction begins no further part after this time. */
 const transactionMsMax = 10_000
 
@@ -134,6 +135,8 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
   const valuesOf = options.columns === undefined ? propertiesOf : compileColumns(options.columns)
   const keysOf = options.upsertKeys === undefined ? undefined : keysOfTombstone(options)
   let partRecords = partRecordsMax
+  /** The parts grow again only after this time, so that they do not run into the same timeout in every transaction. */
+  let growsFromMs = 0
 
   const rowsOf = (table: PostgresTable, records: ReadonlyArray<LogRecord>) =>
     convertAll(records, (record): RecordRow => {
@@ -145,15 +148,17 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
 
   const writePart = async (connection: Connection, rows: ReadonlyArray<RecordRow>): Promise<Refusal | undefined> => {
     const startMs = performance.now()
-    const shrink = () => (partRecords = Math.ceil(rows.length / 8))
+    const shrink = () => {
+      partRecords = Math.ceil(rows.length / 8)
+      growsFromMs = performance.now() + smallPartsMs
+    }
     const refusal = await writeRows(connection, rows, "ROLLBACK").catch((error) => {
-      // The failure may be a timeout.
-      shrink()
+      if (error instanceof StatementTimeout || performance.now() - startMs > slowPartMs) shrink()
       throw error
     })
     const tookMs = performance.now() - startMs
     if (tookMs > slowPartMs) shrink()
-    else if (tookMs < slowPartMs / 4) partRecords = Math.min(partRecordsMax, 2 * partRecords)
+    else if (tookMs < slowPartMs / 4 && startMs > growsFromMs) partRecords = Math.min(partRecordsMax, 2 * partRecords)
     return refusal
   }
 

@@ -1,0 +1,43 @@
+import { expect, it } from "vitest"
+import { compileLines } from "../src/core/batchLines.js"
+import { type Environment, Frame } from "../src/core/Frame.js"
+import { StoredInput } from "../src/core/Inputs.js"
+import { bulkOutcomes } from "../src/internal/connectors/bulkOutcomes.js"
+import { httpObjection, quoterOf } from "../src/internal/connectors/httpObjection.js"
+
+const influx = (template: string, payload: object) =>
+  compileLines("influxdb", template)(
+    new Frame(new StoredInput(Buffer.from(JSON.stringify(payload)), [], {}), {} as Environment),
+    ""
+  )
+
+it("an InfluxDB line leaves out the fields without a value, but needs its tags and one field", () => {
+  const template = 'my\\ m,d=${payload.d} a=${payload.a}i,note="a, ${coalesce(payload.x, payload.note)}",b=${payload.b} ${1 + 1}'
+  expect(influx(template, { d: "x y", a: 0, note: '"', b: false })).toBe('my\\ m,d=x\\ y a=0i,note="a, \\"",b=false 2\n')
+  expect(influx(template, { d: "x", a: null, b: 1 })).toBe("my\\ m,d=x b=1 2\n")
+  expect(influx("m a=${payload.a}\nm b=${payload.b}", { b: 1 })).toBe("m b=1\n")
+  for (const payload of [{ d: "x" }, { a: 1 }]) expect(() => influx(template, payload)).toThrow()
+})
+
+it("a bulk answer tells a stored document from a bad one and from an index that is unavailable", () => {
+  const results = [[201], [409], [400, "mapper_parsing_exception"], [400, "index_closed_exception"], [429, "x_exception"]]
+  const items = results.map(([status, type]) => ({ create: { status, error: { type, reason: "PRIVATE" } } }))
+  const outcomes = bulkOutcomes(Buffer.from(JSON.stringify({ errors: true, items })), 5, String)
+  expect(outcomes.map((outcome) => outcome?.constructor.name)).toEqual([undefined, undefined, "Refusal", "Outage", "Outage"])
+  expect(outcomes[2]).toEqual({ summary: expect.not.stringContaining("PRIVATE"), reason: expect.stringContaining("PRIVATE") })
+})
+
+it.each([
+  [500, "Code: 27. DB::Exception: Cannot parse input", undefined, { summary: "the server answered 500" }],
+  [500, "Code: 252. DB::Exception: Too many parts", undefined, { mayBeAboutRecord: true }],
+  [503, "", undefined, { mayBeAboutRecord: false }],
+  [413, "", "3", { pauseMs: 3000 }]
+])("the response %d %s is classified", (status, text, retryAfter, expected) => {
+  const headers = new Headers(retryAfter === undefined ? {} : { "retry-after": retryAfter })
+  expect(httpObjection({ status, headers }, text, String)).toMatchObject(expected)
+})
+
+it("a server's text does not reveal the webhook's secrets", () => {
+  const quoted = quoterOf({ type: "webhook", url: "http://u:p%40w@h/T0KEN-1/${key}?k=a%2Bbcdef", headers: { a: "Bot t0ken-2" } })
+  expect(quoted(`no /T0KEN-1/x?k=a+bcdef\nfor p@w ${btoa("u:p@w")} t0ken-2`)).toBe("no /***/x?k=*** for *** *** ***")
+})

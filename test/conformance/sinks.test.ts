@@ -1,0 +1,149 @@
+/**
+ * Runs the suite for sinks against each one that needs no other software. PostgreSQL and RabbitMQ are in test/peers.
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { parquetReadObjects } from "hyparquet"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { isFull } from "../support/Full.js"
+import { adminOf, amqpAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { numbers, numbersIn, relayTo, type Sender, sinkSuite, startSender } from "../support/SinkSuite.js"
+import { startInProcess } from "./broker.js"
+
+let sender: Sender
+let remote: Awaited<ReturnType<typeof startInProcess>>
+let remoteAdmin: ReturnType<typeof adminOf>
+
+const refusing = Interceptor.layer({
+  name: "refusing",
+  intercept: ({ messages }) => {
+    for (const message of messages) if (message.payload?.includes("PRIVATE")) message.refuse("invalid", "PRIVATE is no note")
+  }
+})
+
+beforeAll(async () => {
+  const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "amqp.http.port": 0, "amqp.maxMessageBytes": 1024 }
+  ;[sender, remote] = await Promise.all([startSender(), startInProcess(settings, () => undefined, refusing)])
+  remoteAdmin = adminOf({ adminUrl: `http://127.0.0.1:${remote.adminPort}` })
+})
+afterAll(() => Promise.all([sender?.stop(), remote?.stop()]))
+
+for (const batch of [undefined, "jsonl"]) {
+  sinkSuite(batch ?? "webhook", () => sender, {
+    reason: /^the server answered 422: \/\*\*\* cannot take .*PRIVATE/,
+    open: async () => {
+      const { host, taken } = await webhookServer(({ body, url }) =>
+        body.includes("PRIVATE") ? [422, `${url} cannot take ${body}`] : 200
+      )
+      const relay = await relayTo(Number(host.split(":")[1]))
+      const stored = async () => numbersIn(taken.flatMap(({ body }) => body.trim().split("\n")))
+      return { ...relay, options: { type: "webhook", url: `http://${relay.host}/secret-path`, batch }, stored }
+    }
+  })
+}
+
+sinkSuite("kafka", () => sender, {
+  reason: /INVALID_RECORD/,
+  open: async (name) => {
+    await remoteAdmin.put(`topics/${name}`, { partitions: 1 })
+    const relay = await relayTo(remote.kafkaPort)
+    const stored = async () => numbersIn(await remoteAdmin.records(name))
+    return { ...relay, options: { type: "kafka", url: `kafka://${relay.host}`, remoteTopic: name }, stored }
+  }
+})
+
+sinkSuite("mqtt", () => sender, {
+  reason: /PRIVATE is no note/,
+  open: async (name) => {
+    await remoteAdmin.put(`topics/${name}`, { partitions: 1, mqttFilter: name })
+    const relay = await relayTo(remote.port)
+    const stored = async () => numbersIn(await remoteAdmin.records(name))
+    return { ...relay, options: { type: "mqtt", url: `mqtt://${relay.host}` }, stored }
+  }
+})
+
+const drain = async (queue: string) => {
+  const { channel } = await amqpAt(remote.amqpPort)
+  const payloads: Array<string> = []
+  for (let got = await channel.get(queue); got !== false; got = await channel.get(queue)) payloads.push(String(got.content))
+  return payloads
+}
+
+sinkSuite("shovel", () => sender, {
+  reason: /PRECONDITION.FAILED.*1024/,
+  losesConfirms: true,
+  open: async (queue) => {
+    const relay = await relayTo(remote.amqpPort)
+    const stored = async () => numbersIn(await drain(queue))
+    return { ...relay, options: { type: "shovel", to: { url: `amqp://${relay.host}`, queue } }, stored }
+  }
+})
+
+// It starts a thread, and gathers records for a second.
+if (isFull) {
+  sinkSuite("parquet", () => sender, {
+    open: async () => {
+      const parent = mkdtempSync(join(tmpdir(), "effectmq-sinks-"))
+      onTestFinished(() => rmSync(parent, { recursive: true, force: true }))
+      const folder = join(parent, "target")
+      const stored = async () => {
+        const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".parquet"))
+        const files = names
+          .sort()
+          .map((name) => parquetReadObjects({ file: new Uint8Array(readFileSync(join(folder, name))).buffer }))
+        return numbersIn((await Promise.all(files)).flat().map((row) => row["_value"]))
+      }
+      // A file in the place of the folder makes every write fail.
+      const setReachable = (isReachable: boolean) => (isReachable ? rmSync(folder) : writeFileSync(folder, ""))
+      return { options: { type: "parquet", folder, flushSeconds: 1 }, stored, setReachable }
+    }
+  })
+}
+
+describe("a shovel", () => {
+  it.each(["topic", "queue"])("from a %s repeats nothing into a queue that is full", async (source) => {
+    const [queue, all] = [`bounded-${source}`, numbers(12).map(String)]
+    const { channel } = await amqpAt(remote.amqpPort)
+    await channel.assertQueue(queue, { arguments: { "x-max-length": 8, "x-overflow": "reject-publish" } })
+    const options = { type: "shovel", to: { url: `amqp://127.0.0.1:${remote.amqpPort}`, queue } }
+    if (source === "topic")
+      await sender.connect(
+        queue,
+        options,
+        all.map((value) => ({ value }))
+      )
+    else {
+      const { channel: near } = await amqpAt(sender.amqpPort)
+      await near.assertQueue(queue)
+      for (const value of all) near.sendToQueue(queue, Buffer.from(value))
+      await near.waitForConfirms()
+      await sender.admin.put(`connectors/${queue}`, { ...options, from: { queue } })
+    }
+    await sender.admin.status(`connectors/${queue}`, ({ problem, sent }) => sent === 8 && /may be full/.test(problem ?? ""))
+    const got: Array<string> = []
+    await channel.consume(queue, (message) => got.push(String(message?.content)), { noAck: true })
+    await sender.admin.countersReach(`connectors/${queue}`, { sent: 12, received: 12 })
+    await reaches(got, 12)
+    expect(got).toEqual(all)
+  })
+
+  it("keeps the key and all headers of a record, or refuses the record", async () => {
+    const binary = Buffer.of(0, 255)
+    const headers = { binary, twice: ["a", "b"], "message-id": "m", "correlation-id": binary, "content-type": "a/b", CC: "other" }
+    const got = await (await amqpAt(remote.amqpPort)).consume("whole")
+    await sender.connect("whole", { type: "shovel", to: { url: `amqp://127.0.0.1:${remote.amqpPort}`, queue: "whole" } }, [
+      { key: binary, value: "x", headers },
+      { value: "x", headers: { long: "x".repeat(70_000) } },
+      { key: "a.b/c" }
+    ])
+    await sender.admin.countersReach("connectors/whole", { sent: 2, deadLetters: 1 })
+    await reaches(got, 2)
+    expect(got[0].properties).toMatchObject({ messageId: "m", contentType: "a/b" })
+    expect(got.map(({ properties }) => properties.headers)).toEqual([
+      { binary, twice: ["a", "b"], "x-correlation-id": binary, "x-CC": "other", "x-record-key": binary },
+      { "x-record-key": "a.b/c", "x-record-tombstone": true }
+    ])
+  })
+})
