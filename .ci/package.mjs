@@ -4,6 +4,7 @@
  * that for a script to be run where the package is installed, and warns of it.)
  *
  *     dist/effectmq.js   what npm links as `effectmq`
+ *     dist/heapFlag.js   chooses the limit of the heap before the broker starts
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
@@ -12,7 +13,7 @@
  *     dist/prebuilds/    binaries of the fallback SQLite driver for all machines
  */
 import { spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { installPackages, root } from "./dependencies.mjs"
@@ -20,8 +21,10 @@ import { installPackages, root } from "./dependencies.mjs"
 const made = join(root, "services", "cli", "dist")
 const target = join(root, "dist")
 
-const entry = `#!/usr/bin/env node
-// Node 22 and later keep compiled code between runs.
+/** The lines for the shell, which start Node with the limit of the heap. */
+const launcher = readFileSync(join(root, "services", "cli", "bin", "effectmq.js"), "utf8").split("\n", 2).join("\n")
+
+const entry = `${launcher}
 import module from "node:module"
 import process from "node:process"
 
@@ -29,8 +32,13 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
   process.exit(1)
 }
-module.enableCompileCache?.()
-await import("./bundle/main.js")
+if (process.argv[2] === "__heap-flag") {
+  process.stdout.write((await import("./heapFlag.js")).heapFlag(process.argv[3] ?? ""))
+} else {
+  // Node 22 and later keep compiled code between runs.
+  module.enableCompileCache?.()
+  await import("./bundle/main.js")
+}
 `
 
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
@@ -57,5 +65,6 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   }
   await bundleLibraries(target)
   copyDeclarations(target)
+  cpSync(join(made, "internal", "heapFlag.js"), join(target, "heapFlag.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

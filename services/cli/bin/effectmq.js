@@ -1,6 +1,10 @@
-#!/usr/bin/env node
+#!/bin/sh
+":" //; exec node $([ "$1" = start ] && NODE_OPTIONS= node "$0" __heap-flag "$NODE_OPTIONS" 2>/dev/null) "$0" "$@"
 /**
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
+ *
+ * A shell reads only the two lines above. It replaces itself with Node, so the process id, signals and exit code are those of the command.
+ * For a broker it first asks for the limit of the heap, which Node 20 cannot change once it runs.
  */
 import { existsSync, readdirSync, statSync } from "node:fs"
 import module from "node:module"
@@ -29,6 +33,10 @@ if (!existsSync(from("../dist/main.js"))) {
   process.exit(1)
 }
 
-// Node 22 and later keep compiled code between runs.
-module.enableCompileCache?.()
-await import(bundleIsFresh() ? bundle.href : "../dist/main.js")
+if (process.argv[2] === "__heap-flag") {
+  process.stdout.write((await import("../dist/internal/heapFlag.js")).heapFlag(process.argv[3] ?? ""))
+} else {
+  // Node 22 and later keep compiled code between runs.
+  module.enableCompileCache?.()
+  await import(bundleIsFresh() ? bundle.href : "../dist/main.js")
+}

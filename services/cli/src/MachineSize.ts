@@ -1,11 +1,11 @@
 /**
  * The cores and the memory that this process may use, for `--processes auto`.
  */
-import { availableParallelism, totalmem } from "node:os"
-import process from "node:process"
+import { availableParallelism } from "node:os"
 import * as FileSystem from "@effect/platform/FileSystem"
 import type { MachineSize } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
+import { availableMemoryBytes } from "./internal/heapFlag.js"
 
 /** `text` is a quota and a period, as in `cpu.max` of a cgroup. A quota of `max` or -1 means no limit. */
 export const coresOfQuota = (text: string): number => {
@@ -20,6 +20,6 @@ export const machineSize: Effect.Effect<MachineSize, never, FileSystem.FileSyste
   const quotas = [yield* read("cpu.max"), `${yield* read("cpu/cpu.cfs_quota_us")} ${yield* read("cpu/cpu.cfs_period_us")}`]
   return {
     cores: Math.min(availableParallelism(), ...quotas.map(coresOfQuota)),
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+    memoryBytes: availableMemoryBytes()
   }
 })

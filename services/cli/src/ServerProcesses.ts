@@ -14,6 +14,7 @@ import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
+import { sharedExecArgv } from "./internal/heapFlag.js"
 import { stopChildren } from "./internal/stopChildren.js"
 import { portClaims } from "./PortClaims.js"
 import { restoredMessage } from "./ProcessMessages.js"
@@ -67,6 +68,7 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
     yield* Effect.acquireRelease(
       Effect.sync(() => {
         cluster.schedulingPolicy = cluster.SCHED_RR
+        cluster.setupPrimary({ execArgv: sharedExecArgv(process.execArgv, process.env.NODE_OPTIONS ?? "", count) })
         process.on("SIGHUP", passOn)
       }),
       () =>

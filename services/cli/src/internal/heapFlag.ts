@@ -1,0 +1,35 @@
+/**
+ * Chooses the limit of a broker's heap. Node gives a process half of the memory, but at most 2 GiB, or 4 GiB on a large machine. A broker gets
+ * half of the memory without that cap. The other half is for buffers, sockets and the page cache.
+ *
+ * Node reads the limit only as it starts, so the entry script asks this module first. It must not import anything but Node's own modules.
+ */
+import { totalmem } from "node:os"
+import process from "node:process"
+
+const mebibyte = 1024 * 1024
+const gibibyte = 1024 * mebibyte
+
+/** The limit of the container, or else the memory of the machine. */
+export const availableMemoryBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+
+const setsHeapLimit = (options: string): boolean => /--max[-_](old[-_]space|heap)[-_]size/.test(options)
+
+/** The flag for each of so many processes. It is empty if the user's options set a limit, or if Node's own limit is at least as high. */
+export const heapFlag = (userOptions: string, processes = 1, memoryBytes = availableMemoryBytes()): string => {
+  const bytes = memoryBytes / 2 / processes
+  const nodesCapBytes = (memoryBytes >= 15 * gibibyte ? 4 : 2) * gibibyte
+  return setsHeapLimit(userOptions) || bytes <= nodesCapBytes ? "" : `--max-old-space-size=${Math.floor(bytes / mebibyte)}`
+}
+
+/** Node's arguments for processes that share the machine. They must not inherit the limit that was chosen for a single process. */
+export const sharedExecArgv = (
+  execArgv: ReadonlyArray<string>,
+  nodeOptions: string,
+  processes: number,
+  memoryBytes = availableMemoryBytes()
+): Array<string> => {
+  const given = execArgv.filter((flag) => flag !== heapFlag(nodeOptions, 1, memoryBytes))
+  const flag = heapFlag([nodeOptions, ...given].join(" "), processes, memoryBytes)
+  return flag === "" ? given : [...given, flag]
+}

@@ -1,0 +1,34 @@
+import { spawnSync } from "node:child_process"
+import process from "node:process"
+import { expect, it } from "vitest"
+import { heapFlag, sharedExecArgv } from "../src/internal/heapFlag.js"
+import { bin } from "./cliProcess.js"
+
+const gibibytes = (count: number) => count * 1024 ** 3
+const limit = (mebibytes: number) => `--max-old-space-size=${mebibytes}`
+
+it("gives a broker half of the memory where Node would give it less", () => {
+  const flags = [1, 4, 7, 64].map((count) => heapFlag("", 1, gibibytes(count)))
+  expect(flags).toEqual(["", "", limit(3584), limit(32768)])
+  expect(heapFlag("--enable-source-maps --max_old_space_size=100", 1, gibibytes(64))).toBe("")
+})
+
+it("divides that half among the processes, unless the user has set a limit", () => {
+  const own = ["--no-warnings", limit(32768)]
+  expect(sharedExecArgv(own, "", 4, gibibytes(64))).toEqual(["--no-warnings", limit(8192)])
+  expect(sharedExecArgv(own, "", 16, gibibytes(64))).toEqual(["--no-warnings"])
+  expect(sharedExecArgv([limit(100)], "", 4, gibibytes(64))).toEqual([limit(100)])
+  expect(sharedExecArgv([], limit(100), 4, gibibytes(64))).toEqual([])
+})
+
+it("the command starts Node in its own process, with the limit and the arguments as they were given", () => {
+  const report = "console.log(JSON.stringify([process.pid,process.execArgv,process.argv.slice(2)]));process.exit(7)"
+  const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${report}` }
+  for (const [words, flags] of [
+    [["start", "a b", "*", ""], [heapFlag("")].filter(Boolean)],
+    [["status"], []]
+  ]) {
+    const { pid, status, stdout } = spawnSync(bin, words, { env, encoding: "utf8" })
+    expect([status, JSON.parse(stdout)]).toEqual([7, [pid, flags, words]])
+  }
+})
