@@ -79,3 +79,44 @@ export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
   const turn = setImmediate(() => resume(Effect.void))
   return Effect.sync(() => clearImmediate(turn))
 })
+
+const stepMsMax = 10
+
+/**
+ * Makes the pause for one long job, which runs it between its items. The pause lets the event loop turn once the job has taken 10 ms since
+ * the last turn, and otherwise does nothing. Whatever the job reads may have changed after a pause.
+ */
+export const makePause = (): Effect.Effect<void> => {
+  let untilMs = performance.now() + stepMsMax
+  const turn = Effect.tap(nextTurn, () => {
+    untilMs = performance.now() + stepMsMax
+  })
+  return Effect.suspend(() => (performance.now() < untilMs ? Effect.void : turn))
+}
+
+/** Items between two looks at the clock in `visitInSteps`. */
+const visitsPerLook = 64
+
+/** Calls `visit` for each item, with pauses. It is for work of microseconds for each item. */
+export const visitInSteps = <A>(items: Iterable<A>, visit: (item: A) => void): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    const pause = makePause()
+    let count = 0
+    for (const item of items) {
+      visit(item)
+      if (++count % visitsPerLook === 0) yield* pause
+    }
+  })
+
+/** Runs `step` for one item after the other, with pauses. */
+export const forEachInSteps = <A, E, R>(
+  items: Iterable<A>,
+  step: (item: A) => Effect.Effect<unknown, E, R>
+): Effect.Effect<void, E, R> =>
+  Effect.gen(function* () {
+    const pause = makePause()
+    for (const item of items) {
+      yield* step(item)
+      yield* pause
+    }
+  })

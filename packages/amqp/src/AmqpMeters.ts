@@ -1,40 +1,36 @@
 /** What AMQP counts, as meters: read at scrape time. */
 import type { MetersService } from "@effectmq/metrics/Meters"
 import type { AmqpCounters } from "./connection/ConnectionContext.js"
-import type { QueueCounts } from "./queue/Queue.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
+
+const totalsOf = (hosts: VirtualHosts) => {
+  const totals = { queues: 0, consumers: 0, ready: 0, unacknowledged: 0 }
+  hosts.forEachStoredQueue((queue) => {
+    const { consumers, ready, unacknowledged } = queue.counts()
+    totals.queues++
+    totals.consumers += consumers
+    totals.ready += ready
+    totals.unacknowledged += unacknowledged
+  })
+  return totals
+}
 
 export const registerMeters = (meters: MetersService, counters: AmqpCounters, hosts: VirtualHosts): void => {
   const gauge = (name: string, help: string, read: () => number) => meters.gauge(`effectmq_amqp_${name}`, help, read)
   const counter = (name: string, help: string, read: () => number) =>
     meters.observableCounter(`effectmq_amqp_${name}_total`, help, read)
-  const sum = (of: (counts: QueueCounts) => number) => () => {
-    let total = 0
-    for (const queue of hosts.storedQueues()) total += of(queue.counts())
-    return total
+  /** A snapshot reads all gauges in one synchronous call, so they share one pass over the queues. */
+  let current: ReturnType<typeof totalsOf> | undefined
+  const totals = () => {
+    if (current === undefined) queueMicrotask(() => (current = undefined))
+    return (current ??= totalsOf(hosts))
   }
   gauge("connections", "Open AMQP connections", () => counters.connections)
   gauge("channels", "Open channels", () => counters.channels)
-  gauge(
-    "queues",
-    "Current queues",
-    sum(() => 1)
-  )
-  gauge(
-    "consumers",
-    "Current consumers",
-    sum(({ consumers }) => consumers)
-  )
-  gauge(
-    "messages_ready",
-    "Ready messages in queues",
-    sum(({ ready }) => ready)
-  )
-  gauge(
-    "messages_unacknowledged",
-    "Unacknowledged messages",
-    sum(({ unacknowledged }) => unacknowledged)
-  )
+  gauge("queues", "Current queues", () => totals().queues)
+  gauge("consumers", "Current consumers", () => totals().consumers)
+  gauge("messages_ready", "Ready messages in queues", () => totals().ready)
+  gauge("messages_unacknowledged", "Unacknowledged messages", () => totals().unacknowledged)
   counter("connections_opened", "Accepted connections", () => counters.connectionsOpened)
   counter("logins_refused", "Refused clients", () => counters.loginsRefused)
   counter("published", "Messages from clients", () => counters.published)

@@ -16,6 +16,10 @@ export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{ rea
 export interface DefinitionsService {
   /** In an order in which each can be made: exchanges and queues before their bindings. undefined: there is no such tenant. */
   of(tenant: string): ReadonlyArray<Definition> | undefined
+  /** As `of`, but the event loop turns meanwhile. The definitions are those of the moment at which it begins. */
+  read?(tenant: string): Effect.Effect<Iterable<Definition>>
+  /** How many definitions `of` would return, without reading them. undefined: there is no such tenant. */
+  count?(tenant: string): number | undefined
   tenants(): ReadonlyArray<string>
   /** Those that have a user of this name. */
   tenantsOfUser(name: string): ReadonlyArray<string>
@@ -49,6 +53,10 @@ export interface DefinitionsService {
 }
 
 export class Definitions extends Context.Tag("@effectmq/amqp/Definitions")<Definitions, DefinitionsService>() {}
+
+/** undefined: there is no such tenant. */
+export const countOf = (definitions: DefinitionsService, tenant: string): number | undefined =>
+  definitions.count === undefined ? definitions.of(tenant)?.length : definitions.count(tenant)
 
 const order = ["policy", "exchange", "queue", "binding"]
 

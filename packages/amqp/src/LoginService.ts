@@ -16,7 +16,7 @@ import type {
   OpenRefusal,
   RelayedClient
 } from "./connection/ConnectionContext.js"
-import type { DefinitionsService } from "./Definitions.js"
+import { countOf, type DefinitionsService } from "./Definitions.js"
 import type { VirtualHost } from "./exchanges/VirtualHost.js"
 import { binderOf } from "./internal/Binders.js"
 import { UserUsage } from "./internal/UserUsage.js"
@@ -121,7 +121,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
   ): Effect.Effect<OpenedHost | OpenRefusal | HostElsewhere> =>
     Effect.gen(function* () {
       const tenant = tenantOfHost(name, parts.defaultTenant())
-      if (parts.definitions.of(tenant) === undefined) return { refused: `vhost ${name} not found` }
+      if (countOf(parts.definitions, tenant) === undefined) return { refused: `vhost ${name} not found` }
       const principal = first.tenant === tenant ? first : Option.getOrUndefined(yield* authenticate(tenant, request))
       const refused = refusalOf(request, name)
       if (principal?.tenant !== tenant) return { refused }

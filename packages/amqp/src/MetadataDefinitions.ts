@@ -1,7 +1,7 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
-import { nextTurn } from "@effectmq/admin/NamePages"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
 import { warnOfReplicas } from "./internal/warnOfReplicas.js"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
@@ -78,16 +78,28 @@ export const fromStored = (stored: AmqpDefinition): Definition => {
 /** Each can be made once those before it are there. */
 const order: ReadonlyArray<AmqpDefinition["kind"]> = ["operator-policy", "policy", "exchange", "queue", "binding"]
 
-const inOrder = (stored: Iterable<AmqpDefinition>): ReadonlyArray<AmqpDefinition> =>
-  [...stored].sort((left, right) => order.indexOf(left.kind) - order.indexOf(right.kind))
-
 const tenantOfKey = (key: string): string => key.slice(0, key.indexOf("/"))
+
+/** Gathers the definitions of one tenant from the entries of the table, and converts each when it is needed. */
+class TenantDefinitions implements Iterable<Definition> {
+  private readonly lists = order.map((): Array<AmqpDefinition> => [])
+
+  constructor(private readonly tenant: string) {}
+
+  readonly add = ([key, definition]: readonly [string, AmqpDefinition]): void => {
+    if (tenantOfKey(key) === this.tenant) this.lists[order.indexOf(definition.kind)]?.push(definition)
+  };
+
+  *[Symbol.iterator](): Generator<Definition> {
+    for (const list of this.lists) for (const stored of list) yield fromStored(stored)
+  }
+}
 
 const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | undefined => {
   if (!image.tenantsById.has(tenant)) return undefined
-  const found: Array<AmqpDefinition> = []
-  for (const [key, definition] of image.amqpByKey) if (tenantOfKey(key) === tenant) found.push(definition)
-  return inOrder(found).map(fromStored)
+  const found = new TenantDefinitions(tenant)
+  for (const entry of image.amqpByKey) found.add(entry)
+  return [...found]
 }
 
 const hasSpellings = (table: FieldTable): boolean =>
@@ -144,6 +156,13 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
   const deleting = new Map<string, Effect.Latch>()
   return {
     of: (tenant) => ofTenant(metadata.image(), tenant),
+    read: (tenant) =>
+      Effect.suspend(() => {
+        const { amqpByKey } = metadata.image()
+        const found = new TenantDefinitions(tenant)
+        return Effect.as(visitInSteps(amqpByKey.sizeOf(tenant) === 0 ? [] : amqpByKey, found.add), found)
+      }),
+    count: (tenant) => (metadata.image().tenantsById.has(tenant) ? metadata.image().amqpByKey.sizeOf(tenant) : undefined),
     tenants: () => [...metadata.image().tenantsById.keys()],
     tenantsOfUser: (name) => {
       const { tenantsById, usersByName } = metadata.image()

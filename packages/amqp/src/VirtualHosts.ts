@@ -3,6 +3,7 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
+import { forEachInSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -80,9 +81,21 @@ const plainHost: MakeHost<VirtualHost> = (name, ports) => new VirtualHost(name, 
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
 
+/** A queue does its work after the turn in which it is woken, so that work is bounded by a count and not by the clock. */
+const wokenPerTurn = 100
+
+/** As `VirtualHost.restored`, in steps. Each queue reads its first messages when it is woken, to see whether they have expired. */
+const resume = (host: VirtualHost): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    let count = 0
+    for (const _ of host.resumeQueues()) if (++count % wokenPerTurn === 0) yield* nextTurn
+  })
+
 export class VirtualHosts {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
+  /** For each virtual host that is being restored, the changes of bindings and policies since the restore began. */
+  private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
   private readonly lines = new ClientLines(() => performance.now())
 
   constructor(protected readonly parts: VirtualHostsParts) {}
@@ -106,9 +119,16 @@ export class VirtualHosts {
   }
 
   storedQueuesWithTenants(): ReadonlyArray<{ readonly tenant: string; readonly queue: Queue }> {
-    return [...this.hostsByTenant].flatMap(([tenant, { topology }]) =>
-      [...topology.queuesByName.values()].flatMap(({ queue }) => (queue instanceof RemoteQueue ? [] : [{ tenant, queue }]))
-    )
+    const found: Array<{ readonly tenant: string; readonly queue: Queue }> = []
+    this.forEachStoredQueue((queue, tenant) => found.push({ tenant, queue }))
+    return found
+  }
+
+  /** Visits the same queues without making a list. */
+  forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
+    for (const [tenant, { topology }] of this.hostsByTenant) {
+      for (const { queue } of topology.queuesByName.values()) if (!(queue instanceof RemoteQueue)) visit(queue, tenant)
+    }
   }
 
   /** Takes changes that are kept. Of a tenant that is not open, all is read when it is. */
@@ -117,7 +137,12 @@ export class VirtualHosts {
     if (host === undefined) return
     // A node that catches up by a snapshot sees the deletion and the next tenant of the name as one change.
     if (wasTenantDeleted) host.clear()
-    for (const change of changes) host.apply(change)
+    const late = this.lateChangesByHost.get(host)
+    for (const change of changes) {
+      const { kind } = change.definition
+      if (late !== undefined && (kind === "binding" || kind === "policy")) late.push(change)
+      else host.apply(change)
+    }
     if (changes.every(({ change }) => change === "deleted") && !this.parts.definitions.tenants().includes(tenant)) host.clear()
   }
 
@@ -149,7 +174,7 @@ export class VirtualHosts {
       this.hostsByTenant.set(tenant, host)
       yield* this.restore(tenant, host)
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
-      host.restored()
+      yield* resume(host)
       topics.start?.(host)
       return host
     })
@@ -175,13 +200,23 @@ export class VirtualHosts {
     })
   }
 
+  /**
+   * The definitions can change between the steps. `applyStored` skips an exchange or queue that is gone. Changes of bindings and policies
+   * are applied last, so that the older state does not undo them, and a new binding finds both of its ends.
+   */
   private restore(tenant: string, host: VirtualHost): Effect.Effect<void> {
+    const { definitions } = this.parts
     host.isRestoring = true
-    return Effect.forEach(
-      this.parts.definitions.of(tenant) ?? [],
-      (definition) => Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void))),
-      { discard: true }
-    )
+    return Effect.gen(this, function* () {
+      const late: Array<DefinitionChange> = []
+      this.lateChangesByHost.set(host, late)
+      const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
+      yield* forEachInSteps(stored, (definition) =>
+        Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void)))
+      )
+      this.lateChangesByHost.delete(host)
+      for (const change of late) host.apply(change)
+    }).pipe(Effect.ensuring(Effect.sync(() => this.lateChangesByHost.delete(host))))
   }
 
   protected hostOf<Host extends VirtualHost>(

@@ -173,7 +173,7 @@ export class Lane implements LaneStoreOwner {
   endTurn(isOffered = true): void {
     for (; this.keptCount < this.window.length; this.keptCount++) {
       const entry = this.window.at(this.keptCount) as Entry
-      entry.message = this.slab.keep(entry.message as QueueMessage)
+      entry.message = this.slab.keep(entry.message as QueueMessage, this.window.length - this.keptCount)
     }
     if (this.window.length === 0) this.slab.clear()
     if (isOffered) this.freshFrom = this.isStoredFirst ? (this.store as LaneStore).committedOffset() : this.nextOrder

@@ -95,6 +95,10 @@ export class QueueServer implements SessionServer {
     return [...this.keptById.values()].flatMap(({ queue, tenant }) => (queue === undefined ? [] : [{ tenant, queue }]))
   }
 
+  forEachKept(visit: (queue: Queue, tenant: string) => void): void {
+    for (const { queue, tenant } of this.keptById.values()) if (queue !== undefined) visit(queue, tenant)
+  }
+
   offer(id: string, queue: Queue): void {
     this.offeredById.set(id, queue)
   }

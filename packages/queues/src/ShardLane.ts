@@ -10,7 +10,7 @@
 import type { DestinationSources, SourcedAppend } from "@effectmq/eventsource/DestinationSources"
 import type { SourceId } from "@effectmq/eventsource/SourceId"
 import type { SourceTable } from "@effectmq/eventsource/SourceTable"
-import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -24,6 +24,7 @@ import { SettledOffsets } from "./core/SettledOffsets.js"
 import type { TickWriter } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
 import { Fifo } from "./core/Fifo.js"
+import { borrowBuilder, finishBorrowed } from "./internal/spareBuilders.js"
 import { encodePart, isLaterPart, joinParts, partCountOf, partsMax } from "./internal/SplitMessage.js"
 
 /** A batch is appended before the tick ends when it has grown to this: whoever reads one message reads its batch. */
@@ -89,9 +90,9 @@ interface Outgoing {
 }
 
 export class ShardLane implements LaneStore, TickWriter {
-  private readonly builder = new RecordBatchBuilder({ sizeBytes: 4096 })
+  /** Set only while a batch gathers. */
+  private builder: RecordBatchBuilder | undefined
   private readonly writer = new MessageWriter()
-  private readonly reader = new MessageReader()
   private gathered = new Batch()
   private isScheduled = false
   private readonly outgoing = new Fifo<Outgoing>()
@@ -151,7 +152,7 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   endOffset(): number {
-    return (this.shard?.endOffset() ?? 0) + this.outgoingCount + this.builder.count
+    return (this.shard?.endOffset() ?? 0) + this.outgoingCount + (this.builder?.count ?? 0)
   }
 
   committedOffset(): number {
@@ -170,7 +171,7 @@ export class ShardLane implements LaneStore, TickWriter {
     if (isLarge) this.seal()
     const offset = this.endOffset()
     const { gathered } = this
-    if (!isLarge) this.writer.append(this.builder, message, arrivedAtMs)
+    if (!isLarge) this.writer.append((this.builder ??= borrowBuilder()), message, arrivedAtMs)
     this.unsettledBytes += message.bodySize
     this.waitingBytes += message.bodySize
     gathered.bytes += message.bodySize
@@ -195,7 +196,7 @@ export class ShardLane implements LaneStore, TickWriter {
       gathered.sourceIds.push(message.sourceId)
     }
     if (isLarge) this.sealLarge(message, arrivedAtMs)
-    else if (this.builder.sizeBytes >= batchBytesMax) this.seal()
+    else if ((this.builder?.sizeBytes ?? 0) >= batchBytesMax) this.seal()
     this.ports.pressure.touch()
     if (!this.isScheduled) {
       this.isScheduled = true
@@ -221,9 +222,11 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   private seal(): void {
-    const { count } = this.builder
-    if (count === 0) return
-    const bytes = this.builder.finish()
+    const { builder } = this
+    if (builder === undefined || builder.count === 0) return
+    const { count } = builder
+    const bytes = finishBorrowed(builder)
+    this.builder = undefined
     this.enqueue(count, bytes.length, () => bytes, this.takeGathered())
     this.send()
   }
@@ -291,8 +294,8 @@ export class ShardLane implements LaneStore, TickWriter {
       if (one.batch !== undefined) batches.push(one.batch)
       bytes += one.sizeBytes
     }
-    if (this.builder.count > 0) batches.push(this.takeGathered())
-    this.builder.clear()
+    if ((this.builder?.count ?? 0) > 0) batches.push(this.takeGathered())
+    this.builder = undefined
     this.outgoingCount = 0
     this.ports.after(0, () => this.ports.pressure.remove(bytes))
     for (const { sourced, sourceIds } of batches) {
@@ -378,6 +381,7 @@ export class ShardLane implements LaneStore, TickWriter {
   private decode(shard: Shard, { batches, nextOffset }: ReadResult, fromOffset: number, callback: ReadCallback) {
     const found: Array<StoredMessage> = []
     const cursor = new RecordCursor()
+    const reader = new MessageReader()
     for (const batch of batches) {
       cursor.reset(batch)
       while (cursor.next()) {
@@ -389,10 +393,10 @@ export class ShardLane implements LaneStore, TickWriter {
         }
         const failures = this.failuresByOffset.size === 0 ? 0 : (this.failuresByOffset.get(offset) ?? 0)
         const wasGivenOut = offset < this.restoredGivenOut
-        const one = { message: this.reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut }
-        if (this.reader.splitSize === 0) found.push(one)
+        const one = { message: reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut }
+        if (reader.splitSize === 0) found.push(one)
         else if (found.length > 0 || offset >= this.committedOffset()) return Effect.sync(() => callback(found, offset))
-        else return this.join(shard, one, this.reader.splitSize, callback)
+        else return this.join(shard, one, reader.splitSize, callback)
       }
     }
     return Effect.sync(() => callback(found, nextOffset))

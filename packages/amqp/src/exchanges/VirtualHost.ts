@@ -63,8 +63,13 @@ export class VirtualHost implements QueueHost {
 
   /** All stored definitions are applied: queues may expire messages, and themselves. */
   restored(): void {
+    Array.from(this.resumeQueues())
+  }
+
+  /** Does the same, and yields after each queue. */
+  *resumeQueues(): Generator<void> {
     this.isRestoring = false
-    for (const { queue } of this.topology.queuesByName.values()) if (queue.kind !== "stream") queue.configure(queue.settings)
+    for (const { queue } of this.topology.queuesByName.values()) if (queue.kind !== "stream") yield queue.configure(queue.settings)
   }
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */

@@ -127,7 +127,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
         }
       }
       const host = hosts.get(tenant)
-      if (host !== undefined || (home?.(tenant).is ?? "here") !== "here") attempt(host)
+      if (host?.isRestoring === false || (home?.(tenant).is ?? "here") !== "here") attempt(host)
       else run(Effect.map(hosts.open(tenant), () => attempt(hosts.get(tenant))))
     }
     const exchanges: Exchanges = {

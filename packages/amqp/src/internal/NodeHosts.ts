@@ -1,6 +1,8 @@
 /**
  * AMQP's controller: opens the virtual hosts of each shard group on this node, and presents them as one set.
  */
+import type { Queue } from "@effectmq/queues/Queue"
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import { type Activations, type ActiveGroup, areMoving, register } from "@effectmq/cluster/ShardGroups"
@@ -13,7 +15,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Option from "effect/Option"
 import { type HostHome, homeElsewhere } from "../cluster/HostHomes.js"
-import { Definitions } from "../Definitions.js"
+import { countOf, Definitions } from "../Definitions.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { Queues } from "../Queues.js"
 import { openTopics } from "../SharedTopics.js"
@@ -50,10 +52,9 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
       metadata === undefined || !sharesPartitions(metadata.image()) || hostGroupOf(metadata.image(), tenant) === group.groupId
     const openOwn = Effect.suspend(() => {
       const closed = definitions.tenants().filter((tenant) => hosts.get(tenant) === undefined && isOwn(tenant))
-      return Effect.forEach(
-        closed.filter((tenant) => (definitions.of(tenant) ?? []).length > 0),
-        (tenant) => hosts.open(tenant),
-        { discard: true }
+      return forEachInSteps(
+        closed.filter((tenant) => (countOf(definitions, tenant) ?? 0) > 0),
+        (tenant) => hosts.open(tenant)
       )
     })
     const stopDefinitions = definitions.onChange((tenant, changes, wasTenantDeleted) => {
@@ -133,8 +134,8 @@ export class NodeHosts extends VirtualHosts {
     return this.groups.all().flatMap((hosts) => [...hosts.mirrors()])
   }
 
-  override storedQueuesWithTenants() {
-    return this.groups.all().flatMap((hosts) => hosts.storedQueuesWithTenants())
+  override forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
+    for (const hosts of this.groups.all()) hosts.forEachStoredQueue(visit)
   }
 
   /** Whether this node can serve a client of a virtual host that is elsewhere. A limit of connections is counted at the home. */

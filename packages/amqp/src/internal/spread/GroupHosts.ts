@@ -1,6 +1,7 @@
 /**
  * What lets virtual hosts span shard groups, for one group: its queues and links, the homes that it has, and its mirrors of other homes.
  */
+import type { Queue } from "@effectmq/queues/Queue"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { Controller } from "@effectmq/metadata/Controller"
@@ -101,8 +102,9 @@ export class GroupHosts extends VirtualHosts {
     return this.mirrorsByTenant
   }
 
-  override storedQueuesWithTenants() {
-    return [...super.storedQueuesWithTenants(), ...this.group.server.keptWithTenants()]
+  override forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
+    super.forEachStoredQueue(visit)
+    this.group.server.forEachKept(visit)
   }
 
   /** Tries to make `mirrorOf` answer. */
