@@ -2,6 +2,7 @@
  * Dynamic keys of Kafka.
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, describe, expect } from "vitest"
 import { Transacting } from "../../packages/kafka/test/support/Transacting.js"
 import { until } from "../support/Until.js"
@@ -70,6 +71,22 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
         expect(await retentionMs(before)).toBe(String(7 * 86_400_000))
       }
     )
+
+    shows("kafka.producersPerPartitionMax", "whose retry is recognised", async () => {
+      const [client, name] = [await open(), unique()]
+      await client.topic(name)
+      const offsetOf = async (producerId: number): Promise<number> => {
+        const builder = new RecordBatchBuilder()
+        builder.append(Date.now(), undefined, Buffer.from("x"))
+        const records = builder.finish({ producerId, producerEpoch: 0, baseSequence: 0 })
+        const topicData = [{ name, partitionData: [{ index: 0, records }] }]
+        return (await client.call("Produce", 9, { acks: -1, timeoutMs: 1000, topicData })).responses[0].partitionResponses[0]
+          .baseOffset
+      }
+      expect([await offsetOf(1), await offsetOf(2), await offsetOf(1)]).toEqual([0, 1, 0])
+      await set("kafka.producersPerPartitionMax", 2)
+      expect([await offsetOf(3), await offsetOf(2), await offsetOf(1)]).toEqual([2, 1, 3])
+    })
 
     shows(["kafka.maxBatchBytes", "kafka.fetchBytesMax"], "what is taken and given at once", async () => {
       const client = await open()

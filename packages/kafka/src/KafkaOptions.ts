@@ -51,6 +51,8 @@ export interface KafkaOptions {
   readonly segmentBytes?: number | undefined
   /** A connection that is silent for so long is closed [connections.max.idle.ms]. */
   readonly idleMs: number
+  /** Idempotent producers that one partition remembers. Default 200,000. */
+  readonly producersPerPartitionMax?: number | undefined
   readonly groups: GroupCoordinatorLimits
   /** Default: `defaultTransactionOptions`. */
   readonly transactions?: TransactionOptions | undefined

@@ -108,7 +108,7 @@ const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) =>
     Layer.provide(Sasl.layer),
     Layer.provide(Login.layer),
     Layer.provide(Transactions.layer(options)),
-    Layer.provide(Layer.provideMerge(Groups.layer(options), Layer.merge(TopicMaker.layer, Topics.layer(options.current)))),
+    Layer.provide(Layer.provideMerge(Groups.layer(options), Layer.merge(TopicMaker.layer, Topics.layer(options)))),
     Layer.provide(Broker.layer(options))
   )
 }

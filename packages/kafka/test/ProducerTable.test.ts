@@ -11,8 +11,14 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it } from "vitest"
+import { takeSnapshot } from "../src/internal/producerSnapshots.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
-import { encodeNextProducerId, producerIdsKey } from "../src/producers/ProducerRecords.js"
+import {
+  decodeProducerSnapshot,
+  encodeNextProducerId,
+  encodeProducerSnapshot,
+  producerIdsKey
+} from "../src/producers/ProducerRecords.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import { type ProducerTable, SequenceRefused } from "../src/producers/ProducerTable.js"
 
@@ -95,6 +101,34 @@ describe("producer table", () => {
     expect([...sequences.states()].map(({ producerId }) => producerId)).toEqual([7, 8, 9])
     sequences.expire(86_400_008)
     expect([...sequences.states()].map(({ producerId }) => producerId)).toEqual([9])
+  })
+
+  it("recognises the retries of 12,000 producers, also after a restart, and keeps no batch in a snapshot that is not durable", async () => {
+    const [shard, store] = [new ManualShard(), new ManualShard(producersShard)]
+    const producers = await Effect.runPromise(ProducerStore.open(store, new ManualTime()))
+    const table = await Effect.runPromise(producers.table(7, shard))
+    const begin = (from: number, to: number) => {
+      for (let producerId = from; producerId < to; producerId++) table.append(batchOf({ producerId, baseSequence: 0 }), () => {})
+    }
+    begin(0, 12_000)
+    shard.commit()
+    expect(await send(table, shard, { producerId: 0, baseSequence: 0 })).toBe("at 0")
+    expect(await send(table, shard, { producerId: 1, baseSequence: 1 })).toBe("at 12000")
+    begin(12_000, 14_000)
+    const stored = decodeProducerSnapshot(producers.snapshotOf(shard.id.topic, shard.id.partition) ?? Buffer.alloc(0))
+    expect(stored?.producers.flatMap(({ batches }) => batches)).toHaveLength(12_001)
+    shard.fail()
+    expect(await send(table, shard, { producerId: 12_000, baseSequence: 0 })).toBe("at 12001")
+    producers.flush()
+    store.commit()
+    const again = await opened(shard, store)
+    const retries = [0, 1, 11_999].map((producerId) => send(again, shard, { producerId, baseSequence: 0 }))
+    expect(await Promise.all(retries)).toEqual(["at 0", "at 1", "at 11999"])
+    expect(await send(again, shard, { producerId: 2, baseSequence: 2 })).toBe("out-of-order")
+    // A snapshot that the engine would refuse leaves out the longest silent producers.
+    const cut = takeSnapshot(table, 10_000)
+    expect(encodeProducerSnapshot(cut).length).toBeLessThan(10_000)
+    expect([...cut.producers].at(-1)?.producerId).toBe(12_000)
   })
 
   it("gives every id once, over restarts", async () => {

@@ -87,6 +87,12 @@ export const kafkaKeys = {
     unit: "bytes",
     doc: "Maximum size of a record batch from a producer [message.max.bytes]."
   }),
+  "kafka.producersPerPartitionMax": integer({
+    fallback: 200_000,
+    min: 1,
+    max: 500_000,
+    doc: "Number of idempotent producers that one partition remembers, at about 100 bytes each. Above it, the producers that have been silent longest are forgotten with a warning, and a retry of theirs is stored again."
+  }),
   "kafka.idleSeconds": integer({
     fallback: 600,
     min: 1,

@@ -29,6 +29,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     batchBytesMax: settings["kafka.maxBatchBytes"],
     segmentBytes: settings["storage.segmentBytes"],
     idleMs: settings["kafka.idleSeconds"] * 1000,
+    producersPerPartitionMax: settings["kafka.producersPerPartitionMax"],
     transactions: {
       version: settings["kafka.transactions.version"] === 1 ? 1 : 2,
       timeoutMsMax: settings["kafka.transactions.timeoutMaxMs"],

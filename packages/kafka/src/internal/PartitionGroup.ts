@@ -1,6 +1,8 @@
 /**
  * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
  */
+import { HeapWatch } from "@effectmq/metrics/HeapWatch"
+import type { Live } from "@effectmq/schemas/config/Live"
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -10,6 +12,7 @@ import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardE
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import type { ProducerLimits } from "../producers/ProducerSequences.js"
 import { ProducerStore } from "../producers/ProducerStore.js"
 
 export interface PartitionGroup {
@@ -23,10 +26,11 @@ export interface PartitionGroup {
 /** Producer ids that one group can give: those of other groups lie beyond. */
 const producerIdsPerGroup = 2 ** 32
 
-export const activatePartitions = (active: ActiveGroup, engineName: EngineName) =>
+export const activatePartitions = (active: ActiveGroup, engineName: EngineName, limits: Live<ProducerLimits>) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const producersByTenant = new Map<string, ProducerStore>()
+    const heap = yield* HeapWatch
     const opening = inTurns(1)
     const producers = (tenant: string) =>
       Effect.gen(function* () {
@@ -43,11 +47,17 @@ export const activatePartitions = (active: ActiveGroup, engineName: EngineName) 
         const store = yield* ProducerStore.open(shard, systemTime, {
           firstProducerId: (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped
         })
+        store.configure(limits.current)
+        store.isHeapFull = () => heap.nearlyFull() !== undefined
         producersByTenant.set(tenant, store)
         return store
       }).pipe(opening)
+    const stopFollowing = limits.onChange((now) => {
+      for (const store of producersByTenant.values()) store.configure(now)
+    })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
+        stopFollowing()
         for (const store of producersByTenant.values()) store.flush()
       })
     )

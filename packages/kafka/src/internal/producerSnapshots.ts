@@ -4,29 +4,41 @@
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import { type ProducerTable, retriedMsMax } from "../producers/ProducerTable.js"
+import type { EncodedProducers } from "./ProducerState.js"
 
-/** Describes only what is durable, so it stays right whatever becomes of the writes in flight. */
-export const takeSnapshot = (table: ProducerTable): ProducerSnapshot => {
+/** The most bytes of an open or aborted transaction, and of all that a batch holds beside the producers and transactions. */
+const transactionBytesMax = 24
+const otherBytesMax = 1024
+
+/**
+ * Describes only what is durable, so it stays right whatever becomes of the writes in flight. It leaves out the longest silent producers
+ * if it would otherwise exceed `bytesMax`, but they keep at least half of that.
+ */
+export const takeSnapshot = (
+  table: ProducerTable,
+  bytesMax: number,
+  countMax = Number.POSITIVE_INFINITY
+): ProducerSnapshot<EncodedProducers> => {
   const offset = table.settledOffset
-  const producers = [...table.sequences.states()].map((producer) => ({
-    ...producer,
-    batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
-  }))
   const { aborted, firstOffsetsByProducer, startOffset } = table.transactions
   const open = [...firstOffsetsByProducer].filter(([, firstOffset]) => firstOffset < offset)
+  const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
+  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, countMax })
   const isEmpty = startOffset === 0 && open.length === 0 && aborted.length === 0
   return { topicId: table.topicId, offset, producers, transactions: isEmpty ? undefined : { startOffset, open, aborted } }
 }
 
 const entriesKept = 1000
+const abridgedProducersMax = 10_000
 
 /** An object store rewrites the snapshot with each manifest. It gets all open transactions, and only the newest aborted ranges and idle producers. */
-export const abridgeSnapshot = (snapshot: ProducerSnapshot, nowMs: number): ProducerSnapshot => {
+export const takeAbridgedSnapshot = (table: ProducerTable, nowMs: number): ProducerSnapshot => {
+  const snapshot = takeSnapshot(table, Number.POSITIVE_INFINITY, abridgedProducersMax)
   const { producers, transactions } = snapshot
   const lastDropped = transactions?.aborted.at(-entriesKept - 1)
   return {
     ...snapshot,
-    producers: producers.filter(
+    producers: [...producers].filter(
       ({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - postponedMs(seenMs) - seenMs < retriedMsMax
     ),
     transactions:

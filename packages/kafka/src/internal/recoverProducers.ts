@@ -13,15 +13,17 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import { type ProducerLimits, ProducerSequences } from "../producers/ProducerSequences.js"
+import type { EncodedProducers, ProducerState } from "./ProducerState.js"
 
 type Failure = StorageError | OffsetOutOfRange
 
 export interface Recovery {
   readonly shard: Shard
-  readonly snapshot: Omit<ProducerSnapshot, "topicId">
+  readonly snapshot: Omit<ProducerSnapshot<ReadonlyArray<ProducerState> | EncodedProducers>, "topicId">
   /** The log may have been emptied and filled again since the snapshot. */
   readonly isVolatile: boolean
   readonly limits: ProducerLimits
@@ -61,15 +63,17 @@ export const needsTier = (recovery: Recovery): boolean => replayOffset(recovery)
  * A producer whose latest batches are lost, or are only in the tier, is forgotten. It may then continue with any sequence. If retention has
  * removed records behind the snapshot, it may do so too, but the batches in the snapshot are still recognised.
  */
-const restoreSequences = ({ isVolatile, limits, shard, snapshot }: Recovery, from: number): ProducerSequences => {
+const restoreSequences = ({ isVolatile, limits, shard, snapshot }: Recovery, from: number): Effect.Effect<ProducerSequences> => {
   const sequences = new ProducerSequences(limits)
   const hasGap = from > snapshot.offset
-  for (const producer of hasGap && (isVolatile || from > shard.startOffset()) ? [] : snapshot.producers) {
+  const end = shard.committedOffset()
+  const restore = (producer: ProducerState): void => {
     const batches = [...producer.batches]
-    if (batches.some(({ lastOffset }) => lastOffset >= shard.committedOffset()) || (hasGap && batches.length === 0)) continue
+    if (batches.some(({ lastOffset }) => lastOffset >= end) || (hasGap && batches.length === 0)) return
     sequences.restore({ ...producer, batches, firstSequence: hasGap ? -1 : producer.firstSequence })
   }
-  return sequences
+  const producers = hasGap && (isVolatile || from > shard.startOffset()) ? [] : snapshot.producers
+  return Effect.as(visitInSteps(producers, restore), sequences)
 }
 
 /** The index as of `from`. Where it does not reach, readers look ahead in the log. */
@@ -115,7 +119,7 @@ const closeCompacted = (shard: Shard, { firstOffsetsByProducer }: TransactionInd
 const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, Failure> =>
   Effect.gen(function* () {
     const { nowMs, shard, snapshot } = recovery
-    const sequences = restoreSequences(recovery, from)
+    const sequences = yield* restoreSequences(recovery, from)
     const transactions = restoreIndex(recovery, from)
     const read: Shard["read"] = (offset, options) =>
       offset < localStartOf(shard)

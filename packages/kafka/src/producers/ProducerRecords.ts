@@ -14,15 +14,15 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
-import type { ProducerState } from "./ProducerSequences.js"
+import { EncodedProducers, type ProducerState, writeProducer } from "../internal/ProducerState.js"
 
-export interface ProducerSnapshot {
+export interface ProducerSnapshot<Producers = ReadonlyArray<ProducerState>> {
   /** Of the topic that this is of: one made later under the same name has another. */
   readonly topicId: number
   /** What the log holds from here on is not in it. */
   readonly offset: number
   /** The longest silent first. */
-  readonly producers: ReadonlyArray<ProducerState>
+  readonly producers: Producers
   readonly transactions?: StoredTransactions | undefined
 }
 
@@ -38,25 +38,19 @@ const version = 1
 /** No topic has this name. */
 export const producerIdsKey = "/ids"
 
-export const encodeProducerSnapshot = ({ offset, producers, topicId, transactions }: ProducerSnapshot): Buffer => {
+export const encodeProducerSnapshot = ({
+  offset,
+  producers,
+  topicId,
+  transactions
+}: ProducerSnapshot<ReadonlyArray<ProducerState> | EncodedProducers>): Buffer => {
   const writer = new ByteWriter({ sizeBytes: 256 })
   writer.varlong(version)
   writer.varlong(topicId)
   writer.varlong(offset)
   writer.varlong(producers.length)
-  for (const { batches, epoch, producerId, seenMs, firstSequence } of producers) {
-    writer.varlong(producerId)
-    writer.varlong(epoch)
-    writer.varlong(Math.round(seenMs))
-    writer.varlong(firstSequence)
-    writer.varlong(batches.length)
-    for (const batch of batches) {
-      writer.varlong(batch.firstSequence)
-      writer.varlong(batch.lastSequence)
-      writer.varlong(batch.baseOffset)
-      writer.varlong(batch.lastOffset)
-    }
-  }
+  if (producers instanceof EncodedProducers) writer.bytes(producers.bytes, 0, producers.bytes.length)
+  else for (const producer of producers) writeProducer(writer, producer)
   if (transactions !== undefined) {
     const { aborted, open, startOffset } = transactions
     const ranges = aborted.flatMap(({ firstOffset, lastOffset, producerId }) => [producerId, firstOffset, lastOffset])
@@ -75,25 +69,20 @@ const readTransactions = (reader: ByteReader): StoredTransactions => ({
   }))
 })
 
-/** undefined where the version is not known. */
-export const decodeProducerSnapshot = (value: Uint8Array): ProducerSnapshot | undefined => {
+/** As `decodeProducerSnapshot`, but the producers stay encoded, in the given bytes. */
+export const readProducerSnapshot = (value: Uint8Array): ProducerSnapshot<EncodedProducers> | undefined => {
   const reader = new ByteReader(value)
   if (reader.varlong() !== version) return undefined
   const topicId = reader.varlong()
   const offset = reader.varlong()
-  const producers = Array.from({ length: reader.varlong() }, () => ({
-    producerId: reader.varlong(),
-    epoch: reader.varlong(),
-    seenMs: reader.varlong(),
-    firstSequence: reader.varlong(),
-    batches: Array.from({ length: reader.varlong() }, () => ({
-      firstSequence: reader.varlong(),
-      lastSequence: reader.varlong(),
-      baseOffset: reader.varlong(),
-      lastOffset: reader.varlong()
-    }))
-  }))
+  const producers = EncodedProducers.read(reader, reader.varlong())
   return { topicId, offset, producers, ...(reader.remaining === 0 ? {} : { transactions: readTransactions(reader) }) }
+}
+
+/** undefined where the version is not known. */
+export const decodeProducerSnapshot = (value: Uint8Array): ProducerSnapshot | undefined => {
+  const snapshot = readProducerSnapshot(value)
+  return snapshot && { ...snapshot, producers: [...snapshot.producers] }
 }
 
 export const encodeNextProducerId = (next: number): Buffer => {

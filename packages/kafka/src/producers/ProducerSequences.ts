@@ -6,10 +6,15 @@
  * - A batch counts from when it is handed to the shard; one that the shard then refuses is taken out again.
  * - Sequences go from 0 to 2^31 - 1 and begin again at 0.
  * - A producer that is not known may begin anywhere: what was known of it expired, or lay in records that retention removed.
- * - Producers are kept in the order in which they were last heard of. Beyond the limit the longest silent is forgotten.
+ * - Producers are kept in the order in which they were last heard of. Beyond the limit the longest silent are forgotten, a
+ *   thousandth of the limit at a time, because finding the first entry of a `Map` takes longer after many deletions.
  */
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { ProducerMap } from "../internal/ProducerMap.js"
+import type { ProducerState, SequencedBatch } from "../internal/ProducerState.js"
+
+export type { ProducerState, SequencedBatch }
 
 export interface ProducerLimits {
   /** Producers that one partition remembers. */
@@ -18,29 +23,7 @@ export interface ProducerLimits {
   readonly producerExpirationMs: number
 }
 
-export const defaultProducerLimits: ProducerLimits = { producersPerPartitionMax: 10_000, producerExpirationMs: 86_400_000 }
-
-/** A batch as its producer numbered it. */
-export interface SequencedBatch {
-  readonly firstSequence: number
-  readonly lastSequence: number
-  readonly baseOffset: number
-  /** Of its last record. */
-  readonly lastOffset: number
-}
-
-export interface ProducerState {
-  readonly producerId: number
-  epoch: number
-  /** When it was last heard of, ms. */
-  seenMs: number
-  /** The sequence with which `batches` begin, or are to begin. -1: the next batch may have any sequence. */
-  firstSequence: number
-  /** Oldest first. */
-  batches: Array<SequencedBatch>
-  /** Of its last marker, if that came since the partition was opened. */
-  coordinatorEpoch?: number
-}
+export const defaultProducerLimits: ProducerLimits = { producersPerPartitionMax: 200_000, producerExpirationMs: 86_400_000 }
 
 /** `stale-epoch`: a newer instance of the producer is there. `unnumbered`: a producer's batch has no epoch or sequence. */
 export type SequenceProblem = "out-of-order" | "stale-epoch" | "unnumbered"
@@ -63,7 +46,9 @@ const nextSequenceOf = ({ batches, firstSequence }: ProducerState): number => {
 }
 
 export class ProducerSequences {
-  private readonly producersById = new Map<number, ProducerState>()
+  readonly producersById = new ProducerMap()
+  /** Producers that were forgotten because of the limit. Its reader may reset it. */
+  evictedCount = 0
 
   constructor(public limits: ProducerLimits) {}
 
@@ -157,11 +142,12 @@ export class ProducerSequences {
     const producer = this.producersById.get(header.producerId)
     if (producer === undefined || producer.epoch !== header.producerEpoch) return
     producer.batches = producer.batches.filter((batch) => batch.baseOffset !== baseOffset)
+    this.producersById.set(producer)
   }
 
   /** Takes a producer in as a snapshot has it. */
   restore(producer: ProducerState): void {
-    this.producersById.set(producer.producerId, producer)
+    this.producersById.set(producer)
   }
 
   /** Takes from a more thorough recovery the producers and the older batches that are not known here. */
@@ -176,6 +162,7 @@ export class ProducerSequences {
           -batchesKept
         )
         known.firstSequence = known.batches[0]?.firstSequence ?? Math.max(known.firstSequence, producer.firstSequence)
+        this.producersById.set(known)
       }
     }
   }
@@ -198,18 +185,20 @@ export class ProducerSequences {
   private heardOf(producerId: number, epoch: number, firstSequence: number, nowMs: number): ProducerState {
     const known = this.producersById.get(producerId)
     if (known === undefined) this.makeRoom(nowMs)
-    else this.producersById.delete(producerId)
     const producer = known ?? { producerId, epoch, seenMs: nowMs, firstSequence, batches: [] }
     producer.seenMs = nowMs
-    this.producersById.set(producerId, producer)
+    this.producersById.setNewest(producer)
     return producer
   }
 
   private makeRoom(nowMs: number): void {
+    const { producersPerPartitionMax: max } = this.limits
+    if (this.size < max + Math.floor(max / 1000)) return
     this.expire(nowMs)
-    for (const producerId of this.producersById.keys()) {
-      if (this.producersById.size < this.limits.producersPerPartitionMax) return
+    for (const { producerId } of this.producersById.values()) {
+      if (this.size < max) return
       this.producersById.delete(producerId)
+      this.evictedCount++
     }
   }
 }

@@ -18,11 +18,12 @@ import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayS
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
+import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
-import { abridgeSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
+import { takeAbridgedSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
 import {
   firstUnrecovered,
   needsTier,
@@ -35,11 +36,10 @@ import {
 import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
 import {
   decodeNextProducerId,
-  decodeProducerSnapshot,
   encodeNextProducerId,
   encodeProducerSnapshot,
   producerIdsKey,
-  type ProducerSnapshot
+  readProducerSnapshot
 } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
@@ -50,6 +50,10 @@ const bytesPerSnapshot = 64 * 1024 * 1024
 /** What others may append to a partition before `maintain` writes a snapshot. */
 const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
+/** It must fit into one call between nodes, when its partition moves. */
+const snapshotBytesMax = 15 * 1024 * 1024
+/** While the heap is nearly full, no ids are given if a partition remembers more producers than this. */
+const fewProducersMax = 10_000
 const tierPauseMs = 5000
 const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
@@ -69,7 +73,7 @@ interface Kept {
 
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
-const decode = (stored: Uint8Array | undefined): ProducerSnapshot | undefined => stored && decodeProducerSnapshot(stored)
+const decode = (stored: Uint8Array | undefined) => stored && readProducerSnapshot(stored)
 
 const withoutHistory = (offset: number): Recovery["snapshot"] => ({
   offset,
@@ -101,6 +105,7 @@ export class ProducerStore implements ProducerTableHost {
   private idsEnd: number
   private isMarkUnreadable = false
   private tierRetryMs = Number.NEGATIVE_INFINITY
+  isHeapFull: () => boolean = () => false
 
   private constructor(
     private readonly shard: Shard,
@@ -161,6 +166,8 @@ export class ProducerStore implements ProducerTableHost {
   readonly giveProducerId: Effect.Effect<number, StorageError> = this.giving(
     Effect.suspend(() => {
       if (this.isMarkUnreadable) return Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
+      if (this.isHeapFull() && [...this.keptByKey.values()].some(({ table }) => table.sequences.size > fewProducersMax))
+        return Effect.fail(definiteError({ reason: "io", message: "the heap is nearly full, so no producer gets a new id" }))
       if (this.nextId < this.idsEnd) return Effect.succeed(this.nextId++)
       const end = this.idsEnd + idsPerRange
       return Effect.map(this.appendRecord(producerIdsKey, encodeNextProducerId(end)), () => {
@@ -198,6 +205,23 @@ export class ProducerStore implements ProducerTableHost {
     this.save(due)
   }
 
+  /** Logs which partitions have forgotten producers because of the limit, since the last call. */
+  readonly reportEvictions: Effect.Effect<void> = Effect.suspend(() => {
+    let count = 0
+    let example = ""
+    for (const [key, { table }] of this.keptByKey) {
+      if (table.sequences.evictedCount === 0) continue
+      count += table.sequences.evictedCount
+      table.sequences.evictedCount = 0
+      example = key
+    }
+    if (count === 0) return Effect.void
+    const warning = Effect.logWarning(
+      "producers were forgotten at kafka.producersPerPartitionMax; their retries are stored twice"
+    )
+    return Effect.annotateLogs(warning, { tenant: this.shard.id.tenant, partition: example, count })
+  })
+
   /** Snapshots of all that changed: the last thing before the engine closes. */
   flush(): void {
     const changed = [...this.keptByKey.values()].filter(
@@ -227,7 +251,7 @@ export class ProducerStore implements ProducerTableHost {
     if (kept === undefined) return this.snapshotsByKey.get(key)
     const { table, unfinished } = kept
     return encodeProducerSnapshot(
-      unfinished === undefined ? takeSnapshot(table) : { ...unfinished.snapshot, topicId: table.topicId }
+      unfinished === undefined ? takeSnapshot(table, snapshotBytesMax) : { ...unfinished.snapshot, topicId: table.topicId }
     )
   }
 
@@ -332,14 +356,17 @@ export class ProducerStore implements ProducerTableHost {
         finish()
       })
     }
+    const bytesMax = Math.min(snapshotBytesMax, batchLimitsOf(this.shard).sharedBytesMax)
     for (const table of tables) {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
       if (table.unrecoveredOffset !== undefined) continue
-      const snapshot = takeSnapshot(table)
-      this.builder.append(this.time.nowMs(), key, encodeProducerSnapshot(snapshot))
+      const snapshot = takeSnapshot(table, bytesMax)
+      const value = encodeProducerSnapshot(snapshot)
+      if (this.builder.sizeBytes + value.length > bytesMax) append()
+      this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
-      if (done === undefined) slot?.write(encodeProducerSnapshot(abridgeSnapshot(snapshot, this.time.nowMs())))
+      if (done === undefined) slot?.write(encodeProducerSnapshot(takeAbridgedSnapshot(table, this.time.nowMs())))
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)

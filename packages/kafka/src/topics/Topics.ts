@@ -2,9 +2,11 @@
  * The topics of every tenant, opened with the tenant's first client. What they know of producers is written down now and then, and at
  * the end.
  */
+import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { activatePartitions } from "../internal/PartitionGroup.js"
+import { defaultProducerLimits } from "../producers/ProducerSequences.js"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { topicPartitions } from "@effectmq/topics/TopicPartitions"
@@ -27,6 +29,8 @@ export interface TopicsOptions {
   /** Of the shards in which the broker keeps what belongs to Kafka itself. */
   readonly engine: EngineName
   readonly nodeId: number
+  /** Default: that of `defaultProducerLimits`. */
+  readonly producersPerPartitionMax?: number | undefined
 }
 
 export interface TopicsService {
@@ -35,8 +39,13 @@ export interface TopicsService {
 
 export class Topics extends Context.Tag("@effectmq/kafka/Topics")<Topics, TopicsService>() {}
 
-const make = (options: TopicsOptions) =>
+const make = (given: Options<TopicsOptions>) =>
   Effect.gen(function* () {
+    const options = liveOf(given).current
+    const limits = liveOf(given).map(({ producersPerPartitionMax = defaultProducerLimits.producersPerPartitionMax }) => ({
+      ...defaultProducerLimits,
+      producersPerPartitionMax
+    }))
     const metadata = yield* Metadata
 
     const elsewhere = yield* topicPartitions
@@ -46,7 +55,7 @@ const make = (options: TopicsOptions) =>
       group.onLeave(() => {
         for (const topics of topicsByTenant.values()) topics.closeDeparted()
       })
-      return activatePartitions(group, options.engine)
+      return activatePartitions(group, options.engine, limits)
     }, options.nodeId)
 
     const topicsOf = (tenant: string): TenantTopics => {
@@ -90,7 +99,7 @@ const make = (options: TopicsOptions) =>
     yield* Effect.suspend(() =>
       Effect.forEach(
         groups.all().flatMap(({ producersByTenant }) => [...producersByTenant.values()]),
-        (producers) => producers.completeRecovery,
+        (producers) => Effect.zipRight(producers.reportEvictions, producers.completeRecovery),
         { discard: true }
       )
     ).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
@@ -98,5 +107,5 @@ const make = (options: TopicsOptions) =>
     return Topics.of({ of: (tenant) => Effect.sync(() => topicsOf(tenant)) })
   })
 
-export const layer = (options: TopicsOptions): Layer.Layer<Topics, never, Metadata | ShardEngines> =>
+export const layer = (options: Options<TopicsOptions>): Layer.Layer<Topics, never, Metadata | ShardEngines> =>
   Layer.scoped(Topics, make(options))

@@ -1,0 +1,90 @@
+/**
+ * The producers of one partition, in the order in which they last wrote. The most recent ones are objects. All others are packed: each is its
+ * encoding as Latin-1 text, which takes about 100 bytes with its entry, and a snapshot only has to join them.
+ */
+import { ByteReader } from "@effectmq/bytes/ByteReader"
+import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { EncodedProducers, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"
+
+/** When twice as many are objects, the older half is packed. */
+const recentMin = 512
+
+const writer = new ByteWriter({ sizeBytes: 256 })
+
+const pack = (producer: ProducerState): string => {
+  writer.position = 0
+  writeProducer(writer, producer)
+  return writer.buffer.toString("latin1", 0, writer.position)
+}
+
+const unpack = (text: string): ProducerState => readProducer(new ByteReader(Buffer.from(text, "latin1")))
+
+const before = (producer: ProducerState, offset: number): ProducerState => ({
+  ...producer,
+  batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
+})
+
+export class ProducerMap {
+  private readonly recentById = new Map<number, ProducerState>()
+  private packedById: Map<number, string> | undefined
+  /** No batch of a packed producer is behind this offset. */
+  private packedOffsetMax = -1
+
+  get size(): number {
+    return this.recentById.size + (this.packedById?.size ?? 0)
+  }
+
+  /** The result may be a copy, so a change must be followed by `set` or `setNewest`. */
+  get(producerId: number): ProducerState | undefined {
+    const recent = this.recentById.get(producerId)
+    const text = recent === undefined ? this.packedById?.get(producerId) : undefined
+    return text === undefined ? recent : unpack(text)
+  }
+
+  /** A known producer keeps its place in the order. */
+  set(producer: ProducerState): void {
+    if (this.packedById?.has(producer.producerId) === true) this.setPacked(producer)
+    else this.recentById.set(producer.producerId, producer)
+    if (this.recentById.size < 2 * recentMin) return
+    for (const oldest of this.recentById.values()) {
+      if (this.recentById.size <= recentMin) return
+      this.recentById.delete(oldest.producerId)
+      this.setPacked(oldest)
+    }
+  }
+
+  /** The producer remains an object for now, so the caller may still change it. */
+  setNewest(producer: ProducerState): void {
+    this.delete(producer.producerId)
+    this.set(producer)
+  }
+
+  delete(producerId: number): void {
+    if (!this.recentById.delete(producerId)) this.packedById?.delete(producerId)
+  }
+
+  /** The longest silent first. */
+  *values(): Generator<ProducerState> {
+    for (const text of this.packedById?.values() ?? []) yield unpack(text)
+    yield* this.recentById.values()
+  }
+
+  /** The most recent producers that fit the limits, with their batches before `offset`. */
+  encoded(offset: number, { bytesMax, countMax }: { readonly bytesMax: number; readonly countMax: number }): EncodedProducers {
+    const packed = [...(this.packedById?.values() ?? [])]
+    const settled = this.packedOffsetMax < offset ? packed : packed.map((text) => pack(before(unpack(text), offset)))
+    const texts = settled.concat(Array.from(this.recentById.values(), (producer) => pack(before(producer, offset))))
+    let from = texts.length
+    for (let bytes = 0; from > 0 && texts.length - from < countMax; from--) {
+      bytes += (texts[from - 1] as string).length
+      if (bytes > bytesMax) break
+    }
+    return new EncodedProducers(texts.length - from, Buffer.from(texts.slice(from).join(""), "latin1"))
+  }
+
+  private setPacked(producer: ProducerState): void {
+    this.packedOffsetMax = Math.max(this.packedOffsetMax, producer.batches.at(-1)?.lastOffset ?? -1)
+    this.packedById ??= new Map()
+    this.packedById.set(producer.producerId, pack(producer))
+  }
+}

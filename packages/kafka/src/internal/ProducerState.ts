@@ -1,0 +1,86 @@
+/**
+ * What a partition knows of one producer, and its encoding. The layout is described in `ProducerRecords`.
+ */
+import { ByteReader } from "@effectmq/bytes/ByteReader"
+import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
+
+/** A batch as its producer numbered it. */
+export interface SequencedBatch {
+  readonly firstSequence: number
+  readonly lastSequence: number
+  readonly baseOffset: number
+  /** Of its last record. */
+  readonly lastOffset: number
+}
+
+export interface ProducerState {
+  readonly producerId: number
+  epoch: number
+  /** When it was last heard of, ms. */
+  seenMs: number
+  /** The sequence with which `batches` begin, or are to begin. -1: the next batch may have any sequence. */
+  firstSequence: number
+  /** Oldest first. */
+  batches: Array<SequencedBatch>
+  /** Of its last marker, if that came since the partition was opened. It is not encoded. */
+  coordinatorEpoch?: number
+}
+
+export const writeProducer = (writer: ByteWriter, { batches, epoch, firstSequence, producerId, seenMs }: ProducerState): void => {
+  writer.varlong(producerId)
+  writer.varlong(epoch)
+  writer.varlong(Math.round(seenMs))
+  writer.varlong(firstSequence)
+  writer.varlong(batches.length)
+  for (const batch of batches) {
+    writer.varlong(batch.firstSequence)
+    writer.varlong(batch.lastSequence)
+    writer.varlong(batch.baseOffset)
+    writer.varlong(batch.lastOffset)
+  }
+}
+
+export const readProducer = (reader: ByteReader): ProducerState => {
+  const producer: ProducerState = {
+    producerId: reader.varlong(),
+    epoch: reader.varlong(),
+    seenMs: reader.varlong(),
+    firstSequence: reader.varlong(),
+    batches: []
+  }
+  for (let count = reader.varlong(); count > 0; count--) {
+    producer.batches.push({
+      firstSequence: reader.varlong(),
+      lastSequence: reader.varlong(),
+      baseOffset: reader.varlong(),
+      lastOffset: reader.varlong()
+    })
+  }
+  return producer
+}
+
+/** The producers of a snapshot. Each is decoded when the iteration reaches it. */
+export class EncodedProducers implements Iterable<ProducerState> {
+  constructor(
+    readonly length: number,
+    readonly bytes: Uint8Array
+  ) {}
+
+  /** Moves the reader past so many producers. */
+  static read(reader: ByteReader, length: number): EncodedProducers {
+    const start = reader.position
+    const skip = (count: number) => {
+      for (let left = count; left > 0; left--) reader.varlong()
+    }
+    for (let left = length; left > 0; left--) {
+      skip(4)
+      skip(4 * reader.varlong())
+    }
+    return new EncodedProducers(length, reader.buffer.subarray(start, reader.position))
+  }
+
+  *[Symbol.iterator](): Generator<ProducerState> {
+    const reader = new ByteReader(this.bytes)
+    for (let left = this.length; left > 0; left--) yield readProducer(reader)
+  }
+}
