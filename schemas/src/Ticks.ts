@@ -95,7 +95,9 @@ export const makePause = (): Effect.Effect<void> => {
 }
 
 /** Items between two looks at the clock in `visitInSteps`. */
-const visitsPerLook = 64
+const visitsPerLook = 512
+/** A job of so few steps never pauses, so whether it runs synchronously does not depend on the speed of the machine. */
+const unpausedSteps = 32
 
 /** Calls `visit` for each item, with pauses. It is for work of microseconds for each item. */
 export const visitInSteps = <A>(items: Iterable<A>, visit: (item: A) => void): Effect.Effect<void> =>
@@ -115,8 +117,9 @@ export const forEachInSteps = <A, E, R>(
 ): Effect.Effect<void, E, R> =>
   Effect.gen(function* () {
     const pause = makePause()
+    let count = 0
     for (const item of items) {
+      if (++count > unpausedSteps) yield* pause
       yield* step(item)
-      yield* pause
     }
   })

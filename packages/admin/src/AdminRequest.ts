@@ -26,7 +26,7 @@ import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import { AdminCaller } from "./AdminCaller.js"
-import { parseInSlices } from "./internal/slicedJson.js"
+import { listInSlices, parseInSlices, stringifyInSlices } from "./internal/slicedJson.js"
 import { TenantQuery } from "./Queries.js"
 
 export class AdminError extends Data.TaggedError("AdminError")<{
@@ -213,6 +213,15 @@ const json = (value: unknown, status: number) =>
   HttpServerResponse.text(stringifyWithBigInts(value), { status, contentType: "application/json" })
 
 export const ok = (value: unknown) => json(value, 200)
+
+/** As `ok` for a list that may be long. Its items are converted and serialised in steps. */
+export const okList = <A>(items: Iterable<A>, convert: (item: A) => unknown = (item) => item) =>
+  Effect.map(listInSlices(items, convert), (bytes) => HttpServerResponse.uint8Array(bytes, { contentType: "application/json" }))
+
+/** As `ok` for an object that may have long lists. */
+export const okWithLists = (value: object) =>
+  Effect.map(stringifyInSlices(value), (text) => HttpServerResponse.text(text, { contentType: "application/json" }))
+
 export const created = (value: unknown) => json(value, 201)
 export const done = HttpServerResponse.empty({ status: 204 })
 

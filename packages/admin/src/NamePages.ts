@@ -92,7 +92,7 @@ export const namesOf = <A>(
 ): Effect.Effect<ReadonlyArray<A>> =>
   isPaged(wanted) || wanted.limit !== undefined
     ? Effect.map(pageOf(items, nameOf, wanted, isWanted), ({ items }) => items)
-    : Effect.sync(() => Array.from(items).filter(isWanted))
+    : Effect.map(firstOf(items, isWanted, Number.POSITIVE_INFINITY), ({ items }) => items)
 
 /** In the order in which they come, up to so many. */
 export const firstOf = <A>(items: Iterable<A>, isWanted: (item: A) => boolean, countMax: number): Effect.Effect<Page<A>> =>

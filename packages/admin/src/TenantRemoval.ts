@@ -2,8 +2,10 @@
  * What clients of a tenant left on this node goes when the tenant does, whichever node was told to delete it: a new tenant of that name
  * finds nothing. Its sessions end too, at once. What was deleted while a shard group was offline is cleared as it is activated.
  */
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
+import type { RetainedCursor, RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"
 import { haveGroupsChanged } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
@@ -13,22 +15,21 @@ import * as Layer from "effect/Layer"
 import { ServedProtocols } from "./Protocol.js"
 import { ServerSettings } from "./ServerSettings.js"
 
-/** How many messages are cleared away at a time. */
-const clearedAtOnceMax = 1000
 const lateClearingsMs = [2_000, 10_000, 60_000]
+
+function* entriesOf(cursor: RetainedCursor): Generator<RetainedEntry | undefined> {
+  while (!cursor.done) yield cursor.next(8)
+}
 
 /** Ends sessions and connections, then takes away what is retained or waits. */
 export const clear = (name: string): Effect.Effect<void, never, ServedProtocols | Messaging> =>
   Effect.gen(function* () {
     for (const protocol of (yield* ServedProtocols).values()) protocol.clearTenant?.(name)
     for (const space of (yield* Messaging).spaces().filter(({ tenant }) => tenant === name)) {
-      for (const { id } of space.delayed.list()) space.delayed.cancel(id)
-      for (;;) {
-        const retained = space.retained.match("#", clearedAtOnceMax)
-        if (retained.length === 0) break
-        for (const { message } of retained) space.retained.delete(message.topic)
-        yield* Effect.yieldNow()
-      }
+      // The search finds only the messages of this moment, so those of a new tenant of the same name stay.
+      const retained = space.retained.find("#")
+      yield* visitInSteps([...space.delayed.ids()], (id) => space.delayed.cancel(id))
+      yield* visitInSteps(entriesOf(retained), (entry) => entry && space.retained.delete(entry.message.topic))
     }
   })
 

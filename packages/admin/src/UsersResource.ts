@@ -33,6 +33,7 @@ import {
   notFound,
   ofMetadata,
   ok,
+  okList,
   pathPart,
   query,
   readThenWrite,
@@ -104,7 +105,7 @@ const listUsers = Effect.gen(function* () {
     wished,
     (user) => user.tenant === tenantId
   )
-  return ok(found.map((user) => summaryOf(image, user)))
+  return yield* okList(found, (user) => summaryOf(image, user))
 })
 
 const showUser = Effect.gen(function* () {

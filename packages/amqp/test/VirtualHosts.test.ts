@@ -2,7 +2,7 @@
  * A virtual host that opens with stored messages, and the dead letters between its queues.
  */
 import * as Effect from "effect/Effect"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { emptyTable, long, tableOf, text } from "../src/codec/FieldTable.js"
 import { publish } from "../src/connection/publish.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
@@ -51,7 +51,7 @@ const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false) => {
         })
     }
   })
-  return { hosts, pass }
+  return { definitions, hosts, pass }
 }
 
 describe("a virtual host that is being opened", () => {
@@ -62,6 +62,28 @@ describe("a virtual host that is being opened", () => {
     const { topology } = await Effect.runPromise(hosts.open("default"))
     pass()
     expect([topology.queue("wait")?.counts().ready, topology.queue("work")?.counts().ready]).toEqual([0, 2])
+  })
+
+  it("lets the event loop turn, and takes the bindings that come and go meanwhile", async () => {
+    const { definitions, hosts } = make(Array.from({ length: 100 }, (_, at) => queueOf(`q${at}`)))
+    const binding = (change: "put" | "deleted", routingKey: string) => {
+      const ends = { source: "amq.direct", destination: "q99", destinationKind: "queue" } as const
+      const definition = { kind: "binding", binding: { ...ends, routingKey, arguments: emptyTable } } as const
+      Effect.runSync(definitions.submit("default", [{ change, definition }]))
+    }
+    binding("put", "old")
+    definitions.onChange((tenant, changes) => hosts.changed(tenant, changes))
+    let [nowMs, openAtFirstTurn] = [0, 0]
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+    setImmediate(() => {
+      openAtFirstTurn = hosts.get("default")?.topology.queuesByName.size ?? 0
+      binding("deleted", "old")
+      binding("put", "new")
+    })
+    const { topology } = await Effect.runPromise(hosts.open("default")).finally(() => clock.mockRestore())
+    expect(openAtFirstTurn).toBeLessThan(50)
+    const bindings = [...(topology.exchange("amq.direct")?.bindingsByKey.values() ?? [])]
+    expect(bindings.map(({ routingKey }) => routingKey)).toEqual(["new"])
   })
 
   it("is given to nobody before it is whole", async () => {

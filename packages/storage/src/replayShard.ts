@@ -3,11 +3,14 @@
  *
  * `visit` gets whole batches, and where the read began: a batch may begin before that, and of its records only those from there on are meant.
  */
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { ReadOptions, Shard } from "./Shard.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 const options: ReadOptions = { bytesMax: 1024 * 1024 }
+/** A shorter replay never pauses. */
+const unpausedBytes = 1024 * 1024
 
 export const replayShard = (
   shard: Pick<Shard, "read" | "committedOffset">,
@@ -15,10 +18,16 @@ export const replayShard = (
   visit: (batch: Uint8Array, fromOffset: number) => void
 ): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {
+    const pause = makePause()
     let position = fromOffset
+    let bytes = 0
     while (position < shard.committedOffset()) {
       const { batches, nextOffset } = yield* shard.read(position, options)
-      for (const batch of batches) visit(batch, position)
+      for (const batch of batches) {
+        if (bytes > unpausedBytes) yield* pause
+        visit(batch, position)
+        bytes += batch.length
+      }
       position = nextOffset
     }
   })

@@ -7,7 +7,7 @@ import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { type JsonLimits, JsonScan } from "@effectmq/schemas/limits/JsonLimits"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
-import { nextTurn } from "../NamePages.js"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 
 const scannedPerTurn = 1024 * 1024
 const writtenItemsPerTurn = 2000
@@ -67,4 +67,18 @@ export const stringifyInSlices = (value: unknown): Effect.Effect<string> =>
       if (member !== undefined) members.push(`${JSON.stringify(key)}:${text}`)
     }
     return `{${members.join()}}`
+  })
+
+const itemsPerPart = 500
+
+/** The JSON array of the converted items. */
+export const listInSlices = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<Buffer> =>
+  Effect.gen(function* () {
+    const parts = [Buffer.from("[")]
+    const converted: Array<unknown> = []
+    const write = () =>
+      parts.push(Buffer.from((parts.length > 1 ? "," : "") + stringifyWithBigInts(converted.splice(0)).slice(1, -1)))
+    yield* visitInSteps(items, (item) => converted.push(convert(item)) >= itemsPerPart && write())
+    if (converted.length > 0) write()
+    return Buffer.concat([...parts, Buffer.from("]")])
   })

@@ -23,7 +23,19 @@ import * as AmqpImport from "./AmqpImport.js"
 import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 import { checkMayBind, checkMayDiscard, checkMayPassOn, checkMaySetPolicy } from "./AmqpRouteRights.js"
-import { audited, body, created, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import {
+  audited,
+  body,
+  created,
+  done,
+  knownTenant,
+  notFound,
+  ok,
+  okList,
+  pathPart,
+  query,
+  tenant
+} from "@effectmq/admin/AdminRequest"
 import { firstOf, namesOf } from "@effectmq/admin/NamePages"
 import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import * as Schema from "effect/Schema"
@@ -80,7 +92,10 @@ const wishedNames = Effect.gen(function* () {
 const listQueues = Effect.gen(function* () {
   const { topology, wished } = yield* wishedNames
   const queues = yield* namesOf(topology.queuesByName.values(), ({ definition }) => definition.name, wished)
-  return ok(queues.map(queueSummary).sort(byName))
+  return yield* okList(
+    [...queues].sort((left, right) => byName(left.definition, right.definition)),
+    queueSummary
+  )
 })
 
 const showQueue = Effect.gen(function* () {
@@ -188,7 +203,7 @@ const listBindings = Effect.gen(function* () {
   const isWanted = (binding: Binding) =>
     (source === undefined || binding.source === source) && (destination === undefined || binding.destination === destination)
   const { items } = yield* firstOf(bindingsOf(topology.exchangesByName.values()), isWanted, limit ?? Number.POSITIVE_INFINITY)
-  return ok(items.map(({ binders: _, ...binding }) => ({ ...binding, arguments: tableToJson(binding.arguments) })))
+  return yield* okList(items, ({ binders: _, ...binding }) => ({ ...binding, arguments: tableToJson(binding.arguments) }))
 })
 
 const addBinding = Effect.gen(function* () {

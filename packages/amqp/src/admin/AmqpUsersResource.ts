@@ -7,6 +7,7 @@
  * - A user is created together with the rules that limit it or after them, and is deleted together with them or before them.
  * - Only the password of the account in `default` is copied to other tenants. A tenant's administrator may have chosen any other.
  */
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -19,12 +20,12 @@ import {
   done,
   notFound,
   ok,
+  okList,
   pathPart,
   query,
   readThenWrite,
   tenant
 } from "@effectmq/admin/AdminRequest"
-import { lookThrough } from "@effectmq/admin/NamePages"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { type Image, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -88,8 +89,6 @@ const summaryOf = (
   return { name, role, tags, tenants, limits: userLimitsOf(of, name), ...(passwordHash === undefined ? {} : { passwordHash }) }
 }
 
-const usersPerTurn = 500
-
 const listUsers = Effect.gen(function* () {
   const withHashes = (yield* query(UsersQuery)).secrets !== undefined
   if (withHashes && !mayAs(yield* AdminCaller, "administrator")) {
@@ -101,14 +100,12 @@ const listUsers = Effect.gen(function* () {
   }
   const now = yield* image
   const byName = new Map<string, Array<User>>()
-  for (const user of now.usersByName.values()) {
+  yield* visitInSteps(now.usersByName.values(), (user) => {
     if (byName.get(user.name)?.push(user) === undefined) byName.set(user.name, [user])
-  }
+  })
   const rightsOf = yield* rightsReader
-  const all: Array<Details.AmqpUser> = []
-  yield* lookThrough(byName.values(), usersPerTurn, (users) => all.push(summaryOf(now, users, rightsOf, withHashes)) > 0)
-  if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(all.length))
-  return ok(all.sort((left, right) => (left.name < right.name ? -1 : 1)))
+  if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(byName.size))
+  return yield* okList([...byName.keys()].sort(), (name) => summaryOf(now, byName.get(name) ?? [], rightsOf, withHashes))
 })
 
 const named = Effect.gen(function* () {

@@ -1,6 +1,7 @@
 /**
  * The controllers of one group while this node owns it, with the services that they see.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -47,7 +48,6 @@ export interface ActivationHost {
 }
 
 const lost = new MetadataUnavailable({ reason: "closed", message: "the shard group has moved to another node" })
-const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 const deletes = (command: MetadataCommand): boolean =>
   command._tag === "DeleteTopic" || (command._tag === "ChangeAmqp" && command.deleted.length > 0)

@@ -3,6 +3,7 @@
  *
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
  */
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -25,17 +26,17 @@ const openStored = (engine: ShardEngineService, groupId: number, names: Readonly
   Effect.gen(function* () {
     // A retention may have been raised while this node was down.
     yield* metadata.sync
-    for (const id of yield* engine.list) {
+    yield* forEachInSteps(yield* engine.list, (id) => {
       const name = nameKey(id.tenant, id.topic)
       // As it is by now: it may have been changed or deleted since.
       const topic = names.has(name) ? metadata.image().topicsByName.get(name) : undefined
-      if (topic?.engine !== engine.name || !has(metadata.image(), groupId, topic, id.partition)) continue
-      yield* Effect.catchIf(
+      if (topic?.engine !== engine.name || !has(metadata.image(), groupId, topic, id.partition)) return Effect.void
+      return Effect.catchIf(
         openPartitionIn(engine, topic, id.partition),
         ({ reason }) => reason !== "io",
         ({ message }) => Effect.annotateLogs(Effect.logWarning(`a partition cannot be opened: ${message}`), { ...id })
       )
-    }
+    })
   }).pipe(
     Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
     Effect.retry(Schedule.spaced(retryMs))

@@ -1,6 +1,7 @@
 /**
  * Rebuilds a decider's state from the snapshot and the events after it.
  */
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Decider, EventCodec } from "../Decider.js"
@@ -33,10 +34,11 @@ export const replay = <State, Command, Event, Reply, Failure>(
     }
 
     const snapshotSequence = snapshot?.sequence ?? 0
+    const pause = makePause()
     let applied = 0
     for (const line of snapshot?.events ?? []) {
       if (!apply(line, snapshotSequence)) break
-      if (++applied % eventsPerRead === 0) yield* Effect.yieldNow()
+      if (++applied % eventsPerRead === 0) yield* pause
     }
     let sequence = snapshotSequence
     while (failure === undefined && sequence < store.lastSequence()) {
