@@ -22,7 +22,9 @@ const made = join(root, "services", "cli", "dist")
 const target = join(root, "dist")
 
 /** The lines for the shell, which start Node with the limit of the heap. */
-const launcher = readFileSync(join(root, "services", "cli", "bin", "effectmq.js"), "utf8").split("\n", 2).join("\n")
+const launcher = readFileSync(join(root, "services", "cli", "bin", "effectmq.js"), "utf8")
+  .split("\n", 2)
+  .join("\n")
 
 const entry = `${launcher}
 import module from "node:module"

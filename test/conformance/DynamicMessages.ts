@@ -6,7 +6,7 @@ import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { unique } from "./RawClient.js"
 
-export const dynamicMessages = ({ shows, set, unset, metric, connect, published }: DynamicWorld): void => {
+export const dynamicMessages = ({ api, shows, set, unset, metric, connect, published }: DynamicWorld): void => {
   describe("topics and subscriptions", () => {
     shows(["mqtt.topicLevelsMax", "mqtt.topicLengthMax"], "longer topics are refused", async () => {
       const client = await connect()
@@ -191,6 +191,16 @@ export const dynamicMessages = ({ shows, set, unset, metric, connect, published 
         await client.expectPublish(`$delayed/100/${topic}`, "now")
       }
     )
+
+    shows("mqtt.countMemoryOverhead", "a new cluster counts more than the content", async () => {
+      const [client, topic] = [await connect(), unique()]
+      for (const { id } of (await api("GET", "delayed")).messages) await api("DELETE", `delayed/${encodeURIComponent(id)}`)
+      await set("mqtt.delayed.bytesMax", 300)
+      const delay = () => published(client, `$delayed/100/${topic}`)
+      expect([(await delay()) < 0x80, await delay()]).toEqual([true, 0x97])
+      await set("mqtt.countMemoryOverhead", false)
+      expect(await delay()).toBeLessThan(0x80)
+    })
 
     shows(["mqtt.session.queueMax", "mqtt.session.queueDrop"], "what a slow client loses", async () => {
       const topic = unique()

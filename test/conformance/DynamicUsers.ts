@@ -7,7 +7,20 @@ import { startBroker } from "./broker.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { RawClient, unique } from "./RawClient.js"
 
-export const dynamicUsers = ({ shows }: DynamicWorld): void => {
+export const dynamicUsers = ({ api, set, shows }: DynamicWorld): void => {
+  shows(["limits.tenant.aclRulesMax", "limits.tenant.amqpDefinitionsMax"], "more are refused", async () => {
+    const tenant = unique()
+    await api("PUT", `tenants/${tenant}`, {})
+    const addRule = () => api("POST", `acl/rules?tenant=${tenant}`, { effect: "allow", action: "all", filter: "#", who: {} })
+    const addExchange = () => api("PUT", `amqp/exchanges/${unique()}?tenant=${tenant}`, { type: "direct", durable: true })
+    await Promise.all([addRule(), addExchange()])
+    await set("limits.tenant.aclRulesMax", 1)
+    await set("limits.tenant.amqpDefinitionsMax", 1)
+    await expect(addRule()).rejects.toThrow("rules in a tenant")
+    await expect(addExchange()).rejects.toThrow("policies in a tenant")
+    await api("DELETE", `tenants/${tenant}`)
+  })
+
   shows("auth.scramIterations", "new passwords have it, others once their user logs in", async () => {
     const broker = await startBroker()
     const clients: Array<RawClient> = []

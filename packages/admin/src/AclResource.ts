@@ -8,8 +8,8 @@ import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectm
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
-import { positionFor, ruleError } from "@effectmq/metadata/core/decideAccess"
-import { aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
+import { positionFor, positionIn, ruleError } from "@effectmq/metadata/core/decideAccess"
+import { aclOf, aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { roles } from "@effectmq/schemas/metadata/Role"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
@@ -23,7 +23,19 @@ import { ServerSettings } from "./ServerSettings.js"
 import { ServedProtocols } from "./Protocol.js"
 import { connectedTo } from "./ConnectionsResource.js"
 import { judge, type RuleTrial, shutOutConnections, trialOf } from "./AclTrial.js"
-import { audited, badRequest, body, created, done, ofMetadata, ok, pathPart, readThenWrite, tenant } from "./AdminRequest.js"
+import {
+  audited,
+  badRequest,
+  body,
+  created,
+  done,
+  ofMetadata,
+  ok,
+  okWithLists,
+  pathPart,
+  readThenWrite,
+  tenant
+} from "./AdminRequest.js"
 
 const show = (tenantId: string) =>
   Effect.gen(function* () {
@@ -50,8 +62,8 @@ const putRule = (tenantId: string, id: string | undefined) =>
     const wished = yield* body(PutAclBody)
     const { role } = wished.who
     const metadata = yield* Metadata
-    const rules = () => aclRulesOf(metadata.image(), tenantId)
-    const position = wished.position ?? positionFor(rules(), id, "last")
+    const acl = () => aclOf(metadata.image(), tenantId)
+    const position = wished.position ?? positionIn(acl(), id, "last")
     // With 64 random bits, two rules of a tenant practically never get the same id, whichever nodes add them.
     const rule = { tenant: tenantId, id: id ?? randomId().slice(0, 16), ...wished, position }
     const placement = wished.position === undefined ? "last" : undefined
@@ -65,11 +77,11 @@ const putRule = (tenantId: string, id: string | undefined) =>
     })
     yield* readThenWrite(attempt)
     yield* audited(tenantId, "acl-put", rule.id, wordsOf(wished))
-    return { ...rule, position: rules().find((one) => one.id === rule.id)?.position ?? position }
+    return { ...rule, position: acl().get(rule.id)?.position ?? position }
   })
 
 const showAcl = Effect.gen(function* () {
-  return ok(yield* show(yield* tenant))
+  return yield* okWithLists(yield* show(yield* tenant))
 })
 
 const addRule = Effect.gen(function* () {
@@ -93,7 +105,7 @@ const setDefault = Effect.gen(function* () {
   const command = { _tag: "SetAclDefault", ...(yield* stamp), tenant: tenantId, ...(effect === null ? {} : { effect }) } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(tenantId, "acl-default", effect ?? "configuration")
-  return ok(yield* show(tenantId))
+  return yield* okWithLists(yield* show(tenantId))
 })
 
 const tryAction = Effect.gen(function* () {

@@ -6,6 +6,7 @@ import { spacesOf } from "./AdminRequest.js"
 import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messages"
 import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
 import { Messaging } from "@effectmq/messaging/Messaging"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { audited, done, notFound, ok, pathPart, query, tenant } from "./AdminRequest.js"
@@ -13,17 +14,28 @@ import { checkMayRead, checkNotDenied } from "./CallerRights.js"
 import { DelayedQuery } from "./Queries.js"
 import { messageContent, messageSummary } from "./RetainedResource.js"
 
-/** Soonest first. Each shard group of a cluster counts its ids by itself, so there they end with the group's. */
-const waitingIn = (tenantId: string) =>
+/** Each shard group of a cluster counts its ids by itself, so there they end with the group's. */
+const storesOf = (tenantId: string) =>
   Effect.map(
     Effect.flatMap(Messaging, (messaging) => spacesOf(messaging, tenantId)),
-    (spaces) =>
-      spaces
-        .flatMap(({ delayed, peers }) =>
-          delayed.list().map((entry) => ({ delayed, entry, suffix: peers === undefined ? "" : `@${peers.nodeId}` }))
-        )
-        .sort((left, right) => left.entry.dueMs - right.entry.dueMs)
+    (spaces) => spaces.map(({ delayed, peers }) => ({ delayed, suffix: peers === undefined ? "" : `@${peers.nodeId}` }))
   )
+
+/** The first `count` messages to fall due. At most twice as many are held and sorted at a time. */
+const soonestIn = (tenantId: string, count: number) =>
+  Effect.gen(function* () {
+    const found: Array<{ readonly entry: DelayedEntry; readonly suffix: string }> = []
+    let dueMsMax = Number.POSITIVE_INFINITY
+    const cut = () => found.sort((left, right) => left.entry.dueMs - right.entry.dueMs).splice(count)
+    for (const { delayed, suffix } of yield* storesOf(tenantId)) {
+      yield* visitInSteps(delayed.entries(), (entry) => {
+        if (entry.dueMs >= dueMsMax || found.push({ entry, suffix }) < 2 * count) return
+        dueMsMax = cut()[0]?.entry.dueMs ?? dueMsMax
+      })
+    }
+    cut()
+    return found
+  })
 
 const summaryOf = ({ dueMs, id, message, scheduling }: DelayedEntry, suffix: string): DelayedSummary => {
   const summary = messageSummary(message)
@@ -32,7 +44,7 @@ const summaryOf = ({ dueMs, id, message, scheduling }: DelayedEntry, suffix: str
 
 const listDelayed = Effect.gen(function* () {
   const wished = yield* query(DelayedQuery)
-  const entries = yield* waitingIn(wished.tenant)
+  const entries = yield* soonestIn(wished.tenant, wished.limit + 1)
   return ok({
     messages: entries.slice(0, wished.limit).map(({ entry, suffix }) => summaryOf(entry, suffix)),
     more: entries.length > wished.limit
@@ -41,7 +53,12 @@ const listDelayed = Effect.gen(function* () {
 
 const named = Effect.gen(function* () {
   const id = yield* pathPart("id")
-  const found = (yield* waitingIn(yield* tenant)).find(({ entry, suffix }) => entry.id === id || entry.id + suffix === id)
+  const [found] = (yield* storesOf(yield* tenant))
+    .flatMap(({ delayed, suffix }) => {
+      const entry = delayed.get(id) ?? (id.endsWith(suffix) ? delayed.get(id.slice(0, id.length - suffix.length)) : undefined)
+      return entry === undefined ? [] : [{ delayed, entry, suffix }]
+    })
+    .sort((left, right) => left.entry.dueMs - right.entry.dueMs)
   return found ?? (yield* Effect.fail(unknown(id)))
 })
 

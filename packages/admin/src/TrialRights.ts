@@ -1,7 +1,7 @@
 /**
  * The rights of a publisher who is only imagined, from the node's own `Authorizer`, and the rule that denies it something.
  */
-import { aclRulesOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { RouteStep, TrialPublisher } from "@effectmq/schemas/admin/Routing"
 import type { AuthorizerService, Denial, Permissions } from "@effectmq/security/Authorizer"
@@ -42,7 +42,7 @@ export class TrialRights {
   /** Explains the question that `permissions` has just answered with no. `deed`: as in "may not publish to a/b". */
   refusal(deed: string): Omit<RouteStep, "depth"> {
     const { denial } = this
-    const rule = aclRulesOf(this.image, this.tenant).find(({ id }) => id === denial?.ruleId)
+    const rule = denial?.ruleId === undefined ? undefined : aclOf(this.image, this.tenant).get(denial.ruleId)
     const who = this.publisher.user === undefined ? "an anonymous client" : `user ${this.publisher.user}`
     const name = rule !== undefined ? `ACL rule ${rule.id}` : denial === undefined ? "Authorization" : "ACL default"
     const why =

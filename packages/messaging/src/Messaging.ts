@@ -205,6 +205,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         const heap = yield* HeapWatch
         retained.isHeapFull = () => heap.nearlyFull() !== undefined
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
+        delayed.isHeapFull = retained.isHeapFull
         delayed.groupId = group.groupId
         delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
         const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)

@@ -9,6 +9,9 @@
  *   decision, so that they leave only after this member was confirmed as the leader since.
  * - An entry that cannot be applied stops this member for good, loudly: nothing is skipped.
  */
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { ConfiguredLimits } from "./core/ConfiguredLimits.js"
+import { MetadataLimits } from "./MetadataLimits.js"
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import type { StateMachine } from "@effectmq/raft/StateMachine"
 import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
@@ -98,6 +101,7 @@ export class MetadataMachine implements StateMachine {
   private raft: RaftNodeService | undefined
   private leading: Leading | undefined
   private waiting: Array<Offer> = []
+  private limits: Live<ConfiguredLimits> | undefined
   /** Turns without an entry, of this leadership and earlier ones. */
   private readonly confirming = new Set<Answers>()
   private wakeTurn: (() => void) | undefined
@@ -228,6 +232,7 @@ export class MetadataMachine implements StateMachine {
         })
       )
       const scope = yield* Effect.scope
+      this.limits = yield* MetadataLimits
       const work = Effect.async<void>((resume) => {
         if (this.mayTurn()) resume(Effect.void)
         else this.wakeTurn = () => resume(Effect.void)
@@ -298,7 +303,8 @@ export class MetadataMachine implements StateMachine {
     const { leading, raft } = this
     if (leading === undefined || raft === undefined || !this.mayTurn()) return Effect.void
     const offers = this.waiting.splice(0, this.options.commandsPerEntryMax)
-    const { after, events, lines, exits } = decideOffers(leading.image, offers, entryLimits, this.passedMs(leading.image, offers))
+    const passedMs = this.passedMs(leading.image, offers)
+    const { after, events, lines, exits } = decideOffers(leading.image, offers, entryLimits, passedMs, this.limits?.current)
     this.waiting.unshift(...offers.splice(exits.length))
     const answers = exits.map((exit, at) => [offers[at] as Offer, outcomeOf(exit)] as const)
     if (events.length === 0) return this.confirm(leading, raft, answers, scope)

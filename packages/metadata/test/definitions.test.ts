@@ -69,6 +69,7 @@ it("tells a follower of its kind alone, and of what goes with a tenant", () =>
   run((metadata) =>
     Effect.gen(function* () {
       const controller = yield* Controller
+      const { length, size } = metadata.image().definitions
       yield* controller.submit(command("CreateTenant", { tenant: "acme", quota: {} }))
       yield* change("acme", [put(numbers, "n", 1)])
       const seen: Array<unknown> = []
@@ -77,7 +78,7 @@ it("tells a follower of its kind alone, and of what goes with a tenant", () =>
       yield* change("acme", [put(numbers, "n", 2), put(notes, "b", { text: "x" })])
       yield* controller.submit(command("DeleteTenant", { tenant: "acme" }))
       expect(seen).toEqual([[[undefined, 1]], [[1, 2]], [[2, undefined]]])
-      expect(metadata.image().definitions).toMatchObject({ size: 0, length: 0 })
+      expect(metadata.image().definitions).toMatchObject({ size, length })
     })
   ))
 

@@ -3,9 +3,10 @@ import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand
 import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
 import { decide } from "../src/core/decide.js"
-import { emptyImage, type Image } from "../src/core/Image.js"
+import { emptyImage, type Image, withAcl } from "../src/core/Image.js"
 import { limits } from "../src/core/limits.js"
 import { Table } from "../src/core/Table.js"
+import { TenantAcl } from "../src/core/TenantAcl.js"
 import { command, tenant } from "./commands.js"
 
 /** So many, of which nothing is asked but that they are there. */
@@ -41,6 +42,23 @@ const topic = (partitions: number) => command("CreateTopic", { tenant, name: "t"
 const outcome = (image: Image, wish: MetadataCommand) =>
   Either.match(decide(image, wish), { onLeft: (refusal) => refusal, onRight: () => "taken" })
 
+const withRules = (size: number): Image => ({
+  ...begun,
+  ...withAcl(begun, tenant, Object.create(TenantAcl.empty, { size: { value: size } }))
+})
+
+it("the limit of rules is the configured one, but the earlier one while a node runs an earlier release", () => {
+  const refusal = (size: number, version: string, aclRulesPerTenantMax: number) => {
+    const nodesById = Table.empty<never>()
+      .set("1", { version: "0.7.1" } as never)
+      .set("2", { version } as never)
+    return Either.flip(decide({ ...withRules(size), nodesById }, rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
+  }
+  expect(refusal(5, "0.7.1", 5)).toMatchObject({ right: { max: 5 } })
+  expect(refusal(10_000, "0.7.0", 20_000)).toMatchObject({ right: { max: 10_000 } })
+  expect(refusal(10_000, "0.7.1", 20_000)._tag).toBe("Left")
+})
+
 describe("the image holds so many and no more:", () => {
   const cases: ReadonlyArray<readonly [string, number, (size: number) => Image, MetadataCommand]> = [
     ["nodes", limits.nodesMax, (size) => ({ ...begun, nodesById: filled(size) }), node(1)],
@@ -50,15 +68,7 @@ describe("the image holds so many and no more:", () => {
       (size) => ({ ...begun, tenantsById: filled(size) }),
       command("CreateTenant", { tenant: "new", quota: {} })
     ],
-    [
-      "rules in a tenant",
-      limits.aclRulesPerTenantMax,
-      (size) => ({
-        ...begun,
-        aclRulesByTenant: Table.empty<never>().set(tenant, Array.from({ length: size }, (_, at) => ({ id: `r${at}` })) as never)
-      }),
-      rule("new")
-    ],
+    ["rules in a tenant", limits.aclRulesPerTenantMax, withRules, rule("new")],
     [
       "configuration keys",
       limits.configKeysMax,

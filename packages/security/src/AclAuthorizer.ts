@@ -9,7 +9,8 @@ import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { aclRulesOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import type { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
@@ -17,7 +18,6 @@ import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"
 import { Authorizer, type Permissions, type Subject } from "./Authorizer.js"
 import {
-  AclRules,
   deliveredFilter,
   judgeName,
   judgeOperation,
@@ -28,6 +28,7 @@ import {
   publishedTopic,
   publishesAll,
   rulesOfAnybody,
+  rulesOfSubject,
   type SubjectRule
 } from "./core/AclRules.js"
 import { aclChanges } from "./core/aclChanges.js"
@@ -57,22 +58,12 @@ interface Shared {
   readonly deniedSubscribes: Counter
   readonly options: Live<AclAuthorizerOptions>
   readonly decisionsMax: number
-  /** Made once per list of rules; the list is a new one when a rule changes. */
-  readonly compiledByRules: WeakMap<ReadonlyArray<AclRule>, AclRules>
-}
-
-const compiled = (shared: Shared, rules: ReadonlyArray<AclRule>): AclRules => {
-  const known = shared.compiledByRules.get(rules)
-  if (known !== undefined) return known
-  const made = new AclRules(rules)
-  shared.compiledByRules.set(rules, made)
-  return made
 }
 
 class AclPermissions implements Permissions {
   private image: Image | undefined
   private options: AclAuthorizerOptions | undefined
-  private rulesOfTenant: ReadonlyArray<AclRule> | undefined
+  private acl: TenantAcl | undefined
   private clock: ValidityClock | undefined
   private tenant: Tenant | undefined
   private user: User | undefined
@@ -227,16 +218,14 @@ class AclPermissions implements Permissions {
     this.image = image
     this.options = options
     const { principal } = this.subject
-    const rulesOfTenant = aclRulesOf(image, principal.tenant)
+    const acl = aclOf(image, principal.tenant)
     const tenant = image.tenantsById.get(principal.tenant)
     const user =
       principal.user === undefined || principal.external !== undefined
         ? undefined
         : userOf(image, principal.tenant, principal.user)
-    // A tenant without rules has a new empty list each time.
-    const sameRules = rulesOfTenant === this.rulesOfTenant || (rulesOfTenant.length === 0 && this.rulesOfTenant?.length === 0)
-    if (sameOptions && sameRules && tenant === this.tenant && user === this.user) return
-    this.rulesOfTenant = rulesOfTenant
+    if (sameOptions && acl === this.acl && tenant === this.tenant && user === this.user) return
+    this.acl = acl
     this.tenant = tenant
     this.user = user
     this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"
@@ -245,8 +234,10 @@ class AclPermissions implements Permissions {
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)
     const roles = rolesOf(image, principal, clock)
     const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles }
-    if (isAnybody === true) this.rules = rulesOfAnybody(rulesOfTenant, principal.user, clock)
-    else this.rules = rulesOfTenant.length === 0 ? [] : compiled(this.shared, rulesOfTenant).of(asked, clock)
+    const { user: name } = principal
+    if (acl.size === 0) this.rules = []
+    else if (isAnybody === true) this.rules = rulesOfAnybody(acl.candidatesFor({ user: name, clientId: "" }, true), name, clock)
+    else this.rules = rulesOfSubject(acl.candidatesFor(asked), asked, clock)
     const limitsKeys = !this.superuser && this.rules.some(({ rule }) => rule.keys !== undefined)
     this.keyRules = limitsKeys ? new KeyRules(this.rules, { ...asked, virtualHost }) : undefined
     this.plain.clear()
@@ -283,8 +274,7 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         deniedPublishes: denied("publish"),
         deniedSubscribes: denied("subscribe"),
         options,
-        decisionsMax: options.current.decisionsMax ?? decisionsMaxDefault,
-        compiledByRules: new WeakMap()
+        decisionsMax: options.current.decisionsMax ?? decisionsMaxDefault
       }
       return {
         permissions: (subject) => new AclPermissions(shared, subject),

@@ -79,7 +79,7 @@ export const mqttFeatureKeys = {
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant",
-    doc: "Maximum memory for delayed messages, including their topics and properties. Above this limit, further messages are refused."
+    doc: "Maximum memory for delayed messages, including their topics and properties. Above this limit, further messages are refused. The default is 1 GiB in a cluster that was created by release 0.7.1 or later."
   }),
   "mqtt.flapping.enabled": flag({
     fallback: false,

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { clashes, configuredNow, ServerSettings } from "@effectmq/admin/ServerSettings"
+import { withClusterDefaults } from "./internal/withClusterDefaults.js"
 
 export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.scopedDiscard(
   Effect.gen(function* () {
@@ -20,7 +21,8 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     let told = new Set<string>()
     const follow = () => {
-      const now = overlay(configuredNow(serverSettings), metadata.image().configByKey.inOrder(), clashes)
+      const image = metadata.image()
+      const now = overlay(withClusterDefaults(configuredNow(serverSettings), image), image.configByKey.inOrder(), clashes)
       overlaid.set(now)
       const problems = new Set(now.ignored.map(problemToString))
       for (const problem of problems) {
@@ -30,7 +32,7 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
       told = problems
     }
     const stop = metadata.onChange((delta) => {
-      if (delta.before.configByKey !== delta.after.configByKey) follow()
+      if (delta.before.configByKey !== delta.after.configByKey || delta.before.cluster !== delta.after.cluster) follow()
     })
     const stopFollowing = configured?.onChange(follow)
     yield* Effect.addFinalizer(() =>

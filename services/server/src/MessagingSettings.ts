@@ -9,6 +9,7 @@ const unlessZero = (value: number): number | undefined => (value === 0 ? undefin
 
 export const messagingOptions = (settings: Settings): MessagingOptions => {
   const retentionSeconds = unlessZero(settings["mqtt.log.retentionSeconds"])
+  const countsOverhead = settings["mqtt.countMemoryOverhead"]
   return {
     ...defaultMessagingOptions,
     engine: settings["mqtt.log.engine"],
@@ -19,9 +20,10 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
     retained: {
       messagesMax: settings["mqtt.retained.messagesMax"],
       bytesMax: settings["mqtt.retained.bytesMax"],
-      payloadBytesMax: settings["mqtt.retained.payloadBytesMax"]
+      payloadBytesMax: settings["mqtt.retained.payloadBytesMax"],
+      countsOverhead
     },
-    delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"] },
+    delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"], countsOverhead },
     sharedStrategy: settings["mqtt.sharedSubscription.strategy"],
     rewrite: settings["mqtt.rewrite"],
     delayedEnabled: settings["mqtt.delayed.enabled"],

@@ -3,6 +3,7 @@
  *
  * It starts from the bottom of this page upward and stops the other way round: clients first, the admin HTTP server last.
  */
+import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/NameReuse"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./Groups.js"
@@ -97,6 +98,11 @@ export const connectionLimits = (protocols: ReadonlyArray<Protocols.AnyProtocol>
   connectionsPerAddressMax: settings["limits.connectionsPerAddressMax"] || Number.MAX_SAFE_INTEGER
 })
 
+const metadataLimits = (settings: Settings) => ({
+  aclRulesPerTenantMax: settings["limits.tenant.aclRulesMax"],
+  amqpDefinitionsMax: settings["limits.tenant.amqpDefinitionsMax"]
+})
+
 /** Parts that take the place of the server's own, which they may use: an `Authenticator`, an `Authorizer`, `ShardEngines`... */
 export type Replaced = Layer.Layer<
   never,
@@ -156,7 +162,7 @@ const roles = (
     Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
     Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings))),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
-    Layer.provide(ClockFile.layer(live)),
+    Layer.provide([ClockFile.layer(live), Layer.succeed(MetadataLimits, live.map(metadataLimits))]),
     Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer, diskReserve(live)))
   )
 }

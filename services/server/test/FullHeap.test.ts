@@ -24,6 +24,7 @@ it.scopedLive("raises the alarm, and refuses retained messages for new topics un
     const alarm = { name: "memory-high", message: expect.stringContaining("85 % of its limit") }
     yield* Effect.promise(() => vi.waitFor(() => expect(alarms.active()).toContainEqual(expect.objectContaining(alarm)), 30_000))
     expect(refusals()).toEqual([false, true])
+    expect(space.delayed.schedule(message("later"), Date.now() + 60_000, undefined, 0)).toBeUndefined()
     space.retained.publish(message("copied"), undefined, true)
     expect(space.retained.get("copied")).toBeDefined()
     leave(75)

@@ -69,7 +69,8 @@ export class VirtualHost implements QueueHost {
   /** Does the same, and yields after each queue. */
   *resumeQueues(): Generator<void> {
     this.isRestoring = false
-    for (const { queue } of this.topology.queuesByName.values()) if (queue.kind !== "stream") yield queue.configure(queue.settings)
+    for (const { queue } of this.topology.queuesByName.values())
+      if (queue.kind !== "stream") yield queue.configure(queue.settings)
   }
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */

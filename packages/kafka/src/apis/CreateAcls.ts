@@ -1,8 +1,8 @@
 /**
  * CreateAcls: adds rules to the client's tenant. A denial goes before all rules and a grant behind them, so that, as in Kafka, a denial wins.
  */
-import { positionFor } from "@effectmq/metadata/core/decideAccess"
-import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import { positionIn } from "@effectmq/metadata/core/decideAccess"
+import { aclOf } from "@effectmq/metadata/core/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
@@ -38,10 +38,10 @@ export const createAcls = apiWith(table, Administration, ({ creations }, call, a
     if (!admin.mayAdministerTenant(call.client, "alter")) return notAdministrator
     const rule = ruleOf({ ...creation, patternType: creation.resourcePatternType })
     if (typeof rule === "string") return failed(ErrorCode.invalidRequest, rule)
-    const rules = aclRulesOf(admin.image(), tenant)
-    if (rules.some(({ id }) => id === rule.id)) return succeeded
+    const acl = aclOf(admin.image(), tenant)
+    if (acl.get(rule.id) !== undefined) return succeeded
     const placement = rule.effect === "deny" ? "first" : "last"
-    const position = positionFor(rules, rule.id, placement)
+    const position = positionIn(acl, rule.id, placement)
     const detail = `${rule.effect} ${aclTarget(rule)} for ${creation.principal} at ${creation.host}`
     return admin.submit(
       call,

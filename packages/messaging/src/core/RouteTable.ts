@@ -120,6 +120,8 @@ interface Entry {
 
 /** Topics whose routes are kept; at the bound the older half goes. */
 const cachedRoutesMax = 65_536
+/** A route without receivers is cached only below this size. A fleet's state topics would otherwise fill the cache with 15 MiB of them. */
+const emptyRoutesMax = 4096
 
 export class RouteTable {
   private readonly filters = new FilterTree<Entry>()
@@ -265,6 +267,8 @@ export class RouteTable {
     if (route !== undefined && this.isCurrent(route)) return route
     route = this.olderRoutes.get(topic)
     if (route === undefined || !this.isCurrent(route)) route = this.computeTimed(topic)
+    const isEmpty = route.direct.length + route.groups.length + route.streams.length === 0 && route.peers === undefined
+    if (isEmpty && this.routes.size >= emptyRoutesMax) return route
     if (this.routes.size >= cachedRoutesMax / 2) {
       this.olderRoutes = this.routes
       this.routes = new Map()

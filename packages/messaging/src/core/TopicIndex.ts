@@ -3,13 +3,52 @@
  * `FilterTree`.
  */
 class Node<V> {
-  children: Map<string, Node<V>> | undefined = undefined
+  /** Most nodes have one child at most, and a map would cost four times as much as the node. */
+  private children: Map<string, Node<V>> | Node<V> | undefined = undefined
   value: V | undefined = undefined
+
+  constructor(readonly level: string) {}
+
+  get hasChildren(): boolean {
+    return this.children !== undefined
+  }
+
+  get hasMap(): boolean {
+    return this.children instanceof Map
+  }
+
+  child(level: string): Node<V> | undefined {
+    const { children } = this
+    return children instanceof Map ? children.get(level) : children?.level === level ? children : undefined
+  }
+
+  add(child: Node<V>): void {
+    const { children } = this
+    if (children === undefined) this.children = child
+    else this.children = (children instanceof Map ? children : new Map([[children.level, children]])).set(child.level, child)
+  }
+
+  remove(child: Node<V>): void {
+    const { children } = this
+    if (children instanceof Map && children.size > 1) children.delete(child.level)
+    else this.children = undefined
+  }
+
+  all(): IterableIterator<Node<V>> {
+    const { children } = this
+    return (children instanceof Map ? children : children === undefined ? [] : [children]).values()
+  }
 }
 
+/** Measured on Node 20: a node with its level and its share of its parent's map, and a map with few entries. */
+const nodeBytes = 96
+const mapBytes = 160
+
 export class TopicIndex<V> {
-  private readonly root = new Node<V>()
+  private readonly root = new Node<V>("")
   private count = 0
+  /** An estimate of the memory of the tree, without its values. */
+  memoryBytes = 0
 
   get size(): number {
     return this.count
@@ -18,7 +57,7 @@ export class TopicIndex<V> {
   get(topic: string): V | undefined {
     let node: Node<V> | undefined = this.root
     for (const level of topic.split("/")) {
-      node = node.children?.get(level)
+      node = node.child(level)
       if (node === undefined) return undefined
     }
     return node.value
@@ -28,11 +67,11 @@ export class TopicIndex<V> {
   set(topic: string, value: V): V | undefined {
     let node = this.root
     for (const level of topic.split("/")) {
-      const children = (node.children ??= new Map<string, Node<V>>())
-      let child = children.get(level)
+      let child = node.child(level)
       if (child === undefined) {
-        child = new Node<V>()
-        children.set(level, child)
+        child = new Node<V>(level)
+        this.memoryBytes += nodeBytes + (node.hasChildren && !node.hasMap ? mapBytes : 0)
+        node.add(child)
       }
       node = child
     }
@@ -47,7 +86,7 @@ export class TopicIndex<V> {
     const levels = topic.split("/")
     const path = [this.root]
     for (const level of levels) {
-      const child = (path[path.length - 1] as Node<V>).children?.get(level)
+      const child = (path[path.length - 1] as Node<V>).child(level)
       if (child === undefined) return undefined
       path.push(child)
     }
@@ -58,10 +97,11 @@ export class TopicIndex<V> {
     this.count--
     for (let index = levels.length; index > 0; index--) {
       const node = path[index] as Node<V>
-      if (node.value !== undefined || node.children !== undefined) break
+      if (node.value !== undefined || node.hasChildren) break
       const parent = path[index - 1] as Node<V>
-      parent.children?.delete(levels[index - 1] as string)
-      if (parent.children?.size === 0) parent.children = undefined
+      const { hasMap } = parent
+      parent.remove(node)
+      this.memoryBytes -= nodeBytes + (hasMap && !parent.hasMap ? mapBytes : 0)
     }
     return before
   }
@@ -135,15 +175,15 @@ export class TopicCursor<V> {
         // `a/#` matches `a` too [MQTT5 4.7.1.2].
         if (level === "#") break
         if (level === "+") {
-          if (node.children !== undefined) this.push(node.children.values(), index + 1)
+          if (node.hasChildren) this.push(node.all(), index + 1)
           return undefined
         }
-        const child = node.children?.get(level)
+        const child = node.child(level)
         if (child === undefined) return undefined
         node = child
       }
     }
-    if (node.children !== undefined) this.push(node.children.values(), everything)
+    if (node.hasChildren) this.push(node.all(), everything)
     return node.value
   }
 
@@ -154,5 +194,5 @@ export class TopicCursor<V> {
 }
 
 function* withoutSystem<V>(root: Node<V>): Generator<Node<V>> {
-  for (const [level, child] of root.children ?? []) if (level.charCodeAt(0) !== 0x24) yield child
+  for (const child of root.all()) if (child.level.charCodeAt(0) !== 0x24) yield child
 }

@@ -14,6 +14,7 @@ import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { isAtReserve } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
@@ -36,6 +37,8 @@ export interface DelayedLimits {
   readonly countMax: number
   /** Of all of them, topics and properties included. */
   readonly bytesMax: number
+  /** Whether `bytesMax` also counts the memory that it takes to keep each message. Default false. */
+  readonly countsOverhead?: boolean
 }
 
 /** Who published a message that waits, and when. */
@@ -77,6 +80,9 @@ const retriedShare = 0.1
 /** Cancelled ids that the heap may keep, beyond as many as there are messages. */
 const cancelledMax = 1024
 
+/** Measured on Node 20: the memory of a waiting message beyond its `sizeBytes`. */
+const entryBytes = 560
+
 export class Delayed {
   private readonly entriesById = new Map<string, DelayedEntry>()
   private sizeBytes = 0
@@ -108,6 +114,8 @@ export class Delayed {
   /** Due messages that wait for `catchUp`: each publisher's first refused one, and its later ones, which must not overtake it. */
   private readonly doubtedByPublisher = new Map<string, Array<DelayedEntry>>()
   private isCatchingUp = false
+  /** While this is true, new messages are refused as at a limit. */
+  isHeapFull: () => boolean = () => false
 
   private constructor(
     private readonly shard: Shard,
@@ -133,7 +141,7 @@ export class Delayed {
     return Effect.gen(function* () {
       const delayed = new Delayed(shard, time, limits, check)
       yield* delayed.table.replay()
-      for (const { dueMs, id } of delayed.entriesById.values()) delayed.queue.push(dueMs, id)
+      yield* visitInSteps(delayed.entries(), ({ dueMs, id }) => delayed.queue.push(dueMs, id))
       return delayed
     })
   }
@@ -169,7 +177,7 @@ export class Delayed {
 
   /** What those that wait cost to keep. */
   get bytes(): number {
-    return this.sizeBytes
+    return this.sizeBytes + (this.limits.countsOverhead === true ? this.count * entryBytes : 0)
   }
 
   /** Whether its disks have no room for publishers. `schedule` ignores that. */
@@ -187,6 +195,11 @@ export class Delayed {
 
   ids(): IterableIterator<string> {
     return this.entriesById.keys()
+  }
+
+  /** In no order. */
+  entries(): IterableIterator<DelayedEntry> {
+    return this.entriesById.values()
   }
 
   list(): ReadonlyArray<DelayedEntry> {
@@ -208,7 +221,7 @@ export class Delayed {
     external?: ExternalIdentity
   ): string | undefined {
     const { bytesMax, countMax } = this.limits
-    const isFull = this.entriesById.size >= countMax || this.sizeBytes + message.sizeBytes > bytesMax
+    const isFull = this.entriesById.size >= countMax || this.bytes + message.sizeBytes > bytesMax || this.isHeapFull()
     if (isFull && (succeeds === undefined || !this.has(succeeds))) return undefined
     const id = `${delayedPrefix}${message.origin ?? `${this.life.toString(36)}:${(this.sequence++).toString(36)}`}`
     const payload = Buffer.from(message.payload)

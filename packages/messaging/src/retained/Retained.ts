@@ -19,7 +19,8 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { isNodeFigure } from "../core/TopicFilter.js"
 import { type TopicCursor, TopicIndex } from "../core/TopicIndex.js"
 import { Removals } from "../internal/Removals.js"
-import { Message } from "../Message.js"
+import { KeptMessage } from "../internal/retained/KeptMessage.js"
+import type { Message } from "../Message.js"
 import type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
 import { type RetainedLookup, type RetainedRange, RetainedReplay } from "./RetainedReplay.js"
 import { appendMessage, messageAt, readMessages } from "../MessageRecord.js"
@@ -32,6 +33,8 @@ export interface RetainedLimits {
   /** Of all of them, topics and properties included. */
   readonly bytesMax: number
   readonly payloadBytesMax: number
+  /** Whether `bytesMax` also counts the memory that it takes to keep and index each message. Default false. */
+  readonly countsOverhead?: boolean
 }
 
 /** Of changes read at once. */
@@ -48,17 +51,21 @@ const anyVisitsMax = 32
 
 const measuring = new RecordBatchBuilder()
 
-const codec: StateCodec<RetainedEntry> = {
+const codec: StateCodec<KeptMessage> = {
   append: (builder, _topic, { message }) => appendMessage(builder, message),
-  read: (record, topic) => ({ message: ownCopy(messageAt(record, topic)), offset: record.offset, sequence: 0 })
+  read: (record, topic) => new KeptMessage(messageAt(record, topic), record.offset)
 }
 
 export class Retained {
-  private readonly entries = new TopicIndex<RetainedEntry>()
-  private readonly table: StateTable<RetainedEntry>
+  private readonly entries = new TopicIndex<KeptMessage>()
+  private readonly table: StateTable<KeptMessage>
   private sizeBytes = 0
   /** Of those below `$SYS/`. */
   private volatileBytes = 0
+  /** Of the entries that count against the limits. */
+  private overheadBytes = 0
+  /** The part of the index that the entries below `$SYS/` have added. */
+  private volatileIndexBytes = 0
   /** Entries below `$SYS/`. */
   private volatileCount = 0
   /** Entries that expire. */
@@ -67,8 +74,8 @@ export class Retained {
   /** The topics whose time `replace` has advanced in one millisecond. */
   private advanced: { readonly atMs: number; readonly topics: Set<string> } | undefined
   /** For each message that was too large to store, what its topic had before. */
-  private readonly replacedByOversized = new WeakMap<Message, Message | number>()
-  private swept: TopicCursor<RetainedEntry> | undefined
+  private readonly replacedByOversized = new WeakMap<KeptMessage, KeptMessage | number>()
+  private swept: TopicCursor<KeptMessage> | undefined
   /** Messages refused because a bound was reached. */
   refusedCount = 0
   /** While this is true, a message for a topic that has none is refused as at a limit. */
@@ -87,7 +94,7 @@ export class Retained {
   ) {
     this.table = new StateTable(shard, time, codec, {
       get: (topic) => this.entries.get(topic),
-      set: (_topic, { message, offset }) => this.put(message, offset),
+      set: (_topic, entry) => this.put(entry),
       delete: (topic, atMs) => this.remove(topic, atMs),
       appended: (entry, offset) => {
         entry.offset = offset
@@ -121,12 +128,14 @@ export class Retained {
 
   /** What they cost to keep. */
   get bytes(): number {
-    return this.sizeBytes - this.volatileBytes
+    const contentBytes = this.sizeBytes - this.volatileBytes
+    if (this.limits.countsOverhead !== true) return contentBytes
+    return contentBytes + this.overheadBytes + this.entries.memoryBytes - this.volatileIndexBytes
   }
 
   get(topic: string): RetainedEntry | undefined {
     const entry = this.entries.get(topic)
-    return entry === undefined || entry.message.isExpired(this.time.nowMs()) ? undefined : entry
+    return entry === undefined || entry.isExpired(this.time.nowMs()) ? undefined : entry
   }
 
   /** Whether a bound has no room for the message: who can tell its publisher asks before, and does not publish it then. */
@@ -160,7 +169,7 @@ export class Retained {
     const { publishedAtMs: atMs } = message
     if (isNodeFigure(message.topic)) {
       if (size === 0) this.remove(message.topic)
-      else this.put(ownCopy(message), -1)
+      else this.put(new KeptMessage(message))
       done?.(undefined)
       return true
     }
@@ -174,10 +183,10 @@ export class Retained {
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
-    const replaced = this.entries.get(message.topic)?.message ?? this.removals?.atMs(message.topic) ?? 0
-    const entry = this.put(ownCopy(message), -1)
+    const replaced = this.entries.get(message.topic) ?? this.removals?.atMs(message.topic) ?? 0
+    const entry = this.put(new KeptMessage(message))
     const written = (error: StorageError | undefined) => {
-      if (error?.reason === "too-large") this.takeBack(entry.message, replaced)
+      if (error?.reason === "too-large") this.takeBack(entry, replaced)
       done?.(error)
     }
     this.table.write({ key: message.topic, value: entry, atMs, done: written })
@@ -186,7 +195,7 @@ export class Retained {
 
   /** Removes a topic's message by hand; answers whether there was one. */
   delete(topic: string): boolean {
-    if (!this.remove(topic, this.entries.get(topic)?.message.publishedAtMs)) return false
+    if (!this.remove(topic, this.entries.get(topic)?.publishedAtMs)) return false
     if (!isNodeFigure(topic)) this.table.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
     return true
   }
@@ -228,7 +237,7 @@ export class Retained {
 
   /** Whether the entry is still its topic's, and has not expired. */
   isCurrent(entry: RetainedEntry): boolean {
-    return this.get(entry.message.topic) === entry
+    return entry instanceof KeptMessage && this.get(entry.topic) === entry
   }
 
   whenDurable(done: (error: StorageError | undefined) => void): void {
@@ -237,7 +246,7 @@ export class Retained {
 
   /** Whether what there is of the topic is newer than a message of another node. */
   hasNewer({ topic, publishedAtMs, publisher }: Pick<Message, "topic" | "publishedAtMs" | "publisher">): boolean {
-    const before = this.entries.get(topic)?.message
+    const before = this.entries.get(topic)
     if (isNodeFigure(topic)) return false
     if (before === undefined) return (this.removals?.atMs(topic) ?? -1) >= publishedAtMs
     return before.publishedAtMs === publishedAtMs ? before.publisher > publisher : before.publishedAtMs > publishedAtMs
@@ -245,7 +254,7 @@ export class Retained {
 
   /** A message of this node's clients is newer than what there is, whatever the clocks of the nodes say. */
   asNewest(message: Message): Message {
-    const beforeMs = this.entries.get(message.topic)?.message.publishedAtMs ?? this.removals?.atMs(message.topic)
+    const beforeMs = this.entries.get(message.topic)?.publishedAtMs ?? this.removals?.atMs(message.topic)
     return beforeMs === undefined || beforeMs < message.publishedAtMs ? message : message.with({ publishedAtMs: beforeMs + 1 })
   }
 
@@ -274,11 +283,11 @@ export class Retained {
       undefined,
       (message) => {
         if (this.hasNewer(message) || this.has(message)) return
-        if (isHandover) this.table.write({ key: message.topic, value: this.put(ownCopy(message), -1) })
+        if (isHandover) this.table.write({ key: message.topic, value: this.put(new KeptMessage(message)) })
         else this.publish(message, undefined, true)
       },
       (topic, atMs) => {
-        const before = this.entries.get(topic)?.message
+        const before = this.entries.get(topic)
         if (before !== undefined && before.publishedAtMs > atMs) return
         const isNews = isHandover && (this.removals?.atMs(topic) ?? 0) < atMs
         if (this.remove(topic, atMs) || isNews) this.table.write({ key: topic, value: undefined, atMs, done: undefined })
@@ -296,7 +305,7 @@ export class Retained {
       },
       next: (stepsMax) => {
         const entry = cursor.next(stepsMax)
-        return entry === undefined || entry.sequence > upTo || entry.message.isExpired(this.time.nowMs()) ? undefined : entry
+        return entry === undefined || entry.sequence > upTo || entry.isExpired(this.time.nowMs()) ? undefined : entry
       }
     }
   }
@@ -338,7 +347,7 @@ export class Retained {
     // An entry is found in no fewer visits than one.
     for (let visits = 0; visits < sweepVisitsMax && !this.swept.done; visits++) {
       const entry = this.swept.next(1)
-      if (entry !== undefined && entry.message.isExpired(nowMs) && this.delete(entry.message.topic)) removed++
+      if (entry !== undefined && entry.isExpired(nowMs) && this.delete(entry.topic)) removed++
     }
     return removed
   }
@@ -357,7 +366,7 @@ export class Retained {
       let found: Message | undefined
       for (const batch of batches) {
         readMessages(batch, undefined, (message, at) => {
-          if (at === offset && message.topic === topic) found = ownCopy(message)
+          if (at === offset && message.topic === topic) found = new KeptMessage(message).message
         })
       }
       return found
@@ -381,16 +390,16 @@ export class Retained {
   }
 
   /** `replaced` is the topic's previous message, or the time of its removal. */
-  private takeBack(oversized: Message, replaced: Message | number): void {
+  private takeBack(oversized: KeptMessage, replaced: KeptMessage | number): void {
     const { topic } = oversized
     const restored = typeof replaced === "number" ? replaced : (this.replacedByOversized.get(replaced) ?? replaced)
     this.replacedByOversized.set(oversized, restored)
-    if (this.entries.get(topic)?.message !== oversized) return
+    if (this.entries.get(topic) !== oversized) return
     // The previous content is written again, because the refused change may have taken the place of its retry.
     if (typeof restored === "number") {
       this.remove(topic, restored)
       this.table.write({ key: topic, value: undefined, atMs: restored })
-    } else this.table.write({ key: topic, value: this.put(restored, -1) })
+    } else this.table.write({ key: topic, value: this.put(new KeptMessage(restored.message)) })
   }
 
   private has({ payload, publishedAtMs, publisher, topic }: Message): boolean {
@@ -402,14 +411,16 @@ export class Retained {
     const { bytesMax, messagesMax } = this.limits
     const before = this.entries.get(message.topic)
     if (before === undefined && this.count >= messagesMax) return false
-    const bytes = this.bytes - (before?.message.sizeBytes ?? 0)
+    const bytes = this.bytes - (before?.sizeBytes ?? 0)
     return bytes + message.sizeBytes <= (before === undefined ? bytesMax : bytesMax * replacedShare)
   }
 
-  private put(message: Message, offset: number): RetainedEntry {
-    const entry = { message, offset, sequence: ++this.lastSequence }
-    const before = this.entries.set(message.topic, entry)
-    this.removals?.forget(message.topic)
+  private put(entry: KeptMessage): KeptMessage {
+    entry.sequence = ++this.lastSequence
+    const indexBytes = this.entries.memoryBytes
+    const before = this.entries.set(entry.topic, entry)
+    if (isNodeFigure(entry.topic)) this.volatileIndexBytes += this.entries.memoryBytes - indexBytes
+    this.removals?.forget(entry.topic)
     if (before !== undefined) this.countIn(before, -1)
     this.countIn(entry, 1)
     return entry
@@ -418,36 +429,20 @@ export class Retained {
   /** `atMs`: copies that are no newer stay out from now on. */
   private remove(topic: string, atMs?: number): boolean {
     if (atMs !== undefined && atMs > 0 && !isNodeFigure(topic)) this.removals?.add(topic, atMs)
+    const indexBytes = this.entries.memoryBytes
     const before = this.entries.delete(topic)
+    if (isNodeFigure(topic)) this.volatileIndexBytes += this.entries.memoryBytes - indexBytes
     if (before === undefined) return false
     this.countIn(before, -1)
     return true
   }
 
-  private countIn({ message }: RetainedEntry, by: 1 | -1): void {
-    const bytes = by * message.sizeBytes
-    this.sizeBytes += bytes
-    if (message.expiresAtMs !== 0) this.expiringCount += by
-    if (!isNodeFigure(message.topic)) return
-    this.volatileCount += by
-    this.volatileBytes += bytes
+  private countIn({ expiresAtMs, overheadBytes, sizeBytes, topic }: KeptMessage, by: 1 | -1): void {
+    this.sizeBytes += by * sizeBytes
+    if (expiresAtMs !== 0) this.expiringCount += by
+    if (isNodeFigure(topic)) {
+      this.volatileCount += by
+      this.volatileBytes += by * sizeBytes
+    } else this.overheadBytes += by * overheadBytes
   }
-}
-
-/** A copy that does not keep alive the chunk the message came in. */
-const ownCopy = (message: Message): Message => {
-  const payload = Buffer.from(message.payload)
-  return new Message(
-    message.topic,
-    payload,
-    0,
-    payload.length,
-    message.qos,
-    true,
-    message.properties,
-    message.publishedAtMs,
-    message.expiresAtMs,
-    message.publisher,
-    undefined
-  )
 }

@@ -11,8 +11,9 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { User } from "@effectmq/schemas/metadata/User"
-import type { Image } from "./Image.js"
+import { aclsOf, type Image } from "./Image.js"
 import type { Table } from "./Table.js"
+import type { TenantAcl } from "./TenantAcl.js"
 
 /** Keys are those of the image's table. A key is in one of the three, or in none where nothing changed. */
 export interface TableDelta<V> {
@@ -32,6 +33,8 @@ export interface Delta {
   readonly topics: TableDelta<Topic>
   readonly users: TableDelta<User>
   /** By tenant. */
+  readonly acls: TableDelta<TenantAcl>
+  /** The same as arrays. Reading it costs as much as there are rules. */
   readonly aclRules: TableDelta<ReadonlyArray<AclRule>>
   readonly bans: TableDelta<Ban>
   readonly amqp: TableDelta<AmqpDefinition>
@@ -83,6 +86,24 @@ const definitionsDelta = ({ definitions: before }: Image, { definitions: after }
   return { ...delta, changed: new Map([...delta.changed].filter(([, change]) => isChanged(change))) }
 }
 
+const aclDeltas = (before: Image, after: Image, touched: TouchedKeys): Pick<Delta, "acls" | "aclRules"> => {
+  const acls = tableDelta(aclsOf(before), aclsOf(after), touched)
+  if (acls === unchanged) return { acls, aclRules: unchanged }
+  const ofArrays = () => tableDelta(before.aclRulesByTenant, after.aclRulesByTenant, touched)
+  const aclRules = {
+    get added() {
+      return ofArrays().added
+    },
+    get changed() {
+      return ofArrays().changed
+    },
+    get removed() {
+      return ofArrays().removed
+    }
+  }
+  return { acls, aclRules }
+}
+
 export interface TouchedByTable {
   readonly nodes: Iterable<string>
   readonly tenants: Iterable<string>
@@ -103,7 +124,7 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
   tenants: tableDelta(before.tenantsById, after.tenantsById, touched?.tenants, (old, now) => old.createdAtMs !== now.createdAtMs),
   topics: tableDelta(before.topicsByName, after.topicsByName, touched?.topics, (old, now) => old.topicId !== now.topicId),
   users: tableDelta(before.usersByName, after.usersByName, touched?.users),
-  aclRules: tableDelta(before.aclRulesByTenant, after.aclRulesByTenant, touched?.aclRules),
+  ...aclDeltas(before, after, touched?.aclRules),
   bans: tableDelta(before.bansByKey, after.bansByKey, touched?.bans),
   amqp: tableDelta(before.amqpByKey, after.amqpByKey, touched?.amqp),
   definitions: definitionsDelta(before, after, touched?.definitions),

@@ -17,6 +17,7 @@ import { DefinitionTable } from "./DefinitionTable.js"
 import type { RecentCommands } from "./RecentCommands.js"
 import { emptyRecentCommands } from "./RecentCommands.js"
 import { Table } from "./Table.js"
+import { TenantAcl } from "./TenantAcl.js"
 
 export interface Cluster {
   readonly clusterId: string
@@ -37,7 +38,7 @@ export interface Image {
   readonly topicsByName: Table<Topic>
   /** By `nameKey(tenant, name)`. */
   readonly usersByName: Table<User>
-  /** By tenant, in the order in which they are tried: by position, then by id. */
+  /** By tenant, in the order in which they are tried: by position, then by id. Reading it costs as much as there are rules: see `aclOf`. */
   readonly aclRulesByTenant: Table<ReadonlyArray<AclRule>>
   /** By `banKey`. Bans whose time has passed may still be here: compare `untilMs`. */
   readonly bansByKey: Table<Ban>
@@ -98,7 +99,33 @@ export const topicWithId = (image: Image, tenant: string, name: string, topicId:
 export const userOf = (image: Image, tenant: string, name: string): User | undefined =>
   image.usersByName.get(nameKey(tenant, name))
 
-export const aclRulesOf = (image: Image, tenant: string): ReadonlyArray<AclRule> => image.aclRulesByTenant.get(tenant) ?? []
+/** The indexed rules from which each table of arrays was derived. */
+const aclsByArrays = new WeakMap<Image["aclRulesByTenant"], Table<TenantAcl>>()
+
+/** By tenant, for those that have rules. If the table of arrays was built by other code than `withAcl`, it is indexed now. */
+export const aclsOf = ({ aclRulesByTenant }: Image): Table<TenantAcl> => {
+  let acls = aclsByArrays.get(aclRulesByTenant)
+  if (acls === undefined) {
+    acls = aclRulesByTenant.lazyMap((rules) => rules.reduce((acl, rule) => acl.put(rule), TenantAcl.empty))
+    aclsByArrays.set(aclRulesByTenant, acls)
+  }
+  return acls
+}
+
+export const aclOf = (image: Image, tenant: string): TenantAcl => aclsOf(image).get(tenant) ?? TenantAcl.empty
+
+/** All rules, in order. */
+export const aclRulesOf = (image: Image, tenant: string): ReadonlyArray<AclRule> => aclOf(image, tenant).rules.toArray()
+
+const arrayOf = ({ rules }: TenantAcl): ReadonlyArray<AclRule> => rules.toArray()
+
+/** The member of the image in which the tenant has these rules. */
+export const withAcl = (image: Image, tenant: string, acl: TenantAcl): Pick<Image, "aclRulesByTenant"> => {
+  const acls = acl.size === 0 ? aclsOf(image).delete(tenant) : aclsOf(image).set(tenant, acl)
+  const aclRulesByTenant = acls.lazyMap(arrayOf)
+  aclsByArrays.set(aclRulesByTenant, acls)
+  return { aclRulesByTenant }
+}
 
 /** Whether all nodes of the cluster run that release or a later one: before, nothing is written in its new forms. */
 export const isEveryNodeAtLeast = ({ nodesById }: Image, release: string): boolean =>

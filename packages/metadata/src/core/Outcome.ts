@@ -5,6 +5,7 @@ import type { MetadataRefusal } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf, MetadataCommandTag, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Either from "effect/Either"
+import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import type { Image } from "./Image.js"
 
 export interface Outcome<Reply> {
@@ -16,7 +17,8 @@ export interface Outcome<Reply> {
 export type DecideOne<Tag extends MetadataCommandTag> = (
   image: Image,
   command: CommandOf<Tag>,
-  passedMs: number | undefined
+  passedMs: number | undefined,
+  configured?: ConfiguredLimits
 ) => Either.Either<Outcome<ReplyOf<Tag>>, MetadataRefusal>
 
 export const refuse = (refusal: MetadataRefusal): Either.Either<never, MetadataRefusal> => Either.left(refusal)

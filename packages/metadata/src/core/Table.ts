@@ -23,6 +23,13 @@ export class Table<V> implements Iterable<readonly [string, V]> {
     return new Table(HashMap.empty<string, V>(), Table.empty())
   }
 
+  /** A table of the converted values. It converts them when it is first read. */
+  lazyMap<W>(convert: (value: V) => W): Table<W> {
+    let entries: HashMap.HashMap<string, W> | undefined
+    const get = () => (entries ??= HashMap.map(this.entriesByKey, convert))
+    return Object.defineProperty(new Table(HashMap.empty<string, W>()), "entriesByKey", { get })
+  }
+
   /** Of a table that `perTenant` began. */
   sizeOf(tenant: string): number {
     return this.sizesByTenant?.get(tenant) ?? 0

@@ -2,36 +2,19 @@
  * How one event makes the next image. Total over every event that a decider made, in the order it made them; anything else
  * is a bug and throws. Reads no clock.
  */
-import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { aclRulesOf, banKey, configsKey, type Image, nameKey } from "./Image.js"
+import { aclOf, banKey, configsKey, type Image, nameKey, withAcl } from "./Image.js"
 import { defined } from "./Outcome.js"
 import { withPartition } from "./PartitionMoves.js"
 import { rememberCommand } from "./RecentCommands.js"
-import type { Table } from "./Table.js"
 
 const body = <E extends { readonly _tag: string }>(event: E): Omit<E, "_tag"> => {
   const { _tag, ...fields } = event
   return fields
-}
-
-const precedes = (left: AclRule, right: AclRule): boolean =>
-  left.position < right.position || (left.position === right.position && left.id < right.id)
-
-const withRule = (rules: ReadonlyArray<AclRule>, rule: AclRule): ReadonlyArray<AclRule> => {
-  const others = rules.filter((other) => other.id !== rule.id)
-  const at = others.findIndex((other) => precedes(rule, other))
-  others.splice(at === -1 ? others.length : at, 0, rule)
-  return others
-}
-
-const withoutRule = (image: Image, tenant: string, id: string): Table<ReadonlyArray<AclRule>> => {
-  const rules = aclRulesOf(image, tenant).filter((rule) => rule.id !== id)
-  return rules.length === 0 ? image.aclRulesByTenant.delete(tenant) : image.aclRulesByTenant.set(tenant, rules)
 }
 
 const tenantOf = (image: Image, tenant: string): Tenant => {
@@ -108,11 +91,9 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "UserDeleted":
       return { usersByName: image.usersByName.delete(nameKey(event.tenant, event.name)) }
     case "AclPut":
-      return {
-        aclRulesByTenant: image.aclRulesByTenant.set(event.tenant, withRule(aclRulesOf(image, event.tenant), body(event)))
-      }
+      return withAcl(image, event.tenant, aclOf(image, event.tenant).put(body(event)))
     case "AclDeleted":
-      return { aclRulesByTenant: withoutRule(image, event.tenant, event.id) }
+      return withAcl(image, event.tenant, aclOf(image, event.tenant).delete(event.id))
     case "AclDefaultSet":
       return { tenantsById: image.tenantsById.set(event.tenant, { ...tenantOf(image, event.tenant), aclDefault: event.effect }) }
     case "BanPut":

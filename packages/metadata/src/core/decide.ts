@@ -21,6 +21,7 @@ import { changeDefinitions } from "./decideDefinitions.js"
 import { fenceNode, registerNode, unfenceNode, unregisterNode } from "./decideNode.js"
 import { configureTenant, createTenant, deleteTenant } from "./decideTenant.js"
 import { configureTopic, createTopic, deleteTopic, placeTopic } from "./decideTopic.js"
+import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import type { Image } from "./Image.js"
 import { advanceMove, movePartition } from "./PartitionMoves.js"
 import type { DecideOne } from "./Outcome.js"
@@ -76,7 +77,8 @@ export const decide = (
   image: Image,
   command: MetadataCommand,
   /** A time that the cluster agrees has passed; undefined where there is none. A command's own time is that of one node's clock. */
-  passedMs?: number | undefined
+  passedMs?: number | undefined,
+  configured?: ConfiguredLimits
 ): Either.Either<Decision<MetadataEvent, MetadataReply>, MetadataRefusal> => {
   const wrong = checkCommand(command)
   if (wrong !== undefined) return Either.left(wrong)
@@ -91,7 +93,7 @@ export const decide = (
   if (conflict !== undefined) return Either.left(conflict)
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
-  return Either.flatMap(decideOne(image, command, passedMs), (outcome) => {
+  return Either.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
     const tooOld = upgradeNeeded(image, outcome.events)
     if (tooOld !== undefined) return Either.left(tooOld)
     const reply = { ...outcome.reply, version: image.version + outcome.events.length + 1 } as MetadataReply

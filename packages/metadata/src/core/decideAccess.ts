@@ -15,8 +15,10 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { ScramVerifier } from "@effectmq/schemas/metadata/User"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityProblem } from "@effectmq/schemas/WeeklyHours"
-import { aclRulesOf, banKey, type Image, userOf } from "./Image.js"
+import { aclOf, banKey, type Image, userOf } from "./Image.js"
+import { limitInForce } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
+import type { TenantAcl } from "./TenantAcl.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
 import { shareReached, type TableGrowth } from "./TenantShare.js"
 import {
@@ -154,16 +156,21 @@ export const positionFor = (rules: ReadonlyArray<AclRule>, id: string | undefine
   rules.find((rule) => rule.id === id)?.position ??
   (placement === "first" ? (rules[0]?.position ?? 0) - positionStep : (rules.at(-1)?.position ?? 0) + positionStep)
 
-export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _, ...given }) => {
+/** As `positionFor`, without reading all rules. */
+export const positionIn = (acl: TenantAcl, id: string | undefined, placement: "first" | "last"): number => {
+  const ends = [acl.rules.first, acl.rules.last].filter((rule) => rule !== undefined)
+  return (id === undefined ? undefined : acl.get(id))?.position ?? positionFor(ends, undefined, placement)
+}
+
+export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _, ...given }, _passedMs, configured) => {
   const { tenant, id } = given
-  const rules = aclRulesOf(image, tenant)
-  const command = placement === undefined ? given : { ...given, position: positionFor(rules, id, placement) }
+  const acl = aclOf(image, tenant)
+  const command = placement === undefined ? given : { ...given, position: positionIn(acl, id, placement) }
   const wrong = ruleError(image, command)
   if (wrong !== undefined) return refuse(wrong)
-  const created = !rules.some((rule) => rule.id === id)
-  if (created && rules.length >= limits.aclRulesPerTenantMax) {
-    return refuse(new LimitReached({ what: "rules in a tenant", max: limits.aclRulesPerTenantMax }))
-  }
+  const created = acl.get(id) === undefined
+  const max = limitInForce(image, "aclRulesPerTenantMax", configured)
+  if (created && acl.size >= max) return refuse(new LimitReached({ what: "rules in a tenant", max }))
   const { validity, who } = command
   return put(created, {
     _tag: "AclPut",
@@ -174,9 +181,7 @@ export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _
 }
 
 export const deleteAcl: DecideOne<"DeleteAcl"> = (image, { tenant, id }) =>
-  aclRulesOf(image, tenant).some((rule) => rule.id === id)
-    ? done({ _tag: "AclDeleted", tenant, id })
-    : refuse(new UnknownAcl({ tenant, id }))
+  aclOf(image, tenant).get(id) !== undefined ? done({ _tag: "AclDeleted", tenant, id }) : refuse(new UnknownAcl({ tenant, id }))
 
 export const setAclDefault: DecideOne<"SetAclDefault"> = (image, { tenant, effect }) => {
   const known = image.tenantsById.get(tenant)

@@ -6,27 +6,32 @@ import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Either from "effect/Either"
 import { apply } from "./apply.js"
 import { deleteAcl, deleteUser, putAcl, putUser } from "./decideAccess.js"
+import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import type { Image } from "./Image.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
 
-const decideStep = (image: Image, step: AccountStep & { readonly commandId: string; readonly atMs: number }) => {
+const decideStep = (
+  image: Image,
+  step: AccountStep & { readonly commandId: string; readonly atMs: number },
+  configured: ConfiguredLimits | undefined
+) => {
   switch (step._tag) {
     case "PutUser":
       return putUser(image, step, undefined)
     case "DeleteUser":
       return deleteUser(image, step, undefined)
     case "PutAcl":
-      return putAcl(image, step, undefined)
+      return putAcl(image, step, undefined, configured)
     case "DeleteAcl":
       return deleteAcl(image, step, undefined)
   }
 }
 
-export const changeAccounts: DecideOne<"ChangeAccounts"> = (before, { atMs, commandId, steps }) => {
+export const changeAccounts: DecideOne<"ChangeAccounts"> = (before, { atMs, commandId, steps }, _passedMs, configured) => {
   const events: Array<MetadataEvent> = []
   let image = before
   for (const step of steps) {
-    const outcome: ReturnType<DecideOne<"ChangeAccounts">> = decideStep(image, { ...step, commandId, atMs })
+    const outcome: ReturnType<DecideOne<"ChangeAccounts">> = decideStep(image, { ...step, commandId, atMs }, configured)
     if (Either.isLeft(outcome)) return refuse(outcome.left)
     for (const event of outcome.right.events) {
       image = apply(image, event, image.version + 1)

@@ -5,6 +5,7 @@ import { UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { amqpIdsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { limitInForce } from "./ConfiguredLimits.js"
 import { isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
@@ -29,7 +30,7 @@ const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefine
   return defined({ ...definition, id: definition.placement === undefined ? newId : undefined })
 }
 
-export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, expected = [], put, tenant }) => {
+export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, expected = [], put, tenant }, _passedMs, configured) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (expected.some(({ id, key }) => amqpIdOf(image.amqpByKey.get(nameKey(tenant, key))) !== id)) return done()
   const hasIds = isEveryNodeAtLeast(image, amqpIdsSince)
@@ -56,8 +57,7 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, expected =
   }
   // A tenant that is over its share, because others have grown, may still change and delete what it has.
   if (own <= 0) return done(...events)
-  const full = shareReached("exchanges, queues, bindings and policies", limits.amqpDefinitionsMax, image.amqpByKey, tenant, {
-    own
-  })
+  const max = limitInForce(image, "amqpDefinitionsMax", configured)
+  const full = shareReached("exchanges, queues, bindings and policies", max, image.amqpByKey, tenant, { own })
   return full === undefined ? done(...events) : refuse(full)
 }

@@ -2,6 +2,8 @@
  * Commands on the cluster itself and its dynamic configuration.
  */
 import { ClusterExists, LimitReached, UnknownConfig } from "@effectmq/schemas/errors/MetadataError"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { clusterOrigin, clusterOriginName } from "@effectmq/schemas/metadata/ClusterOrigin"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, put, refuse } from "./Outcome.js"
@@ -13,7 +15,17 @@ export const createCluster: DecideOne<"CreateCluster"> = (image, command) => {
     : invalid("clusterId", command.clusterId, "1 to 64 letters, digits, underscores or hyphens")
   if (wrong !== undefined) return refuse(wrong)
   if (image.cluster !== undefined) return refuse(new ClusterExists({ clusterId: image.cluster.clusterId }))
-  return done({ _tag: "ClusterCreated", clusterId: command.clusterId, createdAtMs: command.atMs })
+  const { atMs, clusterId, release } = command
+  const created = { _tag: "ClusterCreated", clusterId, createdAtMs: atMs } as const
+  if (release === undefined) return done(created)
+  return done(created, {
+    _tag: "DefinitionPut",
+    tenant: defaultTenant,
+    kind: clusterOrigin.kind,
+    name: clusterOriginName,
+    revision: image.version + 2,
+    value: JSON.stringify({ release })
+  })
 }
 
 const checkKey = (key: string) =>

@@ -14,6 +14,7 @@ import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import { decide } from "./decide.js"
+import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import type { Image } from "./Image.js"
 import { metadataDecider } from "./metadataDecider.js"
 import { reachesBackTo, recentCommandOf } from "./RecentCommands.js"
@@ -39,12 +40,15 @@ const forgotten = new MetadataUnavailable({
   message: "the change is too old to retry safely: check whether it was applied"
 })
 
-const deciderAt = (passedMs: number | undefined): Decider<Image, Offered, MetadataEvent, MetadataReply, Refusal> => ({
+const deciderAt = (
+  passedMs: number | undefined,
+  configured: ConfiguredLimits | undefined
+): Decider<Image, Offered, MetadataEvent, MetadataReply, Refusal> => ({
   ...metadataDecider,
   decide: (image, { command, basisVersion }) => {
     const recent = image.recentCommands
     const known = recentCommandOf(recent, command.commandId) !== undefined
-    return known || reachesBackTo(recent, basisVersion) ? decide(image, command, passedMs) : Either.left(forgotten)
+    return known || reachesBackTo(recent, basisVersion) ? decide(image, command, passedMs, configured) : Either.left(forgotten)
   }
 })
 
@@ -65,9 +69,10 @@ export const decideOffers = (
   offers: ReadonlyArray<Offered>,
   limits: EntryLimits = entryLimits,
   /** As in `decide`. */
-  passedMs?: number | undefined
+  passedMs?: number | undefined,
+  configured?: ConfiguredLimits
 ): OffersDecided => {
-  const decider = deciderAt(passedMs)
+  const decider = deciderAt(passedMs, configured)
   let after = before
   let length = 0
   const events: Array<MetadataEvent> = []

@@ -16,11 +16,12 @@ export const limits = {
   formerEnginesMax: 16,
   /** Of one tenant, at most: see `TenantShare`. */
   usersMax: 100_000,
-  aclRulesPerTenantMax: 10_000,
+  /** A default: see `ConfiguredLimits`. */
+  aclRulesPerTenantMax: 100_000,
   /** Of one tenant, at most: see `TenantShare`. */
   bansMax: 100_000,
-  /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. */
-  amqpDefinitionsMax: 200_000,
+  /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. A default, too. */
+  amqpDefinitionsMax: 1_200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
   /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. */

@@ -8,14 +8,14 @@ import { InvalidField } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand, Precondition } from "@effectmq/schemas/metadata/MetadataCommand"
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
 import type { User } from "@effectmq/schemas/metadata/User"
-import { aclRulesOf, type Image, userOf } from "./Image.js"
+import { aclOf, aclRulesOf, type Image, userOf } from "./Image.js"
 
 type Part = Precondition["part"]
 
 const readByPart: { readonly [P in Part]: (image: Image, tenant: string, name: string) => unknown } = {
   user: userOf,
   accounts: (image, _, name) => [...image.tenantsById.keys()].sort().flatMap((tenant) => userOf(image, tenant, name) ?? []),
-  "user-rules": (image, tenant, name) => aclRulesOf(image, tenant).filter(({ who }) => who.user === name),
+  "user-rules": (image, tenant, name) => aclOf(image, tenant).ofUser(name),
   role: (image, tenant, name) => image.definitions.setOf(roles.kind, tenant).byName.get(name),
   "role-rules": (image, tenant, name) => aclRulesOf(image, tenant).filter(({ who }) => who.role === name),
   tenant: (image, tenant) => image.tenantsById.get(tenant),

@@ -28,14 +28,14 @@ export class UnreadChanges {
 }
 
 const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
-  const of = (table: keyof TouchedByTable) =>
+  const of = (table: keyof TouchedByTable | "acls") =>
     deltas.flatMap(({ [table]: { added, changed, removed } }) => [...added.keys(), ...changed.keys(), ...removed.keys()])
   return {
     nodes: of("nodes"),
     tenants: of("tenants"),
     topics: of("topics"),
     users: of("users"),
-    aclRules: of("aclRules"),
+    aclRules: of("acls"),
     bans: of("bans"),
     amqp: of("amqp"),
     definitions: of("definitions"),

@@ -42,8 +42,6 @@ export interface AclSubject {
 }
 
 interface CompiledRule {
-  readonly index: number
-  readonly rule: AclRule
   /** undefined: any address. `nowhere`: the text is no address. */
   readonly block: AddressBlock | "nowhere" | undefined
   /** undefined where placeholders have to be replaced first. */
@@ -85,57 +83,71 @@ export const substitute = (filter: string, subject: AclSubject): string | undefi
 
 const noRules: ReadonlyArray<SubjectRule> = []
 
+/** A rule is compiled when it first concerns a client, and all its clients share the result. */
+const compiledByRule = new WeakMap<AclRule, CompiledRule>()
+
+const compiled = (rule: AclRule): CompiledRule => {
+  const known = compiledByRule.get(rule)
+  if (known !== undefined) return known
+  const { address } = rule.who
+  const made: CompiledRule = {
+    block: address === undefined ? undefined : (parseAddressBlock(address) ?? "nowhere"),
+    levels: rule.filter.search(placeholder) < 0 ? levelsOf(rule.filter) : undefined
+  }
+  compiledByRule.set(rule, made)
+  return made
+}
+
+/** Those of the candidates that concern the subject, in the same order. Without a clock, validities are not looked at. */
+export const rulesOfSubject = (
+  candidates: ReadonlyArray<AclRule>,
+  subject: AclSubject,
+  clock?: ValidityClock
+): ReadonlyArray<SubjectRule> => {
+  if (candidates.length === 0) return noRules
+  const address = subject.address === undefined ? "away" : parseAddress(subject.address)
+  const chosen: Array<SubjectRule> = []
+  for (const rule of candidates) {
+    if (rule.who.user !== undefined && rule.who.user !== subject.user) continue
+    if (rule.who.clientId !== undefined && rule.who.clientId !== subject.clientId) continue
+    if (rule.who.role !== undefined && subject.roles?.includes(rule.who.role) !== true) continue
+    if (clock?.holds(rule.validity, rule.effect === "deny") === false) continue
+    const { block, levels } = compiled(rule)
+    if (block !== undefined && !blockApplies(block, address, rule)) continue
+    if (levels !== undefined) chosen.push({ rule, levels })
+    else {
+      const filter = substitute(rule.filter, subject)
+      if (filter !== undefined) chosen.push({ rule, levels: levelsOf(filter) })
+      else if (rule.effect === "deny") chosen.push({ rule, levels: deniedInstead(rule.filter, subject) })
+    }
+  }
+  return chosen
+}
+
+/** Indexes a list of rules that is not the metadata's, as for a trial. */
 export class AclRules {
-  private readonly forAll: Array<CompiledRule> = []
-  private readonly byUser = new Map<string, Array<CompiledRule>>()
-  private readonly byRole = new Map<string, Array<CompiledRule>>()
-  private readonly byClientId = new Map<string, Array<CompiledRule>>()
+  /** The indexes of the rules. */
+  private readonly forAll: Array<number> = []
+  private readonly byUser = new Map<string, Array<number>>()
+  private readonly byClientId = new Map<string, Array<number>>()
 
   /**
    * @param rules in the order in which they are tried
    */
-  constructor(rules: ReadonlyArray<AclRule>) {
-    rules.forEach((rule, index) => {
-      const { address, clientId, role, user } = rule.who
-      const compiled: CompiledRule = {
-        index,
-        rule,
-        block: address === undefined ? undefined : (parseAddressBlock(address) ?? "nowhere"),
-        levels: rule.filter.search(placeholder) < 0 ? levelsOf(rule.filter) : undefined
-      }
-      // A rule stands in one list, so that ten thousand rules for as many users cost a client nothing.
-      if (user !== undefined) append(this.byUser, user, compiled)
-      else if (clientId !== undefined) append(this.byClientId, clientId, compiled)
-      else if (role !== undefined) append(this.byRole, role, compiled)
-      else this.forAll.push(compiled)
+  constructor(private readonly rules: ReadonlyArray<AclRule>) {
+    rules.forEach(({ who: { clientId, user } }, index) => {
+      if (user !== undefined) append(this.byUser, user, index)
+      else if (clientId !== undefined) append(this.byClientId, clientId, index)
+      else this.forAll.push(index)
     })
   }
 
   /** The rules that concern the subject, in order. Without a clock, validities are not looked at. */
   of(subject: AclSubject, clock?: ValidityClock): ReadonlyArray<SubjectRule> {
     const ofUser = subject.user === undefined ? undefined : this.byUser.get(subject.user)
-    const ofClient = this.byClientId.get(subject.clientId)
-    let candidates: ReadonlyArray<CompiledRule> = this.forAll
-    const ofRoles = subject.roles?.flatMap((role) => this.byRole.get(role) ?? []) ?? []
-    if (ofUser !== undefined || ofClient !== undefined || ofRoles.length > 0) {
-      candidates = [...this.forAll, ...(ofUser ?? []), ...(ofClient ?? []), ...ofRoles].sort((a, b) => a.index - b.index)
-    }
-    if (candidates.length === 0) return noRules
-    const address = subject.address === undefined ? "away" : parseAddress(subject.address)
-    const chosen: Array<SubjectRule> = []
-    for (const { block, levels, rule } of candidates) {
-      if (rule.who.clientId !== undefined && rule.who.clientId !== subject.clientId) continue
-      if (rule.who.role !== undefined && subject.roles?.includes(rule.who.role) !== true) continue
-      if (clock?.holds(rule.validity, rule.effect === "deny") === false) continue
-      if (block !== undefined && !blockApplies(block, address, rule)) continue
-      if (levels !== undefined) chosen.push({ rule, levels })
-      else {
-        const filter = substitute(rule.filter, subject)
-        if (filter !== undefined) chosen.push({ rule, levels: levelsOf(filter) })
-        else if (rule.effect === "deny") chosen.push({ rule, levels: deniedInstead(rule.filter, subject) })
-      }
-    }
-    return chosen
+    const indexes = [...this.forAll, ...(ofUser ?? []), ...(this.byClientId.get(subject.clientId) ?? [])].sort((a, b) => a - b)
+    const candidates = indexes.map((index) => this.rules[index] as AclRule)
+    return rulesOfSubject(candidates, subject, clock)
   }
 }
 
@@ -149,7 +161,7 @@ export const rulesOfAnybody = (
     if (rule.effect === "deny") return { ...rule, who: {} }
     return rule.who.user === user ? { ...rule, who: { ...rule.who, user: undefined } } : rule
   })
-  return new AclRules(widened).of({ user: undefined, clientId: "", address: "" }, clock)
+  return rulesOfSubject(widened, { user: undefined, clientId: "", address: "" }, clock)
 }
 
 /** What cannot be compared is denied by a deny rule and not allowed by an allow rule. */

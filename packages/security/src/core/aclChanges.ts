@@ -3,13 +3,12 @@
  * through for each user that gets a rule of its own.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
+import { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { RightsChange } from "../Rights.js"
 
 /** Rules that differ, above which everybody in the tenant is looked at. */
 export const narrowMax = 100
-
-const none: ReadonlyArray<AclRule> = []
 
 export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): RightsChange => ({
   tenant,
@@ -17,19 +16,18 @@ export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): Righ
   ...(clientId === undefined ? {} : { clientId })
 })
 
-const byRules = (tenant: string, before: ReadonlyArray<AclRule>, after: ReadonlyArray<AclRule>): ReadonlyArray<RightsChange> => {
-  const [old, now] = [new Set(before), new Set(after)]
-  const differing = [...before.filter((rule) => !now.has(rule)), ...after.filter((rule) => !old.has(rule))]
+const byRules = (tenant: string, before: TenantAcl, after: TenantAcl): ReadonlyArray<RightsChange> => {
+  const differing = [...before.notIn(after), ...after.notIn(before)]
   const everybody = differing.some(({ who }) => who.user === undefined && who.clientId === undefined)
   if (everybody || differing.length > narrowMax) return [{ tenant }]
   return differing.map(changeOfRule)
 }
 
-export const aclChanges = ({ aclRules, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {
+export const aclChanges = ({ acls, tenants, topics, users }: Delta): ReadonlyArray<RightsChange> => {
   const changes: Array<RightsChange> = []
-  for (const [tenant, rules] of aclRules.added) changes.push(...byRules(tenant, none, rules))
-  for (const [tenant, rules] of aclRules.removed) changes.push(...byRules(tenant, rules, none))
-  for (const [tenant, { before, after }] of aclRules.changed) changes.push(...byRules(tenant, before, after))
+  for (const [tenant, rules] of acls.added) changes.push(...byRules(tenant, TenantAcl.empty, rules))
+  for (const [tenant, rules] of acls.removed) changes.push(...byRules(tenant, rules, TenantAcl.empty))
+  for (const [tenant, { before, after }] of acls.changed) changes.push(...byRules(tenant, before, after))
   for (const { before, after } of tenants.changed.values()) {
     if (before.aclDefault !== after.aclDefault) changes.push({ tenant: after.tenant })
   }

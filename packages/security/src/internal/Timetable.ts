@@ -5,6 +5,7 @@
  * runs only while something has a validity. It polls, so that a jump of the wall clock is noticed as fast as an end.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
+import { aclsOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
@@ -48,7 +49,7 @@ export class Timetable {
   /** Returns how to stop. */
   start(): () => void {
     const image = this.metadata.image()
-    for (const [tenant, rules] of image.aclRulesByTenant) this.setRules(tenant, rules)
+    for (const [tenant, { timed }] of aclsOf(image)) this.setRules(tenant, timed)
     for (const { name, tenant, value } of Definitions.list(image, roles)) this.setRole(tenant, name, value)
     for (const { name, tenant, value } of Definitions.list(image, roleGrants)) this.setGrants(tenant, name, value)
     const stop = this.metadata.onChange((delta) => this.follow(delta))
@@ -59,18 +60,18 @@ export class Timetable {
   }
 
   private follow(delta: Delta): void {
-    const { added, changed, removed } = delta.aclRules
+    const { added, changed, removed } = delta.acls
     const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), Definitions.changesOf(delta, roleGrants)]
     if (added.size + changed.size + removed.size + ofRoles.length + ofGrants.length === 0) return
     this.check()
-    const lists = [...added.values(), ...Array.from(changed.values(), ({ after }) => after)]
+    const retimed = [...changed].filter(([, { after, before }]) => after.timed !== before.timed)
+    const acls = [...added, ...retimed.map(([tenant, { after }]) => [tenant, after] as const)]
     // What is new may have begun or ended since the clock was set. A new clock makes every client forget its decisions.
-    if (ofRoles.length + ofGrants.length > 0 || lists.some((rules) => rules.some(({ validity }) => validity !== undefined))) {
+    if (ofRoles.length + ofGrants.length > 0 || acls.some(([, { timed }]) => timed.length > 0)) {
       this.clock = new ValidityClock(this.nowMs())
     }
     for (const tenant of removed.keys()) this.setRules(tenant, [])
-    for (const [tenant, rules] of added) this.setRules(tenant, rules)
-    for (const [tenant, { after }] of changed) this.setRules(tenant, after)
+    for (const [tenant, { timed }] of acls) this.setRules(tenant, timed)
     for (const { after, name, tenant } of ofRoles) this.setRole(tenant, name, after?.value)
     for (const { after, name, tenant } of ofGrants) this.setGrants(tenant, name, after?.value ?? [])
     this.tell([

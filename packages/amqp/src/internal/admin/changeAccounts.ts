@@ -2,7 +2,7 @@
  * Stores a user's account together with its ACL rules, so that simultaneous changes on several nodes cannot leave a mixture of both.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { aclRulesOf, type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AccountStep, Precondition } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
@@ -35,7 +35,9 @@ export const ruleSteps = (
   keptIds: ReadonlyArray<string> = []
 ): ReadonlyArray<AccountStep> => {
   const ids = new Set([...rules.map(({ id }) => id), ...keptIds])
-  const stale = aclRulesOf(image, tenant).filter((rule) => isImportedRule(rule, user) && !ids.has(rule.id))
+  const stale = aclOf(image, tenant)
+    .ofUser(user)
+    .filter((rule) => isImportedRule(rule, user) && !ids.has(rule.id))
   return [
     ...rules.map((rule): AccountStep => ({ _tag: "PutAcl", tenant, ...rule })),
     ...stale.map(({ id }): AccountStep => ({ _tag: "DeleteAcl", tenant, id }))

@@ -121,8 +121,9 @@ export class RetainedPages {
       if (entry === undefined || entry.sequence > upTo || (!isLocal && isNodeFigure(topic))) continue
       // The next page begins at a higher key, so topics with the same key stay together.
       if (bytes >= pageBytesMax && orderKeyOf(topic) !== orderKeyOf(lastTopic)) return { messages, version, hasMore: true }
-      messages.push(entry.message)
-      bytes += entry.message.sizeBytes + messageBytes
+      const { message } = entry
+      messages.push(message)
+      bytes += message.sizeBytes + messageBytes
       lastTopic = topic
     }
     return { messages, version, hasMore: false }

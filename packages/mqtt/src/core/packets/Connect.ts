@@ -267,6 +267,13 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
     })
     return
   }
+  if (isOneMore && admission.tenant.space.retained.isHeapFull()) {
+    refuseLogin(machine, {
+      reasonCode: ReasonCode.quotaExceeded,
+      message: "the broker has no memory for a new persistent session"
+    })
+    return
+  }
   if (known?.belongsToAnother(user) === true) {
     const { remoteAddress: address } = machine.connection
     const fields = { clientId, address, user, was: known.user }

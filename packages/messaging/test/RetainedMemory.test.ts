@@ -1,0 +1,37 @@
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { Message } from "../src/Message.js"
+import { Retained } from "../src/retained/Retained.js"
+
+const message = (topic: string, payload: Buffer) =>
+  new Message(topic, payload, 0, payload.length, 1, true, undefined, 1000, 0, "publisher", undefined)
+
+const open = (countsOverhead: boolean) => {
+  const limits = { messagesMax: 1e6, bytesMax: 100_000, payloadBytesMax: 1e6, countsOverhead }
+  return Effect.runSync(Retained.open(new ManualShard(), new ManualTime(), limits))
+}
+
+it("the limit counts the entries and every level of their topics, unless the cluster counts only the content", () => {
+  const capacity = (countsOverhead: boolean, suffix: string) => {
+    const retained = open(countsOverhead)
+    while (retained.publish(message(`d/${1000 + retained.count}${suffix}`, Buffer.alloc(64)), undefined));
+    const { count } = retained
+    for (const entry of retained.match("#")) retained.delete(entry.message.topic)
+    expect(retained.bytes).toBe(0)
+    return count
+  }
+  expect(capacity(false, "/xyz12")).toBe(Math.floor(100_000 / 76))
+  expect(capacity(true, "/xyz12")).toBeLessThan(250)
+  expect(capacity(true, "/".repeat(100))).toBeLessThan(11)
+})
+
+it("keeps every byte value, in small and large payloads", () => {
+  const retained = open(true)
+  for (const length of [256, 257]) {
+    const payload = Buffer.from(Array.from({ length }, (_, at) => at))
+    retained.publish(message("a", payload), undefined)
+    expect(retained.get("a")?.message.payload).toEqual(payload)
+  }
+})

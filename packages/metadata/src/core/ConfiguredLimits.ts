@@ -1,0 +1,17 @@
+/**
+ * The limits of the metadata that an operator can change. Only the leader checks a limit, and the other nodes apply its events, so nodes
+ * with different settings cannot diverge.
+ */
+import { type Image, isEveryNodeAtLeast } from "./Image.js"
+import { limits } from "./limits.js"
+
+export interface ConfiguredLimits {
+  readonly aclRulesPerTenantMax: number
+  readonly amqpDefinitionsMax: number
+}
+
+/** Earlier releases had these fixed limits, and were not built for more. */
+const earlierLimits: ConfiguredLimits = { aclRulesPerTenantMax: 10_000, amqpDefinitionsMax: 200_000 }
+
+export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>
+  isEveryNodeAtLeast(image, "0.7.1") ? configured[name] : Math.min(configured[name], earlierLimits[name])

@@ -1,0 +1,97 @@
+/**
+ * The ACL rules of one tenant, immutable and indexed. Neither a change nor finding the rules of a client reads the rules of other clients.
+ */
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { compareRules, RuleList } from "./RuleList.js"
+import { Table } from "./Table.js"
+
+export interface RuleSubject {
+  readonly user: string | undefined
+  readonly clientId: string
+  readonly roles?: ReadonlyArray<string> | undefined
+}
+
+const subjectKeyOf = ({ clientId, role, user }: AclRule["who"]): string =>
+  user !== undefined
+    ? `user/${user}`
+    : clientId !== undefined
+      ? `client/${clientId}`
+      : role !== undefined
+        ? `role/${role}`
+        : "all"
+
+/** The lists that hold a rule. Exactly one of them is that of a subject. */
+const keysOf = ({ effect, validity, who }: AclRule): ReadonlyArray<string> => [
+  subjectKeyOf(who),
+  ...(effect === "deny" ? ["deny"] : []),
+  ...(validity === undefined ? [] : ["timed"])
+]
+
+const none: ReadonlyArray<AclRule> = []
+
+export class TenantAcl {
+  static readonly empty = new TenantAcl(Table.empty(), RuleList.empty, Table.empty())
+
+  private constructor(
+    private readonly rulesById: Table<AclRule>,
+    /** In the order in which they are tried. */
+    readonly rules: RuleList,
+    private readonly listsByKey: Table<RuleList>
+  ) {}
+
+  get size(): number {
+    return this.rulesById.size
+  }
+
+  /** The rules that have a validity. The array stays the same until one of them changes. */
+  get timed(): ReadonlyArray<AclRule> {
+    return this.listed("timed")
+  }
+
+  get(id: string): AclRule | undefined {
+    return this.rulesById.get(id)
+  }
+
+  /** The rules that name this user, in order. */
+  ofUser(user: string): ReadonlyArray<AclRule> {
+    return this.listed(`user/${user}`)
+  }
+
+  /** In order, the rules that may concern the subject: those for its user, its client id, one of its roles, or everybody. */
+  candidatesFor(subject: RuleSubject, withAllDenials = false): ReadonlyArray<AclRule> {
+    const { clientId, roles = [], user } = subject
+    const keys = ["all", `client/${clientId}`, ...roles.map((role) => `role/${role}`)]
+    if (user !== undefined) keys.push(`user/${user}`)
+    if (withAllDenials) keys.push("deny")
+    const lists = keys.map((key) => this.listed(key)).filter(({ length }) => length > 0)
+    return lists.length < 2 ? (lists[0] ?? none) : [...new Set(lists.flat())].sort(compareRules)
+  }
+
+  /** The rules that the other does not have, or has in another version. */
+  notIn(other: TenantAcl): ReadonlyArray<AclRule> {
+    return this.rules.unsharedWith(other.rules).filter((rule) => other.get(rule.id) !== rule)
+  }
+
+  /** Replaces the rule of the same id. */
+  put(rule: AclRule): TenantAcl {
+    const rest = this.delete(rule.id)
+    let lists = rest.listsByKey
+    for (const key of keysOf(rule)) lists = lists.set(key, (lists.get(key) ?? RuleList.empty).with(rule))
+    return new TenantAcl(rest.rulesById.set(rule.id, rule), rest.rules.with(rule), lists)
+  }
+
+  delete(id: string): TenantAcl {
+    const rule = this.get(id)
+    if (rule === undefined) return this
+    let lists = this.listsByKey
+    for (const key of keysOf(rule)) {
+      const list = (lists.get(key) as RuleList).without(rule)
+      lists = list.first === undefined ? lists.delete(key) : lists.set(key, list)
+    }
+    return new TenantAcl(this.rulesById.delete(id), this.rules.without(rule), lists)
+  }
+
+  private listed(key: string): ReadonlyArray<AclRule> {
+    return this.listsByKey.get(key)?.toArray() ?? none
+  }
+}
