@@ -27,7 +27,7 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import { resourcesOf } from "./internal/admin/resources.js"
-import { createOwnTopic, createTopic } from "./internal/admin/topics.js"
+import { adaptCopy, createOwnTopic, createTopic } from "./internal/admin/topics.js"
 import { guardChains } from "./internal/chains.js"
 import type { LoadedEngine } from "./internal/Engine.js"
 import { NodeRules } from "./internal/NodeRules.js"
@@ -60,7 +60,8 @@ const make = Effect.gen(function* () {
     run,
     tallies,
     createTopic: (tenant: string, name: string, connector: string | undefined) =>
-      Runtime.runPromise(runtime)(connector === undefined ? createTopic(tenant, name) : createOwnTopic(tenant, name, connector))
+      Runtime.runPromise(runtime)(connector === undefined ? createTopic(tenant, name) : createOwnTopic(tenant, name, connector)),
+    adaptCopy: (...given: Parameters<typeof adaptCopy>) => Runtime.runPromise(runtime)(adaptCopy(...given))
   }
   const { accessEvents } = yield* Messaging
   const loaded = yield* Deferred.make<LoadedEngine>()

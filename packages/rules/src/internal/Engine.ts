@@ -76,7 +76,7 @@ const open = (job: Job, options: AnyConnectorOptions, placement: Placement): Ret
     case "kafka":
       return Effect.flatMap(
         attempt(() => import("./connectors/kafkaBridge.js")),
-        ({ kafkaBridge }) => kafkaBridge(job, options)
+        ({ kafkaBridge }) => kafkaBridge(job, options, placement.copyTarget)
       )
     case "parquet":
       return Effect.flatMap(
@@ -116,6 +116,7 @@ const workOfConnector = (
     job,
     topics: topic === undefined ? [] : [topic],
     feed: feedOf(options),
+    into: options.type === "kafka" ? options.intoTopic : undefined,
     open: (placement) => Effect.flatMap(usable(host, options), (resolved) => open(job, resolved, placement))
   }
 }

@@ -20,6 +20,7 @@ import { mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
 import { type Chain, newChain } from "../core/Chain.js"
+import type { SourceLayout } from "../core/copyMarks.js"
 import type { Environment } from "../core/Frame.js"
 import type { Tally } from "../core/Tally.js"
 import { verifiedChain } from "./chains.js"
@@ -36,6 +37,8 @@ export interface JobHost {
   environmentOf(tenant: string): Environment
   /** Unless it exists. With `connector`, as a topic of that connector's own. */
   createTopic(tenant: string, name: string, connector: string | undefined): Promise<void>
+  /** See `adaptCopy` in admin/topics. */
+  adaptCopy(copy: Topic, source: SourceLayout): Promise<string | undefined>
 }
 
 export interface JobSettings {

@@ -1,18 +1,14 @@
 /**
  * The controller of rules and connectors in one shard group: binds rules to the group's spaces, reads its partitions, and runs the
  * feeds whose home it is.
- *
- * A feed's home is the group of its virtual host if it consumes a local queue, else that of its topic's first partition, else the
- * group that runs the cluster's single jobs.
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { systemTime } from "@effectmq/messaging/Time"
-import { haveGroupsChanged, runsSingleJobs } from "@effectmq/metadata/core/Groups"
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { haveGroupsChanged } from "@effectmq/metadata/core/Groups"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -27,26 +23,26 @@ import * as Queue from "effect/Queue"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { type Connector, type Outage, outageOf } from "./Connector.js"
+import { CopyTarget } from "./CopyTarget.js"
 import { FilterTaker } from "./FilterTaker.js"
 import { OutcomeReaders } from "./OutcomeReaders.js"
 import { followPartition } from "./followPartition.js"
 import type { Job } from "./Job.js"
 import { type LogLife, lifeKey } from "./LogLife.js"
 import type { RunningRule } from "./RunningRule.js"
+import { type Placed, type Share, shareOf, signatureOf } from "./shareOf.js"
 
 export interface Placement {
   readonly groupId: number
   readonly isHome: boolean
+  readonly copyTarget?: CopyTarget | undefined
   isLeft(): boolean
 }
 
 /** A rule or a connector as it is defined now. */
-export interface Work {
+export interface Work extends Placed {
   readonly job: Job
   readonly rule?: RunningRule
-  /** The stored topics that it reads. */
-  readonly topics: ReadonlyArray<string>
-  readonly feed: "of-queue" | "remote" | undefined
   open(placement: Placement): Effect.Effect<Connector, Outage, Scope | Metadata>
 }
 
@@ -91,30 +87,6 @@ const bindRules = (works: WorkList) =>
     yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop?.())))
   })
 
-interface Share {
-  readonly partitions: ReadonlyArray<readonly [Topic, number]>
-  readonly isHome: boolean
-}
-
-const signatureOf = ({ isHome, partitions }: Share): string =>
-  `${isHome} ${partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)}`
-
-const shareOf = (image: Image, groupId: number, { feed, job, topics }: Work): Share => {
-  const partitions = topics.flatMap((name) => {
-    const topic = topicOf(image, job.tenant, name)
-    if (topic === undefined) return []
-    return Array.from({ length: topic.partitions }, (_, at) => [topic, at] as const).filter(([, at]) =>
-      has(image, groupId, topic, at)
-    )
-  })
-  const isHome = () => {
-    if (!sharesPartitions(image)) return true
-    if (feed === "of-queue") return hostGroupOf(image, job.tenant) === groupId
-    return topics.length > 0 ? partitions.some(([, at]) => at === 0) : runsSingleJobs(image, groupId)
-  }
-  return { partitions, isHome: feed !== undefined && isHome() }
-}
-
 /** Positions in a shard of the group, which is opened when they are first needed. */
 const lazyPositions = (topic: string, engineName: string) =>
   Effect.gen(function* () {
@@ -155,12 +127,12 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
 
     const savers = new Set<() => void>()
     const lives = new WeakMap<Shard, LogLife>()
-    const isRead = ({ name, tenant }: Topic) =>
-      [...works.byKey.values()].some(({ job, topics }) => job.tenant === tenant && topics.includes(name))
+    const hasPositions = ({ name, tenant }: Topic) =>
+      [...works.byKey.values()].some(({ into, job, topics }) => job.tenant === tenant && (into === name || topics.includes(name)))
     group.carry?.("readers", {
       save: (topic, partition) =>
         Effect.gen(function* () {
-          if (!isRead(topic)) return undefined
+          if (!hasPositions(topic)) return undefined
           const kept = yield* positions.open
           for (const save of savers) save()
           const carried = kept.byReader(topic.topicId, partition)
@@ -170,7 +142,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         }),
       load: (topic, partition, state) =>
         Effect.gen(function* () {
-          if (state === undefined && !isRead(topic)) return
+          if (state === undefined && !hasPositions(topic)) return
           const kept = yield* positions.open
           const carried = yield* Effect.try({
             try: () => new Map(state === undefined ? [] : parseChecked(CarriedReaders, state)),
@@ -184,7 +156,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         })
     })
 
-    const run = (work: Work, { isHome, partitions }: Share) => {
+    const run = (work: Work, { copy, isHome, partitions }: Share) => {
       const { job } = work
       const started = Effect.repeat(Effect.void, { until: () => job.host.publisher.isStarted, schedule: Schedule.spaced(50) })
       return job.retried((working) =>
@@ -192,7 +164,10 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           let isLeft = false
           yield* Effect.addFinalizer(() => Effect.sync(() => (isLeft = true)))
           yield* started
-          const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, isLeft: () => isLeft })
+          // Opening a partition also sets its options, so it needs the topic as it is now.
+          const into = copy && (topicWithId(metadata.image(), job.tenant, copy.topic.name, copy.topic.topicId) ?? copy.topic)
+          const copyTarget = into && (yield* CopyTarget.open(into, copy.partitions, yield* positions.open, job.settings))
+          const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, copyTarget, isLeft: () => isLeft })
           const kept =
             partitions.length === 0
               ? undefined

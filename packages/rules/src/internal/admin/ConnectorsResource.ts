@@ -25,6 +25,7 @@ import { rules } from "@effectmq/schemas/metadata/Rule"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import { copyMarksOf } from "../../core/copyMarks.js"
 import { withoutSecrets } from "../../core/secrets.js"
 import { NodeRules } from "../NodeRules.js"
 import { checkUser, found, named, target, write } from "./jobs.js"
@@ -120,7 +121,9 @@ const putConnector = Effect.gen(function* () {
   const run = yield* runOf(topics, start, options.type === "parquet" ? "earliest" : "latest", before?.value, runBytes)
   if (before === undefined && options.deadLetterTopic === undefined) yield* refuseIfTaken(tenantId, deadLetterTopic)
   if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
-  if (options.type === "kafka" && options.intoTopic !== undefined) yield* createTopic(tenantId, options.intoTopic)
+  if (options.type === "kafka" && options.intoTopic !== undefined) {
+    yield* createTopic(tenantId, options.intoTopic, { settings: copyMarksOf(name) })
+  }
   if (hasOwnTopic(name, options)) {
     if (!hadOwnTopic) yield* refuseIfTaken(tenantId, ownTopicOf(name))
     if (options.filter !== undefined) yield* refuseIfUsed(tenantId, name)

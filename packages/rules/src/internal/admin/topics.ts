@@ -14,11 +14,14 @@ import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { StartAt } from "@effectmq/schemas/admin/Rules"
 import { connectorSetting } from "@effectmq/schemas/metadata/Connector"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { engineProblemOf } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
+import { awaitsCleanup, cleanupPendingSetting, type SourceLayout } from "../../core/copyMarks.js"
 
 export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqttFilter" | "settings"> = {}) =>
   Effect.gen(function* () {
@@ -35,26 +38,64 @@ export const createTopic = (tenant: string, name: string, more: Pick<Topic, "mqt
 
 export const isConnectors = ({ settings = [] }: Topic): boolean => settings.some(({ key }) => key === connectorSetting)
 
+const settingsWithout = ({ settings = [] }: Topic, name: string) => settings.filter(({ key }) => key !== name)
+
 /** A change is computed again if another request has changed the topic first. */
 const attemptsMax = 10
 
-/** Creates a connector's own topic, or makes one of that name its own: with its mark, and with no other filter. */
-export const createOwnTopic = (tenant: string, name: string, connector: string, mqttFilter?: string) =>
+type TopicChange = Pick<
+  Extract<MetadataCommand, { readonly _tag: "ConfigureTopic" }>,
+  "cleanup" | "mqttFilter" | "partitions" | "settings"
+>
+
+/** `changeOf` returns undefined if the topic is as it should be. */
+const changeTopic = (tenant: string, name: string, changeOf: (topic: Topic) => TopicChange | undefined) =>
   Effect.gen(function* () {
-    const mark = { key: connectorSetting, value: connector }
-    yield* createTopic(tenant, name, { mqttFilter, settings: [mark] })
     for (let attempt = 1; ; attempt++) {
       const topic = yield* existingTopic(tenant, name)
-      if (isConnectors(topic) && topic.mqttFilter === mqttFilter) return
-      const settings = [...(topic.settings ?? []).filter(({ key }) => key !== connectorSetting), mark]
-      const changed = { mqttFilter: mqttFilter ?? null, settings, expected: expectationOf(topic) }
-      const command = { _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...changed } as const
+      const change = changeOf(topic)
+      if (change === undefined) return
+      const command = {
+        _tag: "ConfigureTopic",
+        ...(yield* stamp),
+        tenant,
+        name,
+        ...change,
+        expected: expectationOf(topic)
+      } as const
       const outcome = yield* Effect.either((yield* Controller).submit(command))
       if (outcome._tag === "Right") return
       if (!isConflict(outcome.left) || attempt === attemptsMax) return yield* Effect.fail(ofMetadata(outcome.left))
       yield* Effect.mapError(catchUp(yield* Metadata), ofMetadata)
     }
   })
+
+/** Creates a connector's own topic, or makes one of that name its own: with its mark, and with no other filter. */
+export const createOwnTopic = (tenant: string, name: string, connector: string, mqttFilter?: string) => {
+  const mark = { key: connectorSetting, value: connector }
+  const claim = (topic: Topic) =>
+    isConnectors(topic) && topic.mqttFilter === mqttFilter
+      ? undefined
+      : { mqttFilter: mqttFilter ?? null, settings: [...settingsWithout(topic, connectorSetting), mark] }
+  return Effect.zipRight(createTopic(tenant, name, { mqttFilter, settings: [mark] }), changeTopic(tenant, name, claim))
+}
+
+/** Gives a copied topic the partitions and the cleanup policy of its source. Returns the reason if its engine cannot have that policy. */
+export const adaptCopy = (copy: Topic, source: SourceLayout) =>
+  Effect.gen(function* () {
+    const { cleanup } = source
+    const problem = cleanup && engineProblemOf(yield* ShardEngines, copy.engine, { ...copy, cleanup })
+    yield* changeTopic(copy.tenant, copy.name, (topic) => {
+      const setsCleanup = cleanup !== undefined && awaitsCleanup(topic)
+      if (topic.topicId !== copy.topicId || (!setsCleanup && topic.partitions >= source.partitions)) return undefined
+      return {
+        partitions: Math.max(topic.partitions, source.partitions),
+        ...(setsCleanup && { settings: settingsWithout(topic, cleanupPendingSetting) }),
+        ...(setsCleanup && problem === undefined && topic.cleanup === "delete" && { cleanup })
+      }
+    })
+    return problem && `${copy.name} cannot have the cleanup policy of its source: ${problem.message}`
+  }).pipe(Effect.mapError(({ message }) => new Error(`${copy.name} cannot be adapted to its source: ${message}`)))
 
 export const existingTopic = (tenant: string, name: string): Effect.Effect<Topic, AdminError, Metadata> =>
   Effect.flatMap(Metadata, (metadata) => {

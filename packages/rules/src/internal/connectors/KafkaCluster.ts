@@ -3,6 +3,7 @@
  * broker's own code reads and writes: it knows every compression, bounds what it unpacks, and keeps headers exactly.
  */
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
+import type { TopicCleanup } from "@effectmq/schemas/metadata/Topic"
 import {
   type Broker,
   type Connection,
@@ -12,6 +13,7 @@ import {
   type Reader,
   Writer
 } from "@platformatic/kafka"
+import type { Commit } from "../../core/copyPositions.js"
 import { Outage } from "../Connector.js"
 import { kafkaLength, limitPackets } from "./limitPackets.js"
 
@@ -44,6 +46,7 @@ const responseBytesMax = 128 * 1024 * 1024
 const readCommitted = 1
 const earliest = -2n
 const groupKey = 0
+const topicResource = 2
 
 export const errorNameOf = (code: number): string => protocolErrorsCodesById[code] ?? `error ${code}`
 
@@ -134,34 +137,61 @@ const findCoordinatorApi = api(
 const offsetFetchApi = api(
   9,
   3,
-  (group: string, topic: string, partitions: number) => {
-    const writer = Writer.create().appendString(group, false).appendInt32(1).appendString(topic, false).appendInt32(partitions)
-    for (let partition = 0; partition < partitions; partition++) writer.appendInt32(partition)
+  (group: string, topic: string, partitions: ReadonlyArray<number>) => {
+    const writer = Writer.create().appendString(group, false).appendInt32(1).appendString(topic, false)
+    writer.appendInt32(partitions.length)
+    for (const partition of partitions) writer.appendInt32(partition)
     return writer
   },
   (reader) => {
-    const offsets = ofTopics(reader.skip(4), (): Position => {
-      const position = [reader.readInt32(), Number(reader.readInt64())] as const
-      reader.readNullableString(false)
+    const commits = ofTopics(reader.skip(4), (): readonly [number, Commit] => {
+      const partition = reader.readInt32()
+      const commit = { offset: Number(reader.readInt64()), metadata: reader.readNullableString(false) ?? "" }
       check(reader.readInt16())
-      return position
+      return [partition, commit]
     })
     check(reader.readInt16())
-    return new Map(offsets.filter(([, offset]) => offset >= 0))
+    return new Map(commits.filter(([, { offset }]) => offset >= 0))
   }
 )
 
 const offsetCommitApi = api(
   8,
   5,
-  (group: string, topic: string, offsets: ReadonlyArray<Position>) => {
+  (group: string, topic: string, commits: ReadonlyMap<number, Commit>) => {
     // Without a generation or a member: the connector does not join the group.
     const writer = Writer.create().appendString(group, false).appendInt32(-1).appendString("", false)
-    writer.appendInt32(1).appendString(topic, false).appendInt32(offsets.length)
-    for (const [partition, offset] of offsets) writer.appendInt32(partition).appendInt64(BigInt(offset)).appendString("", false)
+    writer.appendInt32(1).appendString(topic, false).appendInt32(commits.size)
+    for (const [partition, { metadata, offset }] of commits) {
+      writer.appendInt32(partition).appendInt64(BigInt(offset)).appendString(metadata, false)
+    }
     return writer
   },
   (reader) => void ofTopics(reader.skip(4), () => check(reader.skip(4).readInt16()))
+)
+
+const cleanupPolicyApi = api(
+  32,
+  2,
+  (topic: string) =>
+    Writer.create()
+      .appendInt32(1)
+      .appendInt8(topicResource)
+      .appendString(topic, false)
+      .appendInt32(1)
+      .appendString("cleanup.policy", false)
+      .appendBoolean(false),
+  (reader): TopicCleanup | { readonly problem: string } => {
+    const errorCode = reader.skip(8).readInt16()
+    if (errorCode !== 0) return { problem: `the Kafka cluster answered ${errorNameOf(errorCode)}` }
+    reader.readNullableString(false)
+    reader.skip(1).readString(false)
+    if (reader.readInt32() === 0) return "delete"
+    reader.readString(false)
+    const policy = reader.readNullableString(false) ?? ""
+    if (!policy.includes("compact")) return "delete"
+    return policy.includes("delete") ? "compact,delete" : "compact"
+  }
 )
 
 const produceApi = api(
@@ -252,6 +282,11 @@ export class KafkaCluster {
     return metadataApi(await this.anyConnection(), this.topic)
   }
 
+  /** A login that may read the topic does not always have the right to its configs. */
+  async cleanupPolicy(): Promise<TopicCleanup | { readonly problem: string }> {
+    return cleanupPolicyApi(await this.anyConnection(), this.topic)
+  }
+
   /** Waits for all in-sync replicas, and returns the error code. */
   async produce(leader: Leader, partition: number, batch: Buffer): Promise<number> {
     return produceApi(await this.connectionTo(leader), this.topic, partition, batch)
@@ -266,12 +301,12 @@ export class KafkaCluster {
   }
 
   /** By partition, for those that have one. */
-  async committedOffsets(group: string, partitions: number): Promise<Map<number, number>> {
+  async committedOffsets(group: string, partitions: ReadonlyArray<number>): Promise<Map<number, Commit>> {
     return offsetFetchApi(await this.coordinatorOf(group), group, this.topic, partitions)
   }
 
-  async commit(group: string, offsets: ReadonlyArray<Position>): Promise<void> {
-    return offsetCommitApi(await this.coordinatorOf(group), group, this.topic, offsets)
+  async commit(group: string, commits: ReadonlyMap<number, Commit>): Promise<void> {
+    return offsetCommitApi(await this.coordinatorOf(group), group, this.topic, commits)
   }
 
   close(): void {

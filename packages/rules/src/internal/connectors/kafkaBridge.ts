@@ -3,9 +3,10 @@
  * keeps its partition if both topics have the same number; otherwise its key chooses one, as in Kafka's Java client.
  */
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
+import type { CopyTarget } from "../CopyTarget.js"
 import type { Job } from "../Job.js"
 import { kafkaSink } from "./kafkaSink.js"
 import { kafkaSource } from "./kafkaSource.js"
 
-export const kafkaBridge = (job: Job, options: OptionsOf<"kafka">) =>
-  options.intoTopic === undefined ? kafkaSink(job, options) : kafkaSource(job, options, options.intoTopic)
+export const kafkaBridge = (job: Job, options: OptionsOf<"kafka">, target: CopyTarget | undefined) =>
+  options.intoTopic === undefined ? kafkaSink(job, options) : kafkaSource(job, options, options.intoTopic, target)

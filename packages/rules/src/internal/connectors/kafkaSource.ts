@@ -1,48 +1,31 @@
 /**
  * Copies a topic from an external Kafka cluster, at least once.
  *
- * Invariant: an offset is committed to the remote group only after the records before it are stored here.
+ * Invariant: a position is stored only after the records before it.
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as RecordBatch from "@effectmq/schemas/record/RecordBatch"
-import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
+import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { groupBy } from "effect/Array"
 import * as Effect from "effect/Effect"
+import type { CopyPosition } from "../../core/copyPositions.js"
+import { awaitsCleanup, isCopyBy } from "../../core/copyMarks.js"
 import { attempt, type Connector, Outage } from "../Connector.js"
+import type { CopyTarget } from "../CopyTarget.js"
 import type { Job } from "../Job.js"
 import { errorNameOf, type Fetched } from "./KafkaCluster.js"
+import { type CopiedRecord, KafkaPositions, remoteRecordOf } from "./KafkaPositions.js"
+import { batchesOf, cursorOf } from "./kafkaBatches.js"
 import { type Connection, kafkaLink, leaderOf, leadersMsMax, partitionFor, refreshed } from "./kafkaLink.js"
 
 /** Records and headers that are stored here in one turn. */
 const partsPerTurnMax = 2000
 const headersMax = 10_000
-const abortMarker = 0
+/** Kafka forgets the offsets of a group without members some time after their last commit. */
+const commitEveryMs = 10 * 60_000
 
-/** The whole batches of a fetch, each with whether a consumer of committed records sees it. */
-function* batchesOf({ aborted, batches }: Fetched): Generator<readonly [batch: Buffer, isVisible: boolean]> {
-  const waiting = aborted.toSorted((left, right) => right.firstOffset - left.firstOffset)
-  const abortedProducers = new Set<number>()
-  for (let at = 0; at + RecordBatch.batchHeaderSizeBytes <= batches.length; ) {
-    const size = RecordBatch.batchSizeBytes(batches, at)
-    if (at + size > batches.length) return
-    const batch = batches.subarray(at, (at += size))
-    if (RecordBatch.validateBatch(batch, 0, size, "stored") !== undefined)
-      throw new Outage("a batch is damaged, or older than Kafka 0.11")
-    while ((waiting.at(-1)?.firstOffset ?? Number.POSITIVE_INFINITY) < RecordBatch.batchEndOffset(batch)) {
-      abortedProducers.add(waiting.pop()?.producerId as number)
-    }
-    const producerId = RecordBatch.batchProducerId(batch)
-    if (RecordBatch.batchIsControl(batch)) {
-      const marker = new RecordCursor(batch)
-      if (marker.next() && marker.key?.readInt16BE(2) === abortMarker) abortedProducers.delete(producerId)
-      yield [batch, false]
-    } else yield [batch, !(RecordBatch.batchIsTransactional(batch) && abortedProducers.has(producerId))]
-  }
-}
-
-export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: string) =>
+export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: string, target: CopyTarget | undefined) =>
   Effect.gen(function* () {
     const { remoteTopic, group = `effectmq-${job.name}-${job.settings.run}` } = options
     const { tally } = job
@@ -68,17 +51,24 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
       else await job.reject({ key, value, headers }, `${remoteTopic}/${partition}/${offset}`, failure.reason)
     }
 
-    /** Stores the records from the offset on, and returns the offset after them. */
-    const take = async (connection: Connection, topic: string, fetched: Fetched, from: number): Promise<number> => {
+    /** Stores the records from the position on, and returns the position after them. */
+    const take = async (
+      connection: Connection,
+      topic: string,
+      fetched: Fetched,
+      position: CopyPosition
+    ): Promise<CopyPosition> => {
+      const from = position.next
       const { errorCode, partition } = fetched
       if (errorNameOf(errorCode) === "OFFSET_OUT_OF_RANGE") {
         const start = await connection.cluster.startOffset(leaderOf(connection, partition), partition)
         tally.skipped += Math.max(0, start - from)
         job.note(`partition ${partition} of ${remoteTopic} has no offset ${from}: it is read from ${start}`)
-        return start
+        return { next: start }
       }
       if (errorCode !== 0) throw new Outage(`the Kafka cluster answered ${errorNameOf(errorCode)}`)
       let [next, parts] = [from, 0]
+      let last: CopiedRecord | undefined
       const open: Array<Promise<unknown>> = []
       const settle = async () => {
         const failure = (await Promise.all(open.splice(0))).find((one) => one !== undefined)
@@ -86,52 +76,71 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
         parts = 0
       }
       for (const [batch, isVisible] of batchesOf(fetched)) {
-        const cursor = isVisible ? new RecordCursor(await decompressBatchAsync(batch)) : undefined
+        const cursor = isVisible ? await cursorOf(batch) : undefined
         while (cursor?.next() === true) {
           if (cursor.offset < next) continue
+          last = { key: cursor.key, offset: cursor.offset, timestampMs: cursor.timestampMs, value: cursor.value }
           open.push(store(topic, partition, connection.leaders.length, cursor).catch((error) => error))
           if ((parts += 1 + cursor.headerCount) >= partsPerTurnMax) await settle()
         }
         next = Math.max(next, RecordBatch.batchEndOffset(batch))
       }
       await settle()
-      return next
+      return { next, last: last === undefined ? position.last : remoteRecordOf(last) }
+    }
+
+    /** A topic that was created for this connector gets the partitions and the cleanup policy of the remote topic. */
+    const adaptTopic = async ({ cluster, leaders }: Connection): Promise<void> => {
+      const topic = topicOf(job.host.metadata.image(), job.tenant, intoTopic)
+      if (topic === undefined || !isCopyBy(topic, job.name)) return
+      const policy = awaitsCleanup(topic) ? await cluster.cleanupPolicy() : undefined
+      if (typeof policy === "object") job.note(`the cleanup policy of ${remoteTopic} cannot be read: ${policy.problem}`)
+      const cleanup = typeof policy === "string" ? policy : undefined
+      if (cleanup === undefined && topic.partitions >= leaders.length) return
+      const problem = await job.host.adaptCopy(topic, { partitions: leaders.length, cleanup })
+      if (problem !== undefined) job.note(problem)
     }
 
     /** Each leader is asked for all its partitions at once. The first in a request gets the most, so they take turns at the front. */
-    const copy = async (
-      connection: Connection,
-      topic: string,
-      working: () => void,
-      lags: Map<number, number>
-    ): Promise<never> => {
-      const { cluster } = connection
-      const offsets = await cluster.committedOffsets(group, (await refreshed(connection)).length)
+    const copy = async (connection: Connection, working: () => void, lags: Map<number, number>): Promise<never> => {
+      const stored = new KafkaPositions(job, connection, group, target)
+      const positions = new Map<number, CopyPosition>()
+      const positionOf = (partition: number) => positions.get(partition) as CopyPosition
       const follow = async (partitions: Array<number>, untilMs: number) => {
         const leader = leaderOf(connection, partitions[0])
-        for (const partition of partitions)
-          if (!offsets.has(partition)) offsets.set(partition, await cluster.startOffset(leader, partition))
         do {
           partitions.push(partitions.shift() as number)
-          const moved: Array<readonly [number, number]> = []
-          for (const fetched of await cluster.fetch(
-            leader,
-            partitions.map((partition) => [partition, offsets.get(partition) ?? 0])
-          )) {
-            const from = offsets.get(fetched.partition) ?? 0
-            const next = await take(connection, topic, fetched, from)
-            offsets.set(fetched.partition, next)
-            lags.set(fetched.partition, Math.max(0, fetched.stableOffset - next))
-            if (next !== from) moved.push([fetched.partition, next])
+          const moved = new Map<number, CopyPosition>()
+          const offsets = partitions.map((partition) => [partition, positionOf(partition).next] as const)
+          for (const fetched of await connection.cluster.fetch(leader, offsets)) {
+            const before = positionOf(fetched.partition)
+            const after = await take(connection, intoTopic, fetched, before)
+            positions.set(fetched.partition, after)
+            lags.set(fetched.partition, Math.max(0, fetched.stableOffset - after.next))
+            if (after.next !== before.next) moved.set(fetched.partition, after)
           }
-          if (moved.length > 0) await cluster.commit(group, moved)
+          await stored.save(moved)
           working()
         } while (performance.now() < untilMs && !connection.isClosed)
       }
-      while (!connection.isClosed) {
-        const byLeader = groupBy((await refreshed(connection)).keys(), (partition) =>
-          String(leaderOf(connection, partition).nodeId)
-        )
+      for (let [remoteCount, committedAtMs] = [0, performance.now()]; !connection.isClosed; ) {
+        const leaders = await refreshed(connection)
+        if (leaders.length !== remoteCount) await adaptTopic(connection)
+        remoteCount = leaders.length
+        // With more local partitions, the shard groups divide the remote ones anew, and this feed is replaced.
+        const isOutdated = target !== undefined && partitionsOf(intoTopic) !== target.topic.partitions
+        const own = isOutdated ? [] : [...leaders.keys()].filter((partition) => target?.has(partition) !== false)
+        const added = own.filter((partition) => !positions.has(partition))
+        if (added.length > 0) for (const [partition, position] of await stored.resume(added)) positions.set(partition, position)
+        if (performance.now() - committedAtMs > commitEveryMs) {
+          await stored.save(positions)
+          committedAtMs = performance.now()
+        }
+        if (own.length === 0) {
+          working()
+          await new Promise((resolve) => setTimeout(resolve, leadersMsMax).unref())
+        }
+        const byLeader = groupBy(own, (partition) => String(leaderOf(connection, partition).nodeId))
         await Promise.all(Object.values(byLeader).map((partitions) => follow(partitions, connection.leadersAtMs + leadersMsMax)))
       }
       throw new Outage("the connection was closed")
@@ -144,7 +153,7 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
       () => Effect.sync(() => tally.lags.delete(lag))
     )
     const copying: Connector = {
-      feed: (working) => attempt(() => link.use((connection) => copy(connection, intoTopic, working, lags), 0))
+      feed: (working) => attempt(() => link.use((connection) => copy(connection, working, lags), 0))
     }
     return copying
   })

@@ -1,0 +1,96 @@
+/**
+ * The partitions of a copied topic that one shard group has, and the positions in the remote partitions that are copied to them.
+ *
+ * Invariant: a position is stored after its records and in their shard group. So a failover, a move, a backup and a recovery keep the two
+ * together. Remote partition `r` belongs to the local partition `r` modulo the number of local partitions.
+ */
+import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
+import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { openPartitionIn } from "@effectmq/storage/TopicShard"
+import * as Effect from "effect/Effect"
+import type { CopyPosition, Destination } from "../core/copyPositions.js"
+import { divergenceOf, forksAfter } from "../core/forks.js"
+import { type Outage, outageOf } from "./Connector.js"
+import type { JobSettings } from "./Job.js"
+
+interface LocalPartition {
+  readonly shard: Shard
+  readonly history: PartitionHistory | undefined
+}
+
+/** `source` identifies the remote topic and group. `end` and `fork` describe the local partition when the position was stored. */
+type Field = "source" | "next" | "last" | "checksum" | "end" | "fork"
+
+export class CopyTarget {
+  private constructor(
+    readonly topic: Topic,
+    private readonly localByIndex: ReadonlyMap<number, LocalPartition>,
+    private readonly isShared: boolean,
+    private readonly positions: StreamPositions,
+    private readonly settings: JobSettings
+  ) {}
+
+  static open(
+    topic: Topic,
+    partitions: ReadonlyArray<number>,
+    positions: StreamPositions,
+    settings: JobSettings
+  ): Effect.Effect<CopyTarget, Outage, ShardEngines> {
+    return Effect.gen(function* () {
+      const engines = yield* ShardEngines
+      const engine = yield* engines.engine(topic.engine)
+      const localByIndex = new Map<number, LocalPartition>()
+      for (const partition of partitions) {
+        const shard = yield* openPartitionIn(engine, topic, partition)
+        localByIndex.set(partition, { shard, history: engines.historyOf?.(topic.topicId, partition) })
+      }
+      return new CopyTarget(topic, localByIndex, engine.isShared === true, positions, settings)
+    }).pipe(Effect.mapError(outageOf))
+  }
+
+  has(remote: number): boolean {
+    return this.localByIndex.has(remote % this.topic.partitions)
+  }
+
+  destinationOf(source: number, remote: number): Destination {
+    const { createdAtMs, partitions, topicId } = this.topic
+    const get = (field: Field) => this.positions.get(topicId, remote % partitions, this.keyOf(remote, field))
+    const forks = this.localOf(remote).history?.forks() ?? []
+    const [next, offset, checksum] = [get("source") === source ? get("next") : undefined, get("last"), get("checksum")]
+    const last = offset === undefined || checksum === undefined ? undefined : { offset, checksum }
+    const { revision = 0 } = this.settings
+    const news = next === undefined ? forks.filter(({ version }) => version >= revision) : forksAfter(forks, get("fork"))
+    return {
+      log: `${createdAtMs}${topicId}/${remote % partitions}`,
+      forkId: forks.at(-1)?.id ?? 0,
+      stored: next === undefined ? undefined : { next, last },
+      hasForked: news.length > 0,
+      hasLostRecords: next !== undefined && divergenceOf(news) < (get("end") ?? 0),
+      isShared: this.isShared
+    }
+  }
+
+  /** The records before the position must have been stored. */
+  save(source: number, remote: number, { last, next }: CopyPosition): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { history, shard } = this.localOf(remote)
+      const end = shard.committedOffset()
+      if (history !== undefined) yield* Effect.mapError(history.expose(end), outageOf)
+      const values = { source, next, last: last?.offset, checksum: last?.checksum, end, fork: history?.forks().at(-1)?.id }
+      for (const field of Object.keys(values) as ReadonlyArray<Field>) {
+        this.positions.set(this.topic.topicId, shard.id.partition, values[field], this.keyOf(remote, field))
+      }
+    })
+  }
+
+  private localOf(remote: number): LocalPartition {
+    return this.localByIndex.get(remote % this.topic.partitions) as LocalPartition
+  }
+
+  private keyOf(remote: number, field: Field): string {
+    return `${this.settings.run}/${remote}/${field}`
+  }
+}

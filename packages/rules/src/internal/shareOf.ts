@@ -1,0 +1,50 @@
+/**
+ * The part of a rule or connector that one shard group runs.
+ *
+ * A feed's home is the group of its virtual host if it consumes a local queue, else that of its topic's first partition, else the
+ * group that runs the cluster's single jobs. The copy of a Kafka topic runs in every group that has one of the local partitions.
+ */
+import { runsSingleJobs } from "@effectmq/metadata/core/Groups"
+import { type Image, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+
+export interface Placed {
+  readonly job: { readonly tenant: string }
+  /** The stored topics that it reads. */
+  readonly topics: ReadonlyArray<string>
+  readonly feed: "of-queue" | "remote" | undefined
+  /** The stored topic into which its feed copies a remote one. */
+  readonly into?: string | undefined
+}
+
+export interface Share {
+  readonly partitions: ReadonlyArray<readonly [Topic, number]>
+  readonly isHome: boolean
+  readonly copy?: { readonly topic: Topic; readonly partitions: ReadonlyArray<number> }
+}
+
+/** Earlier releases copy all partitions in the group of the single jobs. */
+const dividedCopiesSince = "0.7.1"
+
+export const signatureOf = ({ copy, isHome, partitions }: Share): string =>
+  `${isHome} ${partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)} ${copy?.topic.topicId} ${copy?.topic.partitions} ${copy?.partitions}`
+
+export const shareOf = (image: Image, groupId: number, { feed, into, job, topics }: Placed): Share => {
+  const ownPartitionsOf = (topic: Topic) => [...Array(topic.partitions).keys()].filter((at) => has(image, groupId, topic, at))
+  const copied = into === undefined ? undefined : topicOf(image, job.tenant, into)
+  if (copied !== undefined && isEveryNodeAtLeast(image, dividedCopiesSince)) {
+    const own = ownPartitionsOf(copied)
+    return { partitions: [], isHome: own.length > 0, copy: { topic: copied, partitions: own } }
+  }
+  const partitions = topics.flatMap((name) => {
+    const topic = topicOf(image, job.tenant, name)
+    return topic === undefined ? [] : ownPartitionsOf(topic).map((at) => [topic, at] as const)
+  })
+  const isHome = () => {
+    if (!sharesPartitions(image)) return true
+    if (feed === "of-queue") return hostGroupOf(image, job.tenant) === groupId
+    return topics.length > 0 ? partitions.some(([, at]) => at === 0) : runsSingleJobs(image, groupId)
+  }
+  return { partitions, isHome: feed !== undefined && isHome() }
+}
