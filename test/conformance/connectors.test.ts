@@ -13,7 +13,7 @@ import { CompressionTypes } from "kafkajs"
 import rhea from "rhea"
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { readExactHeaders } from "../../packages/rules/src/internal/connectors/exactHeaders.js"
-import { adminOf, amqpAt, mqttAt, reaches, webhookServer } from "../support/Pipelines.js"
+import { adminOf, amqpAt, kafkaAt, mqttAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { until } from "../support/Until.js"
 import { startInProcess } from "./broker.js"
 import { openRhea } from "./amqp10/Rhea.js"
@@ -248,6 +248,39 @@ it("a shovel keeps every header of a message from another broker", async () => {
   readExactHeaders(reader)
   const message = await (await reader.createChannel()).get("exact.seen")
   expect(message === false ? undefined : message.properties.headers).toEqual(headers)
+})
+
+it("a Kafka copy gets the layout of its source, outlives its remote offsets, and notices a new remote topic", async () => {
+  const [kafka, groups] = [await clients.producer(), kafkaAt(broker.kafkaPort).admin()]
+  onTestFinished(() => groups.disconnect())
+  const send = (...values: Array<string>) =>
+    kafka.send({ topic: "original", messages: values.map((value) => ({ key: value, value, partition: 2 })) })
+  const whilePaused = async (change: () => Promise<unknown>, offset: string) => {
+    await admin.call("POST", "connectors/copy/pause")
+    await change()
+    await admin.call("POST", "connectors/copy/resume")
+    await hasCommitted(offset)
+  }
+  const hasCommitted = (offset: string) =>
+    expect
+      .poll(async () => (await groups.fetchOffsets({ groupId: "copy", topics: ["original"] }))[0].partitions)
+      .toContainEqual(expect.objectContaining({ partition: 2, offset }))
+  await admin.put("topics/original", { partitions: 3, cleanup: "compact" })
+  await send("a", "b")
+  const url = `kafka://127.0.0.1:${broker.kafkaPort}`
+  await admin.put("connectors/copy", { type: "kafka", url, remoteTopic: "original", intoTopic: "copied", group: "copy" })
+  await hasCommitted("2")
+  expect(await admin.call("GET", "topics/copied")).toMatchObject({ partitions: 3, cleanup: "compact" })
+  expect((await admin.call("GET", "topics/copied/partitions"))[2].endOffset).toBe(2)
+
+  await whilePaused(() => groups.deleteGroups(["copy"]).then(() => send("c")), "3")
+  await whilePaused(async () => {
+    await admin.call("DELETE", "topics/original")
+    await admin.put("topics/original", { partitions: 3 })
+    await send(..."wxyz")
+  }, "4")
+  expect(await admin.records("copied")).toEqual([..."abcwxyz"])
+  await admin.call("DELETE", "connectors/copy")
 })
 
 it("a bridge and a shovel end a connection on which too large a message is announced", async () => {

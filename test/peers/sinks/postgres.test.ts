@@ -166,7 +166,9 @@ it("writes each record once through kill -9, a crash of the server, and its retu
   await hasEachOnce("once", 8000)
   await midway(8000)
   await hasEachOnce("once", 12_000)
+  // The topic is quiet, so only the end of the connection reveals the loss.
   await server.returnToCopy()
+  await hasEachOnce("once", 12_000)
   await produce("once", numbered(12_000, 10))
   await hasEachOnce("once", 12_010)
 })

@@ -154,6 +154,8 @@ export interface Sink extends DeliveryLimits {
   send(batch: Batch, outcomes: Outcomes): Effect.Effect<Objection, Outage>
   /** For exactly once: the offset up to which the other side has the records, if it knows. Its `send` skips the records before it. */
   position?(partition: Partition): Effect.Effect<number | undefined, Outage>
+  /** With `position`: an effect that waits until the connection of the last request has ended. A failover may have lost records then. */
+  disconnection?(): Effect.Effect<void>
   /** With `position`: it changes when the connector is given another target, which is not owed the earlier records. */
   readonly targetId?: number
   /** For exactly once: the other side keeps where each batch begins and ends, so that a repeated one is the same. */

@@ -79,9 +79,13 @@ export class ReaderPosition {
         this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
       }
       if (settings.isPaused === true) return
-      yield* this.findLost()
-      yield* this.enter(stored !== undefined && isSameLife)
+      yield* this.askSink(stored !== undefined && isSameLife)
     })
+  }
+
+  /** Moves to where the sink needs the next records. `isAtBatch`: no claimed range spans the position. */
+  askSink(isAtBatch: boolean): Effect.Effect<void, Outage> {
+    return Effect.zipRight(this.findLost(), this.enter(isAtBatch))
   }
 
   /** Precedes each read. It follows new forks, and enters the next branch at the end of one. */
@@ -172,7 +176,7 @@ export class ReaderPosition {
     })
   }
 
-  /** Enters the branch of the position. `isAtBatch`: no claimed range spans the position. */
+  /** Enters the branch of the position. */
   private enter(isAtBatch: boolean): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { position, ranges } = this.sink

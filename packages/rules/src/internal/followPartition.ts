@@ -153,6 +153,8 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         if (sink.ranges !== undefined) position.offset = from
         return { ...read, from }
       })
+      /** Ends with the connection over which the last batch was sent. */
+      let disconnection: Effect.Effect<void> | undefined
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
         const pass = (next: LogRecord | undefined) => {
@@ -161,12 +163,22 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         const sent = deliverBatch(job, sink, { ...position.place, from, records }, { admitted, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
         else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
+        if (records.length > 0) disconnection = sink.disconnection?.()
         if (isFull && sink.savesEachBatch === true) saveNow()
         return isFull
       })
+      // In a quiet topic, no further batch would reveal that a failover of the target has lost the last ones.
+      const idle = Effect.gen(function* () {
+        const arrival = () => more(reader, shard, position.offset)
+        if (disconnection === undefined || reader.hasMore(position.offset)) return yield* arrival()
+        if (yield* Effect.raceFirst(Effect.as(arrival(), true), Effect.as(disconnection, false))) return
+        disconnection = undefined
+        yield* position.askSink(true)
+        yield* arrival()
+      })
       working()
       for (let isBehind = false; ; ) {
-        if (ahead === undefined) yield* more(reader, shard, position.offset)
+        if (ahead === undefined) yield* idle
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)
         // A sink that takes turns gives up its turn and its batch while it waits.
         const { turns } = sink

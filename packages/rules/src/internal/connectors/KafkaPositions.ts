@@ -21,19 +21,34 @@ export const remoteRecordOf = ({ key, offset, timestampMs, value }: CopiedRecord
   checksum: crc32c(Buffer.concat([Buffer.from(`${timestampMs} `), key ?? Buffer.alloc(0), value ?? Buffer.alloc(0)]))
 })
 
-/** A record that retention or compaction has removed proves nothing, so its position counts as valid. */
-const isInRemoteLog = async (connection: Connection, partition: number, { last }: CopyPosition): Promise<boolean> => {
-  if (last === undefined) return true
+/** `removed`: retention or compaction has removed the record. `unreached`: the log ends before it. */
+const recordAt = async (
+  connection: Connection,
+  partition: number,
+  offset: number
+): Promise<RemoteRecord | "removed" | "unreached"> => {
   const leader = leaderOf(connection, partition)
-  const [fetched] = await connection.cluster.fetch(leader, [[partition, last.offset]])
+  const [fetched] = await connection.cluster.fetch(leader, [[partition, offset]])
   if (errorNameOf(fetched.errorCode) === "OFFSET_OUT_OF_RANGE") {
-    return last.offset < (await connection.cluster.startOffset(leader, partition))
+    return offset < (await connection.cluster.startOffset(leader, partition)) ? "removed" : "unreached"
   }
   if (fetched.errorCode !== 0) throw new Outage(`the Kafka cluster answered ${errorNameOf(fetched.errorCode)}`)
   const [first] = batchesOf(fetched)
   const cursor = first && (await cursorOf(first[0]))
-  while (cursor?.next() === true) if (cursor.offset === last.offset) return remoteRecordOf(cursor).checksum === last.checksum
-  return true
+  while (cursor?.next() === true) if (cursor.offset === offset) return remoteRecordOf(cursor)
+  return "removed"
+}
+
+/** undefined if the position is of another history of the remote log. A position that names no record yet gets the one before it. */
+const confirmed = async (
+  connection: Connection,
+  partition: number,
+  position: CopyPosition
+): Promise<CopyPosition | undefined> => {
+  const { last, next } = position
+  const found = next === 0 ? "removed" : await recordAt(connection, partition, last?.offset ?? next - 1)
+  if (found === "removed") return position
+  return found === "unreached" || (last !== undefined && last.checksum !== found.checksum) ? undefined : { next, last: found }
 }
 
 export class KafkaPositions {
@@ -78,13 +93,18 @@ export class KafkaPositions {
     const committed = commit === undefined ? [] : [{ next: commit.offset }]
     const candidates: ReadonlyArray<CopyPosition> = destination === undefined ? committed : positionsToTry(destination, commit)
     let found: CopyPosition | undefined
-    for (const one of candidates) if (found === undefined && (await isInRemoteLog(connection, partition, one))) found = one
+    let hasRemoteForked = false
+    for (const one of candidates) {
+      found ??= await confirmed(connection, partition, one)
+      hasRemoteForked ||= found === undefined
+    }
     const position = found ?? { next: await connection.cluster.startOffset(leaderOf(connection, partition), partition) }
-    const continues = `partition ${partition} of ${connection.remoteTopic} is copied from offset ${position.next}`
-    const wasCopied = commit !== undefined || destination?.stored !== undefined
-    if (found !== candidates[0]) job.note(`the remote topic has a new history: ${continues}`)
-    else if (wasCopied && (found === undefined || (destination?.hasForked === true && destination.stored !== undefined))) {
-      job.note(`${target?.topic.name} has a new history: ${continues}`)
+    const hasLocalForked = destination?.stored === undefined ? commit !== undefined && found === undefined : destination.hasForked
+    if (hasRemoteForked || hasLocalForked) {
+      const forked = hasRemoteForked ? "the remote topic" : target?.topic.name
+      job.note(
+        `${forked} has a new history: partition ${partition} of ${connection.remoteTopic} is copied from offset ${position.next}`
+      )
     }
     return position
   }

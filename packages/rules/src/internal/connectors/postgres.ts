@@ -6,7 +6,7 @@ import type pg from "pg"
 import { attempt, type Connector } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { Link } from "./Link.js"
-import { targetIdOf, PostgresPositions, preparePositions } from "./PostgresPositions.js"
+import { PostgresPositions, preparePositions, targetIdOf } from "./PostgresPositions.js"
 import { clientOf } from "./postgresClient.js"
 import { type Connection, postgresRows, singleRowsMax, tableOf, withTimeouts } from "./postgresRows.js"
 
@@ -22,10 +22,13 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
   Effect.gen(function* () {
     const positions = new PostgresPositions(job)
     const write = postgresRows(job, options, positions)
+    let ended = Effect.unsafeMakeLatch(true)
     const link = yield* Link.make<Connection>((broken) => {
       const client = clientOf(options.url, job.name)
       client.on("error", broken).on("end", () => broken("PostgreSQL closed the connection"))
+      const isEnded = (ended = Effect.unsafeMakeLatch(false))
       const close = () => {
+        isEnded.unsafeOpen()
         // The client waits for the statements in flight, which a server that hangs never answers.
         setTimeout(() => client.connection.stream.destroy(), 1000).unref()
         client.end().catch(() => undefined)
@@ -46,6 +49,7 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         bytesMax: batchBytesMax,
         readsAhead: true,
         targetId: targetIdOf(options),
+        disconnection: () => ended.await,
         classifiedTogether: singleRowsMax,
         inTurn,
         position: (partition) =>
