@@ -3,9 +3,12 @@
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { stat } from "node:fs/promises"
+import http from "node:http"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import * as Presets from "@effectmq/server/Presets"
 import type { Application, ApplicationParts } from "@effectmq/testing/Application"
 import { ApplicationCheckFailed, checkApplication } from "@effectmq/testing/ApplicationCheck"
@@ -146,10 +149,38 @@ it("the trace has the topics, partitions, offsets and error codes of Kafka", asy
   ])
 })
 
+it("a finished run is released from memory", async () => {
+  const parts: Array<WeakRef<object>> = []
+  const { violations } = await simulate(({ mqttUrl }) => {
+    const job = async () => {
+      await mqtt.connectAsync(mqttUrl)
+      const signal = AbortSignal.timeout(600_000)
+      http.createServer((_, response) => response.end()).listen(3000)
+      await fetch("http://localhost:3000", { signal })
+      setInterval(() => signal.aborted, 1000)
+    }
+    const own = { workload: { job }, goals: { always: () => true } }
+    parts.push(new WeakRef(own))
+    return own
+  })
+  expect(violations).toEqual([])
+  setFlagsFromString("--expose-gc")
+  const isReleased = async () => {
+    runInNewContext("gc")()
+    return parts[0].deref() === undefined
+  }
+  await expect.poll(isReleased, { timeout: 10_000 }).toBe(true)
+})
+
 describe("a run does not pass", () => {
   const connect = () => mqtt.connectAsync("mqtt://localhost")
   const publish = async () => (await connect()).publishAsync("t", "x", { qos: 1 })
   const goals = { always: () => true }
+  let shared: ReturnType<typeof connect> | undefined
+  const publishOnShared = async () => {
+    await (await (shared ??= connect())).publishAsync("t", "x", { qos: 1 })
+    throw new Error("a crash")
+  }
   const connectAndFail = () => connect().then(() => expect(1).toBe(2))
 
   it.each<readonly [string, ApplicationParts, string]>([
@@ -177,6 +208,11 @@ describe("a run does not pass", () => {
       "while the workload keeps crashing",
       { workload: { broken: () => connect().then(() => JSON.parse("{")) }, goals, goalTimeoutMs: 1000 },
       'the workload "broken" has not finished\n  Note: broken has exited'
+    ],
+    [
+      "with a client that outlives its process",
+      { workload: { job: publishOnShared }, goals, goalTimeoutMs: 1000 },
+      "Note: job used a connection that an earlier start had opened"
     ],
     ["if its jobs send nothing", { workload: { connect }, goals, goalTimeoutMs: 1000 }, "no job has sent or received a message"],
     [
@@ -219,6 +255,7 @@ it("a failure shrinks to one fault, can be replayed, and has a timeline", async 
   }
   const first = await failure()
   expect(onProgress).toHaveBeenLastCalledWith({ passed: 0, runs: 20, shrinking: 1 })
+  expect(first.message).not.toContain("Warning")
   expect(first.scenario.processFaults).toMatchObject([{ kind: "kill" }])
   expect(first.message).toContain(
     "EFFECTMQ_REPLAY=1:n:p1:single npx vitest run test/sim/Application.test.ts -t 'a failure shrinks to one fault, can be replayed, and has a timeline$'"
@@ -235,4 +272,13 @@ it("a failure shrinks to one fault, can be replayed, and has a timeline", async 
   expect(page).not.toMatch(/<b>\d|<script|src=|https?:/)
   await expect(checkApplication(Presets.simulated(), counting("ack first"), { replay: "7" })).rejects.toThrow("is not a replay")
   await expect(checkApplication(Presets.simulated(), counting("ack first"), { runs: 0 })).rejects.toThrow("runs must be")
+})
+
+it("a failure warns if it does not repeat", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "effectmq-timeline-"))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  let starts = 0
+  const application = () => ({ workload: { job: () => expect(++starts).toBe(0) }, goals: { always: () => true } })
+  const options = { directory, shrinkRuns: 1, scenario: () => oneNode([]) }
+  await expect(checkApplication(Presets.simulated(), application, options)).rejects.toThrow("took another course")
 })

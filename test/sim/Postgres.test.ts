@@ -109,6 +109,44 @@ it("a kill rolls back, the answer to a commit can be lost, and conditions see on
   expect(database.query("select count(*) from entries")).toEqual([{ count: 2 * results.length }])
 })
 
+it("settings stay in their session, however they are made, and timeouts never fire", async () => {
+  const job = (connect: Connect) => async () => {
+    const [one, other] = [await connect(), await connect()]
+    const names = ["app.tenant", "search_path", "work_mem", "role"]
+    const settings = async (client: pg.Client) =>
+      (await client.query("select current_setting(unnest($1::text[]), true) as value", [names])).rows.map(({ value }) => value)
+    const defaults = await settings(other)
+    await one.query("create role clerk; create table t (n int); insert into t values (1)")
+    await one.query("select set_config($1, $2, false)", ["app.tenant", "o'hara"])
+    await one.query("-- as in a dump\nset search_path = ''; set idle_in_transaction_session_timeout = 10; set role clerk")
+    for (const sql of ["begin", "set work_mem = '9MB'", "rollback"]) await one.query(sql).then(() => sleep(100))
+    expect(await settings(other)).toEqual(["", ...defaults.slice(1)])
+    expect(await settings(one)).toEqual(["o'hara", '""', defaults[2], "clerk"])
+  }
+  expect((await simulate((connect) => ({ workload: { job: job(connect) } }))).violations).toEqual([])
+})
+
+it("a function's write is a moment, and an invariant waits for the migration of its column", async () => {
+  const job = (connect: Connect) => async () => {
+    const client = await connect()
+    await client.query("create table if not exists t (n int)")
+    await client.query("alter table t add if not exists result text")
+    await client.query("create or replace function add() returns void language sql as $$ insert into t values (1, 'ok') $$")
+    await sleep(1000)
+    await client.query("select 1")
+    await client.query("select add()")
+  }
+  const { database, violations } = await simulate(
+    (connect, { query }) => ({
+      workload: { job: job(connect) },
+      invariants: { ok: () => query("select n, result from t").every((row) => row["result"] === "ok") }
+    }),
+    { kind: "kill", at: "written", afterMs: 500, durationMs: 100 }
+  )
+  expect(violations).toEqual([])
+  expect(database.query("select n from t")).toEqual([{ n: 1 }, { n: 1 }])
+})
+
 it("a run fails with an explanation if it waits for a second transaction", async () => {
   const job = (connect: Connect) => async () => {
     await (await connect()).query("begin")

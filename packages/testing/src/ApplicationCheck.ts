@@ -77,7 +77,11 @@ export class ApplicationCheckFailed extends Error {
   }
 }
 
-const report = (replay: Replay, scenario: ApplicationScenario, outcome: ClusterOutcome, directory: string) => {
+const unrepeatable =
+  "Warning: a second run of this scenario took another course, so the command may not repeat the failure. The application keeps state " +
+  "between runs, for example in the variables of a module, or has random numbers that do not come from the seed."
+
+const report = (replay: Replay, scenario: ApplicationScenario, outcome: ClusterOutcome, directory: string, repeats: boolean) => {
   const command = replayCommand(replay)
   const path = resolve(directory, `seed-${replay.seed}-${outcome.traceHash}.html`)
   mkdirSync(directory, { recursive: true })
@@ -90,7 +94,8 @@ const report = (replay: Replay, scenario: ApplicationScenario, outcome: ClusterO
     ...faults.slice(-faultLinesMax).map((line) => line.replace(" * ", " s  ")),
     "",
     `Reproduce: ${command}`,
-    `Timeline:  ${path}`
+    `Timeline:  ${path}`,
+    ...(repeats ? [] : ["", unrepeatable])
   ]
   return new ApplicationCheckFailed(lines.join("\n"), formatReplay(replay), path, { scenario, outcome })
 }
@@ -130,8 +135,10 @@ export const checkApplication = async (
     const replay = only ?? replayOf(seed + summary.runs, scenarioOf(seed + summary.runs))
     const outcome = await simulate(replay)
     if (outcome.violations.length > 0) {
-      const smallest = await shrink({ replay, outcome }, simulateSmaller, only === undefined ? shrinkRuns : 0)
-      throw report(smallest.replay, scenarioFor(smallest.replay), smallest.outcome, directory)
+      const runsMax = only === undefined ? shrinkRuns : 0
+      const smallest = await shrink({ replay, outcome }, simulateSmaller, runsMax)
+      const repeats = runsMax === 0 || (await simulateSmaller(smallest.replay)).traceHash === smallest.outcome.traceHash
+      throw report(smallest.replay, scenarioFor(smallest.replay), smallest.outcome, directory, repeats)
     }
     onProgress({ passed: ++summary.runs, runs: total, shrinking: undefined })
     summary.simulatedMs += outcome.simulatedMs

@@ -2,6 +2,8 @@
  * A simulated process behaves as a Node process does.
  */
 import { execFile } from "node:child_process"
+import crypto from "node:crypto"
+import os from "node:os"
 import process from "node:process"
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
@@ -40,6 +42,22 @@ it("handlers, variables and the exit code end with their process, and never reac
   ])
   expect(seen()).toEqual(before)
   expect(Object.hasOwn(process, "kill") && !Object.hasOwn(process, "prependOnceListener")).toBe(true)
+})
+
+it("each start has its own id, and the same identity and random numbers in every run", async () => {
+  const { pid } = process
+  // The package uuid keeps the function in the same way.
+  const { randomUUID } = crypto
+  const run = () =>
+    simulateJob(() => {
+      console.log(os.hostname(), process.pid, randomUUID())
+      process.send?.("ready")
+      process.abort()
+    }, 2)
+  const { lines } = await run()
+  const [first, second] = [lines[0], lines[2]].map((line) => line.split(" ").slice(2))
+  expect([first[0], first[1] === second[1], process.pid]).toEqual(["job", false, pid])
+  expect((await run()).lines).toEqual(lines)
 })
 
 it("a fake of fetch is called", async () => {

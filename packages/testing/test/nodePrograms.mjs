@@ -2,11 +2,12 @@
  * Small programs that print what they observe. `node nodePrograms.mjs NAME` runs one in Node, and LikeNode.test.ts runs it in the simulator.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
+import crypto from "node:crypto"
 import { once } from "node:events"
 import fs from "node:fs"
 import http from "node:http"
 import net from "node:net"
-import process from "node:process"
+import process, { env } from "node:process"
 import { text } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
@@ -113,7 +114,14 @@ export const programs = {
   "the environment": async () => {
     process.env.SIMULATED_NUMBER = 7
     await sleep(1)
+    log(env.SIMULATED_NUMBER, { ...env }.SIMULATED_NUMBER)
     log([process.env.SIMULATED_NUMBER, "PATH" in process.env, delete process.env.SIMULATED_NUMBER, process.env.SIMULATED_NUMBER])
+  },
+
+  "the arguments of random functions": async () => {
+    const words = crypto.randomFillSync(new Uint32Array(4), 1, 2)
+    log(Array.from(words, Boolean), crypto.randomFillSync(new ArrayBuffer(2)).byteLength)
+    log(await new Promise((resolve) => crypto.randomInt(5, 6, (...results) => resolve(results))), crypto.randomInt(1))
   },
 
   "TCP with a half-closed connection": async () => {

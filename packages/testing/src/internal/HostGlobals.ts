@@ -5,7 +5,6 @@
  * Besides the globals these are the random functions of `node:crypto`, `process.hrtime` and `process.uptime`, the default `Random` of Effect and its count of
  * fibers, whose numbers travel between nodes with interruptions. Hashes and ciphers are as they are.
  */
-import crypto from "node:crypto"
 import { syncBuiltinESMExports } from "node:module"
 import process from "node:process"
 import { promisify } from "node:util"
@@ -15,6 +14,7 @@ import * as DefaultServices from "effect/DefaultServices"
 import { globalValue } from "effect/GlobalValue"
 import * as MutableRef from "effect/MutableRef"
 import * as Random from "effect/Random"
+import { forwardRandomFunctions } from "./randomFunctions.js"
 import { VirtualTimer } from "./TimerHeap.js"
 
 /** Those of the real event loop. */
@@ -35,12 +35,7 @@ export const real = {
   uptime: process.uptime
 }
 
-const realCrypto = {
-  randomBytes: crypto.randomBytes,
-  randomUUID: crypto.randomUUID,
-  randomInt: crypto.randomInt,
-  randomFillSync: crypto.randomFillSync
-}
+const randomFunctions = forwardRandomFunctions()
 
 /** The process whose task is running. */
 export interface Running {
@@ -120,8 +115,11 @@ const hrtimeOf = (running: () => Running) => {
 }
 
 const cryptoOf = (running: () => Running) => {
-  const fill = <A extends NodeJS.ArrayBufferView>(view: A): A => {
-    const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+  /** `offset` and `size` count the elements of a typed array. */
+  const fill = <A extends ArrayBuffer | NodeJS.ArrayBufferView>(view: A, offset = 0, size?: number): A => {
+    const unit = "BYTES_PER_ELEMENT" in view ? view.BYTES_PER_ELEMENT : 1
+    const all = ArrayBuffer.isView(view) ? new Uint8Array(view.buffer, view.byteOffset, view.byteLength) : new Uint8Array(view)
+    const bytes = all.subarray(offset * unit, size === undefined ? undefined : (offset + size) * unit)
     const { random } = running()
     for (let index = 0; index < bytes.length; index++) bytes[index] = random() * 256
     return view
@@ -138,9 +136,12 @@ const cryptoOf = (running: () => Running) => {
     bytes[8] = ((bytes[8] as number) & 0x3f) | 0x80
     return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5")
   }
-  const randomInt = (first: number, second?: number) => {
-    const [min, max] = second === undefined ? [0, first] : [first, second]
-    return min + Math.floor(running().random() * (max - min))
+  const randomInt = (...values: Values) => {
+    const bounds = values.filter((value) => typeof value === "number")
+    const [min, max] = bounds.length === 1 ? [0, ...bounds] : bounds
+    const drawn = min + Math.floor(running().random() * (max - min))
+    const callback = values.at(-1)
+    return typeof callback === "function" ? void running().immediate(() => callback(undefined, drawn)) : drawn
   }
   return { randomBytes, randomUUID, randomInt, randomFillSync: fill }
 }
@@ -175,7 +176,7 @@ export const replace = (running: () => Running): (() => void) => {
   const realClock = processClock.current
   processClock.current = () => running().agreedClock
   Object.assign(globalThis, virtualTimers, { Date: VirtualDate })
-  Object.assign(crypto, cryptoOf(running))
+  const crypto = (randomFunctions.simulated = cryptoOf(running))
   Object.assign(globalThis.crypto, { randomUUID: crypto.randomUUID, getRandomValues: crypto.randomFillSync })
   real.Date.now = () => Math.floor(running().wallMs())
   performance.now = () => running().uptimeMs()
@@ -195,7 +196,7 @@ export const replace = (running: () => Running): (() => void) => {
     installed = undefined
     processClock.current = realClock
     Object.assign(globalThis, globals)
-    Object.assign(crypto, realCrypto)
+    randomFunctions.simulated = undefined
     for (const name of ["randomUUID", "getRandomValues"] as const) Reflect.deleteProperty(globalThis.crypto, name)
     Date.now = now
     performance.now = performanceNow

@@ -16,6 +16,7 @@ import type { SimulatedNetwork } from "../../SimulatedNetwork.js"
 import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { VirtualWorld } from "../../VirtualWorld.js"
 import type { Described, Direction } from "./Described.js"
+import { isError, isFailedAssertion, messageOf } from "./errors.js"
 import { ProcessState } from "./ProcessState.js"
 import type { ServerOwner, SimulatedServer } from "./SimulatedServer.js"
 import type { SimulatedSocket } from "./SimulatedSocket.js"
@@ -37,14 +38,12 @@ const graceMs = 10_000
 /** A Node process survives these signals without a handler. */
 const ignoredSignals: ReadonlyArray<NodeJS.Signals> = ["SIGCHLD", "SIGCONT", "SIGPIPE", "SIGURG", "SIGUSR1", "SIGWINCH"]
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? `${error.name}: ${error.message}` : String(error))
-
 const causesMax = 16
 
 /** Finds a failed assertion also inside the errors in which `Effect.runPromise`, `Effect.tryPromise` and libraries wrap it. */
 const assertionIn = (error: unknown, depth = 0): Error | undefined => {
-  if (!(error instanceof Error) || depth > causesMax) return undefined
-  if (error.name === "AssertionError") return error
+  if (!isError(error) || depth > causesMax) return undefined
+  if (isFailedAssertion(error)) return error
   return assertionIn(Runtime.isFiberFailure(error) ? Cause.squash(error[Runtime.FiberFailureCauseId]) : error.cause, depth + 1)
 }
 

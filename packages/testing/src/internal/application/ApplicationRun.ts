@@ -252,7 +252,8 @@ export class ApplicationRun {
     for (let left = obstacle(); left !== undefined; left = obstacle()) {
       if (world.nowMs >= untilMs) {
         const exits = suspects.flatMap(({ exitReport }) => exitReport ?? [])
-        const notes = [...exits, this.addresses.unservedCall, this.database?.blockage].filter((note) => note !== undefined)
+        const { addresses, database, sandbox } = this
+        const notes = [...exits, addresses.unservedCall, sandbox.sharedConnection, database?.blockage].filter(Boolean)
         return this.stop([`after ${waitMs / 1000} simulated seconds, ${left}`, ...notes].join("\n  Note: "))
       }
       await world.sleep(pollMs)

@@ -44,6 +44,18 @@ export class Patches {
     this.onRestore(() => (wasOwn ? Reflect.set(target, name, original) : Reflect.deleteProperty(target, name)))
   }
 
+  /** Processes of the application read their own value of a property. */
+  redefine(target: object, name: string, inside: (one: ApplicationProcess) => unknown): void {
+    const descriptor = Object.getOwnPropertyDescriptor(target, name) as PropertyDescriptor
+    const original: unknown = Reflect.get(target, name)
+    const get = () => {
+      const one = this.confined()
+      return one === undefined ? original : inside(one)
+    }
+    Object.defineProperty(target, name, { get })
+    this.onRestore(() => Object.defineProperty(target, name, descriptor))
+  }
+
   onRestore(undo: () => void): void {
     this.undos.push(undo)
   }

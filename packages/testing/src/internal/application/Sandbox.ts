@@ -19,8 +19,9 @@ import { AdoptedWork } from "./AdoptedWork.js"
 import type { ApplicationProcess } from "./ApplicationProcess.js"
 import { confineHttp, usesSockets } from "./confineHttp.js"
 import { confineOutput, usesFiles } from "./confineOutput.js"
-import { confineProcess, startsProcess } from "./confineProcess.js"
+import { confineProcess, startsProcess, updateNamedImports } from "./confineProcess.js"
 import { Patches } from "./Patches.js"
+import { SimulatedSocket } from "./SimulatedSocket.js"
 
 export interface SandboxHost {
   readonly world: VirtualWorld
@@ -52,6 +53,8 @@ const targetOf = (values: ReadonlyArray<unknown>) => {
 }
 
 export class Sandbox {
+  /** Describes the first use of a connection that belongs to another process, for the message of a failure. */
+  sharedConnection: string | undefined
   private running: ApplicationProcess | undefined
   private readonly adopted = new AdoptedWork()
   /** Gives Node its own environment, exit code and HTTP agent back. */
@@ -96,7 +99,11 @@ export class Sandbox {
     patches.assign(net.Socket.prototype, "connect", function (this: net.Socket, ...values: ReadonlyArray<unknown>) {
       return connect(this, values)
     })
-    syncBuiltinESMExports()
+    patches.replace(net.Socket.prototype, "write", (one, _, { original, self }) => {
+      this.checkOpener(one, self as net.Socket)
+      return original()
+    })
+    updateNamedImports()
     this.catchErrors("uncaughtException")
     this.catchErrors("unhandledRejection")
   }
@@ -136,6 +143,15 @@ export class Sandbox {
       running,
       `connected to ${host}:${port}. Only localhost, the listeners of node-N, postgres and the names of the processes are simulated`
     )
+  }
+
+  /** A pool in a variable of a module survives a kill, but its connections never answer again. */
+  private checkOpener({ name, process }: ApplicationProcess, socket: net.Socket): void {
+    const opener = SimulatedSocket.openerOf(socket)
+    if (opener === undefined || !process.alive) return
+    if (opener.process === process && opener.incarnation === process.incarnation) return
+    const who = opener.name === name ? "an earlier start" : opener.name
+    this.sharedConnection ??= `${name} used a connection that ${who} had opened. Create pools and clients inside the function of the process`
   }
 
   private listen(one: ApplicationProcess, server: net.Server, values: ReadonlyArray<unknown>): net.Server {

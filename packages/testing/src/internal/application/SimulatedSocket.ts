@@ -43,6 +43,15 @@ export interface Destination extends Peer {
   accept(client: SocketOwner, toClient: SimulatedWire): ((segment: Segment) => void) | undefined
 }
 
+/** One start of a process. */
+interface Opener {
+  readonly name: string
+  readonly process: VirtualProcess
+  readonly incarnation: number
+}
+
+const openersBySocket = new WeakMap<Socket, Opener>()
+
 /** The first segment in each direction. */
 const handshake = { frame: Buffer.alloc(0) }
 export const finished = { end: "FIN" }
@@ -75,7 +84,12 @@ export class SimulatedSocket {
     this.describe = describeTraffic(peer.protocol)
     this.takeOver()
     owner.sockets.add(this)
+    openersBySocket.set(socket, { name: owner.name, process: owner.process, incarnation: owner.process.incarnation })
     if (peer.protocol === "service" || peer.protocol === "registry") owner.world.finalizers.push(() => closeHttpParser(socket))
+  }
+
+  static openerOf(socket: Socket): Opener | undefined {
+    return openersBySocket.get(socket)
   }
 
   static connect(owner: SocketOwner, socket: Socket, destination: Destination): void {

@@ -76,8 +76,11 @@ const confineConsole = (patches: Patches): void => {
 export const confineOutput = (patches: Patches): void => {
   confineFiles(patches)
   confineConsole(patches)
-  for (const descriptor of [1, 2] as const) {
-    patches.replace(descriptor === 1 ? process.stdout : process.stderr, "write", (one, values) => {
+  // Winston writes to the streams of the console, which a test runner may have replaced.
+  const { _stderr, _stdout } = console as { readonly _stdout?: NodeJS.WritableStream; readonly _stderr?: NodeJS.WritableStream }
+  for (const stream of new Set([process.stdout, process.stderr, _stdout ?? process.stdout, _stderr ?? process.stderr])) {
+    const descriptor = stream === process.stdout || stream === _stdout ? 1 : 2
+    patches.replace(stream, "write", (one, values) => {
       write(one, descriptor, values)
       callBack(values)
       return true

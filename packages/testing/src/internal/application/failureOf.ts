@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import type { Condition } from "../../Application.js"
-import { messageOf } from "./ApplicationProcess.js"
+import { isError, isFailedAssertion, messageOf } from "./errors.js"
 
 /**
  * An assertion that holds and a lookup that finds nothing, such as `rows.get(id)?.isPaid`, both give `undefined`. Only the source tells them
@@ -12,8 +12,8 @@ import { messageOf } from "./ApplicationProcess.js"
  */
 const isAssertion = (condition: Condition): boolean => {
   const source = String(condition)
-  // Vitest rewrites `assert.equal` to `__vi_import_0__.default.equal`.
-  if (/^\(\)\s*=>\s*(\(0,\s*)?(__vi\w+\.(default\.)?)?(assert|expect|ok|equal|\w+Equal)\b/.test(source)) return true
+  // Vitest rewrites `assert.equal` to `__vi_import_0__.default.equal`, and Babel rewrites `expect` to `(0, _globals.expect)`.
+  if (/^\(\)\s*=>\s*(\(0,\s*)?(_\w+\.(default\.)?)?(assert|expect|ok|equal|\w+Equal)\b[\w.]*\)?\(/.test(source)) return true
   return /^(\(\)\s*=>|[^(=]*\(\))\s*\{/.test(source) && !/\breturn\b[ \t]*[^;\s}]|\[native code\]/.test(source)
 }
 
@@ -23,7 +23,7 @@ export const failureOf = (name: string, condition: Condition): string | undefine
   try {
     result = condition()
   } catch (error) {
-    return error instanceof Error && error.name === "AssertionError" ? error.message : messageOf(error)
+    return isError(error) && isFailedAssertion(error) ? error.message : messageOf(error)
   }
   // Vitest's `resolves` and `rejects` return an object with `then` that is not a Promise.
   if (Predicate.isPromiseLike(result) || Effect.isEffect(result)) {

@@ -1,17 +1,19 @@
 /**
  * The one backend of a PGlite instance, which answers messages synchronously in a simulated process.
  *
- * PGlite reads `Date.now` and `node:crypto`, so its clock and its randomness are those of that process.
+ * PGlite reads `Date.now` and `node:crypto`, so its clock and its randomness are those of that process. The process is dead after the start,
+ * so that the timers of the backend never fire. A timeout would end the only backend, and PGlite would then loop forever.
  */
 import hostProcess from "node:process"
 import type { PGliteClass } from "../../../Application.js"
 import type { VirtualProcess } from "../../../VirtualProcess.js"
 import type { VirtualWorld } from "../../../VirtualWorld.js"
-import { decode, encode, type Message, message, text } from "./messages.js"
+import { decode, encode, type Message, message, text, valuesOf } from "./messages.js"
 
 /** The members of PGlite that are used here. */
 interface Instance {
   execProtocolRawStream(bytes: Uint8Array, options: { syncToFs: false; onRawData(bytes: Uint8Array): void }): Promise<void>
+  exec(sql: string): Promise<unknown>
   dumpDataDir(compression: "none"): Promise<Blob>
   close(): Promise<void>
 }
@@ -21,10 +23,14 @@ const emptyDatabases = new WeakMap<PGliteClass, Blob>()
 
 const create = (pglite: PGliteClass, options: object) => pglite.create(options as never) as Promise<Instance>
 
+/** Each start copies all files and clears the shared memory, so both are kept small. */
+const initDbStartParams = ["--wal-segsize=1", "--set=shared_buffers=4MB", "--set=min_wal_size=2MB", "--set=max_wal_size=2MB"]
+
 const emptyDatabase = async (pglite: PGliteClass): Promise<Blob> => {
   let files = emptyDatabases.get(pglite)
   if (files === undefined) {
-    const instance = await create(pglite, {})
+    const instance = await create(pglite, { initDbStartParams })
+    await instance.exec("checkpoint")
     files = await instance.dumpDataDir("none")
     await instance.close()
     emptyDatabases.set(pglite, files)
@@ -43,7 +49,8 @@ export class Backend {
   ) {}
 
   /** Called by the driver. No simulated time passes. */
-  static async start(world: VirtualWorld, process: VirtualProcess, pglite: PGliteClass, options: object): Promise<Backend> {
+  static async start(world: VirtualWorld, pglite: PGliteClass, options: object): Promise<Backend> {
+    const process = world.process("pglite")
     const inProcess = <A>(work: () => Promise<A>) =>
       new Promise<A>((resolve) =>
         process.post(() => {
@@ -64,6 +71,7 @@ export class Backend {
       process.revive()
       const instance = await inProcess(() => create(pglite, { ...options, loadDataDir }))
       if (typeof instance.execProtocolRawStream !== "function") throw new TypeError("this version of PGlite is too old")
+      process.kill()
       Backend.latest = new Backend(world, process, instance)
       return Backend.latest
     } finally {
@@ -93,5 +101,9 @@ export class Backend {
 
   query(sql: string): ReadonlyArray<Message> {
     return this.exchange([message("Q", text(sql))])
+  }
+
+  rows(sql: string): ReadonlyArray<ReadonlyArray<string | null>> {
+    return this.query(sql).flatMap(({ body, type }) => (type === "D" ? [valuesOf(body)] : []))
   }
 }

@@ -6,15 +6,10 @@
  */
 import { int32 } from "../../cluster/wire.js"
 import type { SimulatedWire } from "../../SimulatedWire.js"
-import { shortened } from "../Described.js"
 import { finished, type SocketOwner } from "../SimulatedSocket.js"
 import { decode, encode, type Message, message, text, textAt, valuesOf } from "./messages.js"
-
-export interface Statement {
-  readonly sql: string
-  /** With its parameters, for the trace. */
-  readonly description: string
-}
+import type { Settings } from "./Settings.js"
+import { type Statement, statementOf } from "./Statement.js"
 
 /** The messages up to a `Query`, a `Sync` or a `Flush`. */
 export interface Batch {
@@ -25,20 +20,12 @@ export interface Batch {
 const protocolVersion3 = 3
 /** `SSLRequest` and `GSSENCRequest`. */
 const encryptionRequests = [80877103, 80877104]
-const sqlCharactersMax = 400
-const settingsMax = 1_000
 
-const setsSession = /^\s*(set\s+(?!local\b|transaction\b|constraints\b)|reset\s)[^;]*;?\s*$/i
 const listens = /(?:^|;)\s*(un)?listen\s+(?:"((?:[^"]|"")+)"|([^\s;]+))/gi
 
-const describe = (sql: string, values: ReadonlyArray<string | null> = []): Statement => {
-  const parameters = values.length === 0 ? "" : ` with ${shortened(values.map((value) => value ?? "NULL").join(", "))}`
-  return { sql, description: shortened(sql.trim().replace(/\s+/g, " "), sqlCharactersMax) + parameters }
-}
-
 export class Session {
-  /** The `SET` and `RESET` statements that it has run, oldest first. */
-  readonly settings = new Set<string>()
+  /** The settings that differ from those of the server. */
+  settings: Settings = new Map()
   readonly channels = new Set<string>()
   private readonly preparedByName = new Map<string, { readonly alias: string; sql: string }>()
   private readonly incarnation: number
@@ -98,11 +85,6 @@ export class Session {
 
   /** Called for each statement that has succeeded. */
   remember({ sql }: Statement): void {
-    if (setsSession.test(sql)) {
-      this.settings.delete(sql)
-      this.settings.add(sql)
-      if (this.settings.size > settingsMax) this.settings.delete([...this.settings][0])
-    }
     for (const [, isUnlisten, quoted, plain] of sql.matchAll(listens)) {
       const channel = quoted?.replaceAll('""', '"') ?? plain.toLowerCase()
       if (!isUnlisten) this.channels.add(channel)
@@ -120,8 +102,8 @@ export class Session {
     // The remaining kind is a request to cancel a statement, and no statement takes time.
     if (unread.readUInt16BE(4) !== protocolVersion3) return this.end()
     const options = /\0options\0([^\0]*)/.exec(unread.toString("utf8", 7, unread.readUInt32BE(0)))?.[1] ?? ""
-    for (const [, name, value] of options.matchAll(/(?:-c\s*|--)([\w.]+)=([^\s']+)/g))
-      this.settings.add(`select set_config('${name}', '${value}', false)`)
+    const settings = [...options.matchAll(/(?:-c\s*|--)([\w.]+)=(\S+)/g)]
+    this.settings = new Map(settings.map(([, name, value]) => [name, value]))
     const parameters = Object.entries(this.serverParameters).map((entry) => message("S", entry.map(text)))
     this.send([message("R", int32(0)), ...parameters, message("K", int32(this.id), int32(0)), message("Z", Buffer.from("I"))])
     this.phase = "open"
@@ -139,7 +121,7 @@ export class Session {
   /** Gives prepared statements names that no other session uses, and collects the statements of the batch. */
   private translate(one: Message): Message {
     const { body, type } = one
-    if (type === "Q") this.batch.statements.push(describe(textAt(body)[0]))
+    if (type === "Q") this.batch.statements.push(statementOf(textAt(body)[0]))
     if (type === "P") {
       const [name, rest] = textAt(body)
       const prepared = this.prepared(name)
@@ -150,7 +132,7 @@ export class Session {
       const [portal, afterPortal] = textAt(body)
       const [name, rest] = textAt(afterPortal)
       const { alias, sql } = this.prepared(name)
-      this.batch.statements.push(describe(sql, valuesOf(rest.subarray(2 + 2 * rest.readUInt16BE(0)))))
+      this.batch.statements.push(statementOf(sql, valuesOf(rest.subarray(2 + 2 * rest.readUInt16BE(0)))))
       return message(type, text(portal), text(alias), rest)
     }
     const namesStatement = (type === "D" || type === "C") && body.toString("latin1", 0, 1) === "S"

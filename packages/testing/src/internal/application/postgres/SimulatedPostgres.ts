@@ -13,6 +13,8 @@ import type { Destination, SocketOwner } from "../SimulatedSocket.js"
 import { Backend } from "./Backend.js"
 import { errorOf, type Message, message, text, textAt, valuesOf } from "./messages.js"
 import { type Batch, Session } from "./Session.js"
+import { applySettings, readSettings } from "./Settings.js"
+import { blocks, dottedNamesOf, mayConfigure, mayWrite, statementOf } from "./Statement.js"
 
 export interface PostgresSurroundings {
   readonly world: VirtualWorld
@@ -22,12 +24,20 @@ export interface PostgresSurroundings {
   onIdle(): void
 }
 
+interface Transaction {
+  readonly session: Session
+  readonly sinceMs: number
+  /** Set once a statement may have changed a setting: the custom settings that the statements may have named. */
+  customNames: Set<string> | undefined
+}
+
 /** Long enough for a fault at the moment `writing` to come first. */
 const batchMs = 0.1
 /** A result can depend on `now()`. */
 const resultMsMax = 100
 const resultsMax = 10_000
-const undefinedTable = "42P01"
+/** A table, a column, a function or a type does not exist. A migration may still create it. */
+const undefinedObjectCodes = ["42P01", "42703", "42883", "42704"]
 const reportedParameters = [
   "server_version",
   "client_encoding",
@@ -36,11 +46,6 @@ const reportedParameters = [
   "standard_conforming_strings",
   "integer_datetimes"
 ]
-
-const mayWrite = /(^|[;()])\s*(insert|update|delete|merge|truncate)\s/i
-const wroteRows = /^(INSERT \d+|UPDATE|DELETE|MERGE) [1-9]|^TRUNCATE/
-/** The backend would wait for a clock or a client that cannot move while it runs. */
-const blocks = /\bpg_sleep(_for|_until)?\s*\(|(^|;)\s*copy\b[^;]*\bfrom\s+stdin\b/i
 
 const ofType = (messages: ReadonlyArray<Message>, wanted: string) => messages.filter(({ type }) => type === wanted)
 
@@ -51,7 +56,7 @@ export class SimulatedPostgres implements Postgres, Destination {
   readonly protocol = "postgres"
   readonly url = "postgres://postgres@localhost:5432/postgres"
   readonly process: VirtualProcess
-  /** How many queries of conditions have failed because a transaction was open or a table did not exist yet. */
+  /** How many queries of conditions have failed because a transaction was open or the schema was not complete yet. */
   unansweredQueries = 0
   private backend: Backend | undefined
   private serverParameters: Readonly<Record<string, string>> = {}
@@ -59,7 +64,9 @@ export class SimulatedPostgres implements Postgres, Destination {
   private sessionCount = 0
   private waiting: Array<{ readonly session: Session; readonly batch: Batch | undefined }> = []
   private isRunning = false
-  private transaction: { readonly session: Session; readonly sinceMs: number; hasWritten: boolean } | undefined
+  private transaction: Transaction | undefined
+  /** The id after that of the latest transaction that wrote. */
+  private nextTransactionId: string | null = null
   /** The session whose settings the backend has. */
   private configuredFor: Session | undefined
   /** The committed results of the conditions' queries. They answer while a transaction is open. */
@@ -76,7 +83,8 @@ export class SimulatedPostgres implements Postgres, Destination {
 
   async start(): Promise<void> {
     const { world } = this.around
-    this.backend = await Backend.start(world, this.process, this.pglite, this.options)
+    this.backend = await Backend.start(world, this.pglite, this.options)
+    this.hasTransactionWritten()
     const settings = reportedParameters.map((name) => `current_setting('${name}') as "${name}"`)
     this.serverParameters = this.query<Record<string, string>>(`select ${settings}`)[0]
     // The test may query the database after the run.
@@ -106,11 +114,11 @@ export class SimulatedPostgres implements Postgres, Destination {
       this.unansweredQueries++
       throw new Error(`a transaction of ${transaction.session.client.name} is open`)
     }
-    if (blocks.test(sql)) throw new Error("a condition must not sleep")
+    if (blocks(statementOf(sql))) throw new Error("a condition must not sleep")
     this.configureFor(undefined)
-    const answer = backend.query(`select coalesce(json_agg(result), '[]') from (${sql.replace(/;\s*$/, "")}\n) as result`)
+    const answer = backend.query(`select coalesce(json_agg(result.*), '[]') from (${sql.replace(/;\s*$/, "")}\n) as result`)
     const [error] = ofType(answer, "E").map(errorOf)
-    if (error?.code === undefinedTable) this.unansweredQueries++
+    if (undefinedObjectCodes.includes(error?.code)) this.unansweredQueries++
     if (error !== undefined) throw new Error(error.text)
     // Invariants ask after every task, so the rows are parsed once, shared and frozen.
     const rows: Array<Row> = JSON.parse(valuesOf(ofType(answer, "D")[0].body)[0] as string, (_, value) => Object.freeze(value))
@@ -132,7 +140,7 @@ export class SimulatedPostgres implements Postgres, Destination {
     const at = this.waiting.findIndex(({ session }) => session === (this.transaction?.session ?? session))
     if (this.isRunning || at < 0) return
     const [{ batch, session }] = this.waiting.splice(at, 1)
-    const isWrite = session.isClientAlive && batch?.statements.some(({ sql }) => mayWrite.test(sql)) === true
+    const isWrite = session.isClientAlive && batch?.statements.some(mayWrite) === true
     if (isWrite) this.around.onWrite("writing", session.client)
     this.isRunning = true
     this.process.post(() => {
@@ -147,11 +155,11 @@ export class SimulatedPostgres implements Postgres, Destination {
   private run(session: Session, { messages, statements }: Batch): void {
     const { around } = this
     const { client } = session
-    const blocking = statements.find(({ sql }) => blocks.test(sql))
+    const blocking = statements.find(blocks)
     if (blocking !== undefined)
       return around.violation(`${client.name} used pg_sleep or COPY FROM STDIN, which are not simulated: ${blocking.description}`)
     this.configureFor(session)
-    this.transaction ??= { session, sinceMs: around.world.nowMs, hasWritten: false }
+    this.transaction ??= { session, sinceMs: around.world.nowMs, customNames: undefined }
     const { transaction } = this
     const answer = this.started.exchange(messages)
     const tags = ofType(answer, "C").map(({ body }) => textAt(body)[0])
@@ -166,12 +174,13 @@ export class SimulatedPostgres implements Postgres, Destination {
       )
     }
     if (errors.length === 0) for (const statement of statements) session.remember(statement)
-    if (session.settings.size > 0) this.configuredFor = session
-    transaction.hasWritten ||= tags.some((tag) => wroteRows.test(tag))
+    for (const statement of statements.filter(mayConfigure))
+      transaction.customNames = new Set([...(transaction.customNames ?? []), ...dottedNamesOf(statement)])
     this.notify(ofType(answer, "A"))
     if (tags.includes("UNLISTEN")) this.listenAgain()
     if (ready[0]?.body.toString() !== "I") return
-    if (transaction.hasWritten && errors.length === 0 && tags.at(-1) !== "ROLLBACK") around.onWrite("written", client)
+    if (transaction.customNames !== undefined) this.saveSettings(session, transaction.customNames)
+    if (this.hasTransactionWritten() && errors.length === 0 && tags.at(-1) !== "ROLLBACK") around.onWrite("written", client)
     this.transaction = undefined
     this.resultsBySql.clear()
     around.onIdle()
@@ -193,12 +202,26 @@ export class SimulatedPostgres implements Postgres, Destination {
   private rollBack(): void {
     for (const one of [message("Q", text("rollback")), message("S"), message("Q", text("rollback"))]) this.started.exchange([one])
     this.transaction = undefined
+    this.hasTransactionWritten()
+  }
+
+  /** Called after each transaction. The tag of a statement does not reveal the writes of a function or of a `WITH` clause, but they take an id. */
+  private hasTransactionWritten(): boolean {
+    const before = this.nextTransactionId
+    this.nextTransactionId = this.started.rows("select pg_snapshot_xmax(pg_current_snapshot())")[0][0]
+    return this.nextTransactionId !== before
+  }
+
+  private saveSettings(session: Session, customNames: ReadonlySet<string>): void {
+    const known = [...session.settings.keys()].filter((name) => name.includes("."))
+    session.settings = readSettings(this.started, [...known, ...customNames])
+    this.configuredFor = session.settings.size === 0 ? undefined : session
   }
 
   private configureFor(session: Session | undefined): void {
     const wanted = session?.settings.size === 0 ? undefined : session
     if (wanted === this.configuredFor || this.transaction !== undefined) return
-    for (const sql of ["reset role; reset all", ...(wanted?.settings ?? [])]) this.started.query(sql)
+    applySettings(this.started, wanted?.settings ?? new Map())
     this.configuredFor = wanted
   }
 

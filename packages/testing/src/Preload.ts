@@ -1,0 +1,7 @@
+/**
+ * Load this module before all others, so that every library takes its random numbers from the seed of a simulation. Jest needs it in
+ * `setupFiles`. With other runners, it is enough to import the simulator before the code under test.
+ */
+import { forwardRandomFunctions } from "./internal/randomFunctions.js"
+
+forwardRandomFunctions()
