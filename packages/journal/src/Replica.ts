@@ -425,7 +425,11 @@ export class Replica {
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)
     if (last === undefined) return undefined
-    return this.shards.apply(entries, this.removalsUpTo(this.committed)).then(
+    // A full disk has no room for the batches that precede a committed removal, and only that removal would free it.
+    const removesEarly: IsRemovedLater | undefined = this.options.logEngine.space?.isExhausted()
+      ? (key, { index }) => this.tail.removes(key, index + 1, this.committed)
+      : undefined
+    return this.shards.apply(entries, this.removalsUpTo(this.committed), removesEarly).then(
       () => {
         this.store.release(entries)
         this.unsavedBytes += this.tail.bytesBetween(this.applied, last.index)

@@ -97,3 +97,32 @@ it("does not begin a journal before the other engines have synced their shards",
       await replica.close()
     })
   ).pipe(Effect.provide(MemoryEngine.layer()), run))
+
+it("on a full disk, removes a shard instead of applying the large batches before its committed removal", () =>
+  Effect.flatMap(ShardEngine, (memory) =>
+    Effect.promise(async () => {
+      const engine = { ...memory, space: { roomBytes: () => 0, isExhausted: () => true, expectRemoval: () => {} } }
+      const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: expect.fail })
+      await replica.found(1)
+      await replica.admit(writer)
+      const open: Operation = { kind: "open", key, payload: Buffer.from(JSON.stringify({ cleanup: "delete" })) }
+      const remove: Operation = { kind: "remove", key, payload: Buffer.alloc(0) }
+      const large = (): Operation => {
+        const builder = new RecordBatchBuilder()
+        builder.append(1, "key", Buffer.alloc(100_000))
+        return { kind: "append", key, payload: builder.finish() }
+      }
+      replica.append(encodeEntry(1, 1, [open]))
+      replica.commit(1, 0)
+      await vi.waitUntil(() => replica.applied === 1, 30_000)
+      const first = replica.shards.held.get(key)?.shard
+      const entries = [[large()], [remove, open, large()], [remove]]
+      for (const [at, operations] of entries.entries()) replica.append(encodeEntry(at + 2, 1, operations))
+      await vi.waitUntil(() => replica.synced === 4, 30_000)
+      // The last removal is not committed, so the second shard keeps its batch.
+      replica.commit(3, 0)
+      await vi.waitUntil(() => replica.applied === 3, 30_000)
+      expect([first?.endOffset(), replica.shards.held.get(key)?.shard.endOffset()]).toEqual([0, 1])
+      await replica.close()
+    })
+  ).pipe(Effect.provide(MemoryEngine.layer()), run))

@@ -43,6 +43,7 @@ export class ShardDamaged extends Error {
 const keepAll: ShardOptions = { durability: "fsync", cleanup: "delete" }
 /** The shortest that an engine has by default. */
 const tombstoneRetentionMs = 5 * 60_000
+const smallBatchBytes = 32 * 1024
 /** Matches no shard of the owner, so the next copy replaces it. */
 const neverBorn = -1
 
@@ -172,8 +173,15 @@ export class ShardSet {
     await writes.settled()
   }
 
-  /** Index 0 is a piece of a copy, for the shards as they are now. Other entries come with `isRemovedLater`. */
-  async apply(entries: ReadonlyArray<AppliedEntry>, isRemovedLater?: IsRemovedLater): Promise<void> {
+  /**
+   * Index 0 is a piece of a copy, for the shards as they are now. Other entries come with `isRemovedLater`.
+   * If `removesEarly` allows it, a shard is removed instead of taking a large batch.
+   */
+  async apply(
+    entries: ReadonlyArray<AppliedEntry>,
+    isRemovedLater?: IsRemovedLater,
+    removesEarly?: IsRemovedLater
+  ): Promise<void> {
     const writes = new Writes()
     try {
       for (const { bytes, isOwn, logged } of entries) {
@@ -190,6 +198,10 @@ export class ShardSet {
               // If a removed shard's entries are applied again, one that only changed its options recreates it empty. That is not damage.
               if (held.shard.endOffset() > 0 || isRemovedLater?.(key, { born: held.born, index }) !== true)
                 throw new ShardDamaged(key)
+              await this.change(writes, index, { ...operation, kind: "remove" }, held)
+              continue
+            }
+            if (payload.length > smallBatchBytes && removesEarly?.(key, { born: held.born, index }) === true) {
               await this.change(writes, index, { ...operation, kind: "remove" }, held)
               continue
             }

@@ -31,6 +31,12 @@ const largeSegmentBytesOf = ({ disk }: ClusterNode): number =>
     .map((path) => (path.endsWith(".log") ? disk.sizeOf(path) : 0))
     .reduce((sum, bytes) => sum + (bytes >= largeSegmentBytes ? bytes : 0), 0)
 
+const largeFilesOf = ({ disk }: ClusterNode): string =>
+  disk
+    .paths()
+    .flatMap((path) => (disk.sizeOf(path) >= largeSegmentBytes ? `${path.split("/").at(-1)} ${disk.sizeOf(path)}` : []))
+    .join(", ")
+
 /** Runs the steps of a Kafka client until they succeed. */
 const attempt = async (run: Run, what: string, steps: (client: Client) => Promise<void>): Promise<void> => {
   let problem: string | undefined = "no answer"
@@ -122,7 +128,7 @@ export const fillDisks = async (run: Run): Promise<void> => {
       const bytes = largeSegmentBytesOf(node)
       // The logs of journals can be large too, and may stay.
       const isFreed = bytes <= Math.max((before.get(node) ?? 0) / 2, kibibyte * kibibyte)
-      return isFreed ? [] : `node ${node.nodeId} still has ${bytes} of ${before.get(node)} bytes`
+      return isFreed ? [] : `node ${node.nodeId} still has ${bytes} of ${before.get(node)} bytes: ${largeFilesOf(node)}`
     })
   )
   run.count("deletions on full disks")
