@@ -40,5 +40,8 @@ const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__no
 /** RocketMQ's retry and dead-letter topics. They belong to clients, but the broker copies messages of any topic into them. */
 export const holdsCopies = (name: string): boolean => /^\.(RETRY|DLQ)\.[^/]+$/.test(name)
 
+/** Whether the broker reads the topic by key in normal operation, so that an index of its keys is worth its cost. */
+export const isReadByKey = (name: string): boolean => name === "__mqtt"
+
 export const isReservedTopic = (name: string): boolean =>
   name.startsWith("__") && (names.has(name) || prefixes.some((prefix) => name.startsWith(prefix)))

@@ -314,7 +314,8 @@ describe("a lost or damaged file", () => {
     for (const path of named(disk, /index$/)) disk.unlink(path)
     const shard = await (await bare(disk)).open("a")
     expect(await readAll(shard, { bytesMax: 1 })).toHaveLength(100)
-    expect(await readAll(shard, { keyFilter: (key) => Buffer.from(key).toString() === "k3" })).toHaveLength(10)
+    const found = await readAll(shard, { keyFilter: (key) => Buffer.from(key).toString() === "k3" })
+    expect(found.filter(({ key }) => key === "k3")).toHaveLength(10)
     expect(await run(shard.offsetForTimestamp(5))).toBe(0)
   })
 
@@ -356,7 +357,7 @@ it("a key filter reads little of what it does not pass", async () => {
   const disk = new CountingDisk(seeded(3))
   const one = await start(fileLayer(disk, { walFileBytes: 300_000, groupBytesMax: 100_000, segmentBytes: 1_000_000 }))
   running.push(one)
-  const shard = await one.open("a")
+  const shard = await one.open("__mqtt")
   for (let index = 0; index < 300; index++) {
     await append(shard, [{ key: index === 150 ? "quiet" : `loud-${index % 9}`, value: "x".repeat(2000) }])
   }
@@ -365,6 +366,23 @@ it("a key filter reads little of what it does not pass", async () => {
   const found = await readAll(shard, { keyFilter: (key) => Buffer.from(key).toString() === "quiet" })
   expect(found.map((record) => record.offset)).toEqual([150])
   expect(disk.bytesRead).toBeLessThan(20_000)
+})
+
+it("indexes no keys of other topics, and a reader by key still finds its records", async () => {
+  const disk = new SimulatedDisk(seeded(3))
+  const { engine, open } = await bare(disk)
+  const shard = await open("orders")
+  for (let batch = 0; batch < 20; batch++)
+    await append(
+      shard,
+      Array.from({ length: 50 }, (_, index) => ({ key: `customer-${batch}-${index}`, value: "x" }))
+    )
+  await run(engine.clean)
+  const indexBytes = disk.paths().reduce((sum, path) => sum + (path.endsWith(".index") ? disk.sizeOf(path) : 0), 0)
+  expect(indexBytes).toBeGreaterThan(0)
+  expect(indexBytes).toBeLessThan(1000)
+  const found = await readAll(shard, { keyFilter: (key) => Buffer.from(key).toString() === "customer-7-7" })
+  expect(found.map(({ key }) => key)).toContain("customer-7-7")
 })
 
 it("lets go of segments behind a record that stays, for readers and for the next start", async () => {

@@ -348,7 +348,8 @@ export const suite = (name: string, makeStore: () => Store, { compaction = true,
 
     it("leaves out what a key filter does not pass", async () => {
       const { engine, open: openShard } = await run()
-      const shard = await openShard("a")
+      // An engine may index the keys of the MQTT log only.
+      const shard = await openShard("__mqtt")
       for (let index = 0; index < 120; index++) {
         await append(shard, [{ key: index % 30 === 4 ? "quiet" : `loud-${index % 50}`, value: "x".repeat(150) }])
         if (index === 80) await Effect.runPromise(engine.clean)

@@ -120,7 +120,7 @@ export class Compaction {
     const flush = async () => {
       if (run.length === 0) return
       if (growth === undefined)
-        growth = new SegmentGrowth(new Segment(shard.number, batchBaseOffset(run[0]), generation, this.options.now()))
+        growth = new SegmentGrowth(new Segment(shard.number, batchBaseOffset(run[0]), generation, this.options.now()), shard.id)
       await this.writer.write(growth, run)
       run = []
       runBytes = 0

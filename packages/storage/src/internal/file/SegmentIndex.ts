@@ -23,6 +23,8 @@
  *
  * Marks are kept in memory while the segment is in use; details (which batch has which key) are read when a reader filters by key. An
  * index can always be made anew from the segment, so it is synced only when the segment is sealed.
+ *
+ * Keys are indexed only for shards that are read by key. All batches of the other shards are listed as unreadable.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
@@ -111,7 +113,7 @@ export class ChunkBuilder {
     return this.#ordinalsByKey.size
   }
 
-  /** Adds the batch that begins at `at` of `bytes` and follows what was added before. */
+  /** Adds the batch that begins at `at` of `bytes` and follows what was added before. With `none`, its keys count as unreadable. */
   add(bytes: Uint8Array, at: number, sizeBytes: number, keys: "keys" | "none" = "keys"): void {
     const baseOffset = batchBaseOffset(bytes, at)
     const timestampMs = batchMaxTimestampMs(bytes, at)
@@ -132,6 +134,7 @@ export class ChunkBuilder {
     this.#endOffset = endOffset
     this.#end += sizeBytes
     if (keys === "keys") this.#addKeys(bytes, at, ordinal)
+    else this.#unreadable.push(ordinal)
   }
 
   #addKeys(bytes: Uint8Array, at: number, ordinal: number): void {

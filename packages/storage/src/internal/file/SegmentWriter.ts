@@ -1,6 +1,8 @@
 /**
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
+import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
 import { baseOffsetOf } from "./BatchReference.js"
@@ -27,7 +29,10 @@ export class SegmentGrowth {
   /** The index file had bytes there already. They may describe records that a power loss took, and must not come back after another. */
   overwritesIndex = false
 
-  constructor(readonly segment: Segment) {
+  constructor(
+    readonly segment: Segment,
+    readonly id: ShardId
+  ) {
     this.sizeBytes = segment.sizeBytes
     this.indexBytes = segment.indexBytes
     this.endOffset = segment.endOffset
@@ -56,9 +61,10 @@ export class SegmentWriter {
   async write(growth: SegmentGrowth, batches: ReadonlyArray<Uint8Array>): Promise<void> {
     const builder = this.#freeBuilders.pop() ?? new ChunkBuilder()
     builder.begin(growth.sizeBytes)
+    const keys = isReadByKey(growth.id.topic) ? "keys" : "none"
     let keysBefore = 0
     for (const batch of batches) {
-      builder.add(batch, 0, batch.length)
+      builder.add(batch, 0, batch.length, keys)
       if (builder.keyCount - keysBefore < keysPerTurn) continue
       keysBefore = builder.keyCount
       await nextTurn()

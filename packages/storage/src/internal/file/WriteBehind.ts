@@ -126,7 +126,7 @@ export class WriteBehind {
 
   /** Writes a run, and more where the log waits for it, and syncs them. */
   async #write(shard: FileShard, segment: Segment, first: Array<Uint8Array>, limit: number): Promise<SegmentGrowth> {
-    const growth = new SegmentGrowth(segment)
+    const growth = new SegmentGrowth(segment, shard.id)
     const bytesMax = Math.min(segment.sizeBytes + syncBytesMax, this.segmentBytes(shard))
     for (let run = first; ; ) {
       await this.writer.write(growth, run)
