@@ -14,6 +14,8 @@ import type { Login, LoginAnswer, Refusal, TenantSessions } from "./core/Connect
 export interface LoginParts extends LoginPorts {
   readonly flapping: FlappingDetectorService
   readonly tenant: (tenant: string) => Effect.Effect<TenantSessions | undefined, StorageError>
+  /** The result of `tenant` if it is known without waiting; otherwise false. Without this member, every login starts a fiber. */
+  readonly tenantNow?: (tenant: string) => TenantSessions | undefined | false
 }
 
 const codeByReason: Readonly<Record<LoginRefused["reason"], number>> = {
@@ -26,6 +28,8 @@ const codeByReason: Readonly<Record<LoginRefused["reason"], number>> = {
 }
 
 const refusalOf = ({ message, reason, tenant }: LoginRefused): Refusal => ({ reasonCode: codeByReason[reason], message, tenant })
+
+const refused = (error: LoginRefused): LoginAnswer => ({ kind: "refused", refusal: refusalOf(error) })
 
 const unavailable: LoginAnswer = {
   kind: "refused",
@@ -42,23 +46,51 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
   const answer = (effect: Answering, done: (answer: LoginAnswer) => void) =>
     runFork(
       effect.pipe(
-        Effect.catchTag("LoginRefused", (error) => Effect.succeed<LoginAnswer>({ kind: "refused", refusal: refusalOf(error) })),
+        Effect.catchTag("LoginRefused", (error) => Effect.succeed(refused(error))),
         Effect.catchAllCause((cause) => Effect.as(Effect.logError("a login failed", cause), unavailable)),
         Effect.map(done)
       )
     )
 
-  const admitted: Admit = (principal, { clientId, address }, data) =>
-    Effect.flatMap(parts.tenant(principal.tenant), (tenant): Answering => {
-      const permissions = login.admit({ principal, clientId, address })
-      if (permissions instanceof LoginRefused) return Effect.fail(permissions)
-      return Effect.succeed({ kind: "admitted", admission: { principal, permissions, tenant }, data })
-    })
+  const admitTo = (
+    tenant: TenantSessions | undefined,
+    principal: Principal,
+    { address, clientId }: Credentials,
+    data?: Uint8Array
+  ): LoginAnswer => {
+    const permissions = login.admit({ principal, clientId, address })
+    return permissions instanceof LoginRefused
+      ? refused(permissions)
+      : { kind: "admitted", admission: { principal, permissions, tenant }, data }
+  }
+
+  const admitted: Admit = (principal, credentials, data) =>
+    Effect.map(parts.tenant(principal.tenant), (tenant) => admitTo(tenant, principal, credentials, data))
+
+  /** Counts the connect, and returns a refusal if the client connects too often. */
+  const flappingRefusal = ({ tenant }: Principal, { clientId }: Credentials): LoginRefused | undefined =>
+    parts.flapping.connected(tenant, clientId, parts.nowMs())
+      ? new LoginRefused({ reason: "banned", message: "banned", tenant })
+      : undefined
 
   const connected: Admit = (principal, credentials, data) =>
-    parts.flapping.connected(principal.tenant, credentials.clientId, parts.nowMs())
-      ? Effect.fail(new LoginRefused({ reason: "banned", message: "banned", tenant: principal.tenant }))
-      : admitted(principal, credentials, data)
+    flappingRefusal(principal, credentials) ?? admitted(principal, credentials, data)
+
+  /** Returns the answer if nothing has to be waited for, and otherwise the remaining work. A fiber would be a quarter of a connect's cost. */
+  const begin = (credentials: Credentials): LoginAnswer | Answering => {
+    try {
+      const principal = login.authenticateNow(credentials)
+      if (principal === undefined)
+        return Effect.flatMap(login.authenticate(credentials), (found) => connected(found, credentials))
+      if (principal instanceof LoginRefused) return refused(principal)
+      const refusal = flappingRefusal(principal, credentials)
+      if (refusal !== undefined) return refused(refusal)
+      const tenant = parts.tenantNow === undefined ? false : parts.tenantNow(principal.tenant)
+      return tenant === false ? admitted(principal, credentials) : admitTo(tenant, principal, credentials)
+    } catch (defect) {
+      return Effect.die(defect)
+    }
+  }
 
   const exchange =
     (admit: Admit): Login["exchange"] =>
@@ -79,10 +111,9 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
 
   return {
     login: (credentials, done) => {
-      const fiber = answer(
-        Effect.flatMap(login.authenticate(credentials), (principal) => connected(principal, credentials)),
-        done
-      )
+      const begun = begin(credentials)
+      if (!Effect.isEffect(begun)) return void done(begun)
+      const fiber = answer(begun, done)
       return () => fiber.unsafeInterruptAsFork(FiberId.none)
     },
     exchange: exchange(connected),

@@ -166,6 +166,11 @@ const make = (given: MqttServerOptions) =>
     const cluster = relay === undefined && !(yield* areMoving) ? undefined : yield* brokerGroups
     const openTenant = (name: string) =>
       cluster === undefined ? Effect.flatMap(firstOf(groups), ({ tenants }) => tenants.open(name)) : Effect.succeed(undefined)
+    const tenantNow = (name: string) => {
+      if (cluster !== undefined) return undefined
+      const [first] = groups.all()
+      return first?.tenants.get(name) ?? false
+    }
 
     const waits = new SharedTimer({ nowMs: uptimeMs, after: systemTime.after })
     yield* Effect.addFinalizer(() => Effect.sync(() => waits.stop()))
@@ -180,7 +185,7 @@ const make = (given: MqttServerOptions) =>
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
       counters: new ConnectionCounters(),
-      login: makeLogin({ ...ports, flapping, nowMs: hostNowMs, tenant: openTenant }, runtime),
+      login: makeLogin({ ...ports, flapping, nowMs: hostNowMs, tenant: openTenant, tenantNow }, runtime),
       nowMs,
       receivedAtMs: nowMs(),
       epoch: 0,

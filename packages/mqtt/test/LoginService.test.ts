@@ -1,5 +1,6 @@
 /** Who counts as one that connects again and again. */
 import { AuthenticationFailed, type AuthenticatorService, type Credentials } from "@effectmq/security/Authenticator"
+import { withImmediateCheck } from "@effectmq/security/ImmediateCheck"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import { expect, it } from "vitest"
@@ -28,10 +29,10 @@ const authenticator: AuthenticatorService = {
 } as never
 
 /** With a detector that bans with the third connect. */
-const setup = () => {
+const setup = (chosen = authenticator) => {
   const counts = new Map<string, number>()
   const parts = {
-    authenticator,
+    authenticator: chosen,
     authorizer: { permissions: () => ({}) },
     bans: { banned: () => undefined },
     flapping: {
@@ -42,7 +43,8 @@ const setup = () => {
     },
     tenancy: undefined,
     nowMs: () => 0,
-    tenant: () => Effect.succeed({})
+    tenant: () => Effect.succeed({}),
+    tenantNow: () => ({})
   } as unknown as LoginParts
   const login = makeLogin(parts, Runtime.defaultRuntime)
   const outcome = (answer: LoginAnswer) => (answer.kind === "refused" ? answer.refusal.reasonCode : answer.kind)
@@ -54,7 +56,7 @@ const setup = () => {
         (begun as LoginExchange).step(Buffer.from(word), (answer) => resolve(outcome(answer)))
       )
     )
-  return { connect, exchange }
+  return { connect, exchange, login }
 }
 
 it("who is not let in does not count", async () => {
@@ -74,4 +76,18 @@ it("connects by an exchange count, proofs of who is connected do not", async () 
     for (let more = 0; more < 3; more++) expect(await exchange("reauthenticate", "a", "right")).toBe("admitted")
   }
   expect(await exchange("exchange", "a", "right")).toBe(0x8a)
+})
+
+it("starts no fiber for a login that is known at once, and asks a copied authenticator's own function", async () => {
+  const authenticate = withImmediateCheck(
+    () => Effect.die("a fiber was started"),
+    () => principal
+  )
+  const immediate = { ...authenticator, authenticate }
+  const { connect, login } = setup(immediate)
+  const kinds: Array<string> = []
+  expect(login.login(of("a", "any"), ({ kind }) => kinds.push(kind))).toBeUndefined()
+  expect(kinds).toEqual(["admitted"])
+  expect([await connect("a", "any"), await connect("a", "any")]).toEqual(["admitted", 0x8a])
+  expect(await setup({ ...immediate, authenticate: authenticator.authenticate }).connect("b", "guess")).toBe(0x86)
 })

@@ -16,7 +16,8 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { currentActor } from "./AuditActor.js"
 import { AuditTrail, type AuditTrailService, type TrailEntry } from "./AuditTrail.js"
-import { Authenticator, type Credentials, type Principal } from "./Authenticator.js"
+import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "./Authenticator.js"
+import { checkImmediately, withImmediateCheck } from "./ImmediateCheck.js"
 import { AuditQueue } from "./core/AuditQueue.js"
 import { changesOf, entryOfEvent } from "./core/auditEntries.js"
 
@@ -146,7 +147,14 @@ export const logins: Layer.Layer<Authenticator, never, Authenticator> = Layer.ef
     }
     return Authenticator.of({
       ...forwarding(inner),
-      authenticate: (credentials) => Effect.tap(inner.authenticate(credentials), (principal) => loggedIn(credentials, principal)),
+      authenticate: withImmediateCheck(
+        (credentials) => Effect.tap(inner.authenticate(credentials), (principal) => loggedIn(credentials, principal)),
+        (credentials) => {
+          const result = checkImmediately(inner, credentials)
+          if (!(result instanceof AuthenticationFailed)) loggedIn(credentials, result)
+          return result
+        }
+      ),
       exchange: (method, credentials) =>
         Effect.map(inner.exchange(method, credentials), (exchange) => ({
           ...forwarding(exchange),

@@ -25,6 +25,7 @@ import {
 } from "./Authenticator.js"
 import { bearerMethod, isJwt, parseBearerMessage, tokenBytesMax, tokenUsername } from "./core/OAuthBearer.js"
 import type { Identity, IdentityProvider } from "./IdentityProvider.js"
+import { checkImmediately, withImmediateCheck } from "./ImmediateCheck.js"
 import { loginCounts } from "./internal/LoginCounts.js"
 import { PasswordHash } from "./PasswordHash.js"
 import { passwordsOf } from "./TenantPasswords.js"
@@ -61,6 +62,9 @@ const hasToken = ({ isToken, password, username = "" }: Credentials): boolean =>
   (password !== undefined &&
     password.length > 0 &&
     (username === "" || username === tokenUsername || (password[0] === 0x65 && isJwt(Buffer.from(password).toString("latin1")))))
+
+const isTokenFor = (chain: ReadonlyArray<Link>, credentials: Credentials): boolean =>
+  credentials.isToken === true || (chain.some(takesTokens) && hasToken(credentials))
 
 const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
   Effect.gen(function* () {
@@ -131,7 +135,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
     const authenticate = (credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed> => {
       const { explain, password, tenant, username } = credentials
       const chain = chainOf(credentials.listener)
-      const isToken = credentials.isToken === true || (chain.some(takesTokens) && hasToken(credentials))
+      const isToken = isTokenFor(chain, credentials)
       explain?.(
         "chain",
         `${chain.map(nameOf).join(", ")}; the client brings ${isToken ? "a token" : password ? "a password" : "no secret"}`
@@ -195,6 +199,13 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
       return from(0)
     }
 
+    /** Whether `authenticate` would pass the credentials to the broker's own users without asking a provider. */
+    const goesToUsersFirst = (credentials: Credentials): boolean => {
+      const chain = chainOf(credentials.listener)
+      if (isTokenFor(chain, credentials) || chain.find((link) => !takesTokens(link)) !== users) return false
+      return inner.recognizes?.(credentials) === true && !inner.open()
+    }
+
     const bearerExchange = (credentials: Credentials): AuthenticationExchange => ({
       step: (data) => {
         const message = parseBearerMessage(Buffer.from(data).toString())
@@ -229,7 +240,10 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
     }
 
     const service: AuthenticatorService = {
-      authenticate: (credentials) => Effect.suspend(() => authenticate(credentials)),
+      authenticate: withImmediateCheck(
+        (credentials) => Effect.suspend(() => authenticate(credentials)),
+        (credentials) => (goesToUsersFirst(credentials) ? checkImmediately(inner, credentials) : undefined)
+      ),
       exchange: (method, credentials) => {
         const chain = chainOf(credentials.listener)
         if (method === bearerMethod && chain.some(takesTokens)) return Effect.succeed(bearerExchange(credentials))

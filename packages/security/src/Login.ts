@@ -15,6 +15,7 @@ import { Bans } from "./Bans.js"
 import { requesterOf } from "./core/Address.js"
 import { ClientRate } from "./core/ClientRate.js"
 import type { RateLimiter } from "./core/RateLimiter.js"
+import { checkImmediately } from "./ImmediateCheck.js"
 import { atTime } from "./internal/atTime.js"
 import { RecordingPermissions } from "./RecordingPermissions.js"
 import { type FollowRights, type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
@@ -126,14 +127,19 @@ export class Login {
       Effect.flatMap(this.locate(given, named), (credentials) =>
         Effect.matchEffect(inFairTurn(credentials, this.ports.authenticator.authenticate(credentials)), {
           onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
-          onSuccess: (principal) => {
-            // A certificate holds outside the listener's tenant only as long as its user does.
-            const isAdopted = credentials.tenant !== given.tenant && credentials.certificateCommonName !== undefined
-            return Effect.succeed(isAdopted ? this.adopt(principal) : principal)
-          }
+          onSuccess: (principal) => Effect.succeed(this.inItsTenant(principal, given, credentials))
         })
       )
     )
+  }
+
+  /** The result of `authenticate` if it is known without waiting. Otherwise this has no effect, and returns undefined. */
+  authenticateNow(given: Credentials): Principal | LoginRefused | undefined {
+    const credentials = this.locateNow(given)
+    if (credentials instanceof LoginRefused) return credentials
+    const result = checkImmediately(this.ports.authenticator, credentials)
+    if (result instanceof AuthenticationFailed) return refusedIn(credentials)(result)
+    return result && this.inItsTenant(result, given, credentials)
   }
 
   /** Renews the login of an open connection with a new password or token of the same user. Review what the client is doing afterwards. */
@@ -251,14 +257,23 @@ export class Login {
     else this.connectionsByTenant.set(tenant, count)
   }
 
-  /** The credentials in the client's tenant. A banned client costs no password check. */
+  /** A certificate holds outside the listener's tenant only as long as its user does. */
+  private inItsTenant(principal: Principal, given: Credentials, located: Credentials): Principal {
+    return located.tenant !== given.tenant && located.certificateCommonName !== undefined ? this.adopt(principal) : principal
+  }
+
   private locate(given: Credentials, named?: NamedTenant): Effect.Effect<Credentials, LoginRefused> {
+    const credentials = this.locateNow(given, named)
+    return credentials instanceof LoginRefused ? Effect.fail(credentials) : Effect.succeed(credentials)
+  }
+
+  /** The credentials in the client's tenant. A banned client costs no password check. */
+  private locateNow(given: Credentials, named?: NamedTenant): Credentials | LoginRefused {
     const { bans, nowMs, tenancy } = this.ports
     const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
-    if (credentials instanceof AuthenticationFailed) return Effect.fail(refusedIn(given)(credentials))
+    if (credentials instanceof AuthenticationFailed) return refusedIn(given)(credentials)
     const { address, clientId, tenant, username: user } = credentials
-    return bans.banned({ tenant, clientId, address, user }, nowMs()) === undefined
-      ? Effect.succeed(named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials)
-      : Effect.fail(banned(tenant))
+    if (bans.banned({ tenant, clientId, address, user }, nowMs()) !== undefined) return banned(tenant)
+    return named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials
   }
 }

@@ -74,6 +74,8 @@ export interface PasswordHashService {
     secrets: Secrets,
     withSha512?: boolean
   ) => Effect.Effect<Secrets | undefined, PasswordHashBusy>
+  /** True if the password was verified against these secrets recently, and `renew` has nothing to do for them. It does no hashing. */
+  readonly isCached?: (password: Uint8Array, secrets: Secrets) => boolean
   /** Nobody has this hash any more. */
   readonly forget?: (hash: string) => void
   /** The same at a tenant's own cost, with the same queue. */
@@ -255,6 +257,15 @@ const atCost = (
         )
   }
 
+  const renewalOf = ({ passwordHash, scram, scram512 }: Secrets, withSha512: boolean) => {
+    const stored = passwordHash === undefined ? undefined : parseScrypt(passwordHash)
+    const imported = passwordHash === undefined ? undefined : importedSaltOf(passwordHash)
+    const needsHash = (imported !== undefined && !keepImportedHashes) || (stored !== undefined && isOtherCost(stored))
+    const isCheapScram = scram !== undefined && scram.iterations < iterationsNow()
+    const lacksSha512 = withSha512 && scram !== undefined && scram512 === undefined
+    return needsHash || isCheapScram || lacksSha512 ? { imported, isCheapScram, lacksSha512, needsHash, stored } : undefined
+  }
+
   const verifyNobody = (password: Uint8Array) => Effect.as(bounded(compute(password, nobody, hashBytes)), false as const)
 
   return {
@@ -300,17 +311,20 @@ const atCost = (
           return storedKey.length === expected.length && timingSafeEqual(storedKey, expected)
         })
       }),
-    renew: (password, { passwordHash, scram, scram512 }, withSha512 = true) =>
+    isCached: (password, secrets) =>
+      secrets.passwordHash !== undefined &&
+      remembered.knows(password, secrets.passwordHash) &&
+      renewalOf(secrets, true) === undefined,
+    renew: (password, secrets, withSha512 = true) =>
       Effect.gen(function* () {
-        const stored = passwordHash === undefined ? undefined : parseScrypt(passwordHash)
-        const imported = passwordHash === undefined ? undefined : importedSaltOf(passwordHash)
-        const needsHash = (imported !== undefined && !keepImportedHashes) || (stored !== undefined && isOtherCost(stored))
-        const isCheapScram = scram !== undefined && scram.iterations < iterationsNow()
-        const lacksSha512 = withSha512 && scram !== undefined && scram512 === undefined
-        if ((!needsHash && !isCheapScram && !lacksSha512) || line.isBusy) return undefined
+        const renewal = renewalOf(secrets, withSha512)
+        if (renewal === undefined || line.isBusy) return undefined
+        const { imported, lacksSha512, needsHash, stored } = renewal
+        const { passwordHash, scram, scram512 } = secrets
+        const isCheapScram = scram !== undefined && renewal.isCheapScram
         const hash = needsHash ? yield* hashWith(password, stored?.salt ?? longSalt(imported)) : passwordHash
         const keys = isCheapScram ? ((yield* scramWith(password, Buffer.from(scram.salt, "base64"))) ?? scram) : scram
-        const isNew = lacksSha512 || (isCheapScram && scram512 !== undefined)
+        const isNew = scram !== undefined && (lacksSha512 || (isCheapScram && scram512 !== undefined))
         const keys512 = isNew ? ((yield* scramWith(password, Buffer.from(scram.salt, "base64"), "sha512")) ?? scram512) : scram512
         if (hash !== undefined) remembered.remember(password, hash)
         return {

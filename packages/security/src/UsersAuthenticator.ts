@@ -39,6 +39,7 @@ import {
   type ServerChallenge,
   verifyClientFinal
 } from "./core/Scram.js"
+import { withImmediateCheck } from "./ImmediateCheck.js"
 import { loginCounts } from "./internal/LoginCounts.js"
 import { renewsSecrets } from "./internal/renewsSecrets.js"
 import { PasswordHash } from "./PasswordHash.js"
@@ -66,6 +67,8 @@ export interface UsersAuthenticatorOptions {
    */
   readonly useCertificateCommonName?: boolean
 }
+
+const anonymous = (tenant: string): Principal => ({ tenant, user: undefined, superuser: false })
 
 const busy = () => new AuthenticationFailed({ reason: "unavailable", message: "too many clients are logging in" })
 
@@ -181,8 +184,6 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       }
     }
 
-    const anonymous = (tenant: string): Principal => ({ tenant, user: undefined, superuser: false })
-
     const certified = ({ certificateCommonName, tenant }: Credentials): Principal | undefined => {
       if (!useCertificates() || certificateCommonName === undefined || certificateCommonName === "") return undefined
       const superuser = userOf(metadata.image(), tenant, certificateCommonName)?.superuser ?? false
@@ -221,21 +222,30 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       return Effect.succeed(principal)
     }
 
+    /** The client's principal, if it is accepted without hashing a password or checking a signature. */
+    const acceptedAtOnce = (credentials: Credentials): Principal | undefined => {
+      const { password, signature, tenant, username } = credentials
+      const principal = certified(credentials)
+      if (principal !== undefined) return principal
+      const user = username === undefined ? undefined : userOf(metadata.image(), tenant, username)
+      if (user !== undefined && password !== undefined) {
+        const isRight = isDeviceHash(user.passwordHash)
+          ? verifyDeviceSecret(password, user.passwordHash)
+          : signature === undefined && passwordsOf(passwords, metadata.image(), tenant).isCached?.(password, user) === true
+        if (isRight) return proven({ tenant, user: user.name, superuser: user.superuser }, passwordProof(user))
+      }
+      // A broker without users cannot check a name, so it does not believe one.
+      if (nobodyExists() && (allowAnonymous || isOpen())) return anonymous(tenant)
+      return allowAnonymous && username === undefined && signature === undefined ? anonymous(tenant) : undefined
+    }
+
     const principalOf = (credentials: Credentials): Effect.Effect<Principal, AuthenticationFailed> => {
       const { password, tenant, username } = credentials
-      const principal = certified(credentials)
+      const principal = acceptedAtOnce(credentials)
       if (principal !== undefined) return Effect.succeed(principal)
-      const user = username === undefined ? undefined : userOf(metadata.image(), tenant, username)
-      if (isDeviceHash(user?.passwordHash) && password !== undefined && verifyDeviceSecret(password, user.passwordHash)) {
-        return Effect.succeed(proven({ tenant, user: user.name, superuser: user.superuser }, passwordProof(user)))
-      }
-      // What a broker without users is told is not checked, and so not believed.
-      if (nobodyExists() && (allowAnonymous || isOpen())) return Effect.succeed(anonymous(tenant))
       if (credentials.signature !== undefined) return bySignature(tenant, credentials.signature)
-      if (username === undefined) {
-        if (allowAnonymous) return Effect.succeed(anonymous(tenant))
+      if (username === undefined)
         return Effect.fail(new AuthenticationFailed({ reason: "not-authorized", message: "a user name is required" }))
-      }
       return byPassword(tenant, username, password ?? new Uint8Array(0), credentials.explain)
     }
 
@@ -304,13 +314,20 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
     }
 
     const service: AuthenticatorService = {
-      authenticate: (credentials) =>
-        watched(
-          credentials,
-          () => credentials.username,
-          () => true,
-          Effect.suspend(() => principalOf(credentials))
-        ),
+      authenticate: withImmediateCheck(
+        (credentials) =>
+          watched(
+            credentials,
+            () => credentials.username,
+            () => true,
+            Effect.suspend(() => principalOf(credentials))
+          ),
+        (credentials) => {
+          const principal = acceptedAtOnce(credentials)
+          if (principal !== undefined) counts.accepted()
+          return principal
+        }
+      ),
       exchange: (method, credentials) =>
         watched(
           credentials,
@@ -363,7 +380,10 @@ export const layer = (
 
 /** Accepts every client as anonymous, and ignores its credentials. */
 export const layerAnonymous: Layer.Layer<Authenticator> = Layer.succeed(Authenticator, {
-  authenticate: ({ tenant }) => Effect.succeed({ tenant, user: undefined, superuser: false }),
+  authenticate: withImmediateCheck(
+    ({ tenant }) => Effect.succeed(anonymous(tenant)),
+    ({ tenant }) => anonymous(tenant)
+  ),
   exchange: (method) =>
     Effect.fail(new AuthenticationFailed({ reason: "bad-method", message: `authentication method ${method} is not known` })),
   open: () => true
