@@ -21,6 +21,7 @@ import { isOutage, StoreAvailability } from "./internal/objects/StoreAvailabilit
 import { StoreCalls, toStorageError } from "./internal/objects/StoreCalls.js"
 import { storedDefinitions } from "./internal/objects/StoredDefinitions.js"
 import { storedKeys } from "./internal/objects/StoredKeys.js"
+import { listShards } from "./internal/objects/StoredShards.js"
 import { Upkeep } from "./internal/objects/Upkeep.js"
 import * as NodeDisk from "./NodeDisk.js"
 import { ObjectStore, ObjectStoreError, type ObjectStoreService } from "./ObjectStore.js"
@@ -104,7 +105,7 @@ const service = (
 ): ShardEngineService => {
   const attempt = <A>(action: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>
     Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) })
-  const listed = attempt(`listing the shards of engine ${name}`, () => log.list())
+  const listed = attempt(`listing the shards of engine ${name}`, () => listShards(log.calls))
   return {
     name,
     batchBytesMax: log.batchBytesMax,
@@ -134,6 +135,7 @@ const service = (
     unsupported: ({ durability }) =>
       durability === "fsync" ? undefined : `acknowledges only stored writes: durability ${durability} is not supported`,
     fenced: () => log.fault(),
+    mergeBacklog: () => ({ bytes: log.backlog.bytes, load: log.backlogLoad() }),
     definitions: storedDefinitions(log.calls),
     keys: storedKeys(log.calls),
     rewrite: (rewrite) =>
@@ -189,6 +191,10 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       (log) => Effect.promise(() => log.close(options.closeTimeoutMs ?? 10_000))
     )
     const upkeep = new Upkeep(log, now)
+    if (Option.isSome(meters)) {
+      const help = `Bytes in the log of engine ${options.name} that are not merged yet`
+      meters.value.gauge(`effectmq_${options.name}_unmerged_bytes`, help, () => log.backlog.bytes)
+    }
     const regularly = (action: string, intervalMs: number, run: () => Promise<unknown>) =>
       Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) }).pipe(
         Effect.catchAll((error) => Effect.logWarning(`${action} failed; retrying`, error)),
@@ -196,7 +202,10 @@ export const make = (given: Options<ObjectEngineOptions>) =>
         Effect.forever,
         Effect.forkScoped
       )
-    yield* regularly("cleaning topics in the object store", options.cleanIntervalMs ?? 10_000, () => upkeep.clean("due"))
+    const { cleanIntervalMs = 10_000 } = options
+    yield* regularly("merging the log in the object store", cleanIntervalMs, upkeep.merger.mergeDue)
+    yield* regularly("cleaning topics in the object store", cleanIntervalMs, () => upkeep.clean("due"))
+    yield* regularly("deleting earlier logs from the object store", cleanIntervalMs, upkeep.sweepEarlierLogs)
     yield* regularly("sweeping the object store", options.sweepIntervalMs ?? 6 * 3_600_000, upkeep.sweep)
     return service(options.name, log, upkeep, names, cache)
   })

@@ -55,6 +55,8 @@ export interface ShardEngineService {
   readonly hasTier?: boolean
   /** For an engine with a tier, returns the reason why the tier rejects writes, or undefined while it accepts them. */
   tierFault?(): string | undefined
+  /** For an engine that merges its log in an object store: the unmerged bytes, and their share of the limit at which writers are slowed. */
+  mergeBacklog?(): { readonly bytes: number; readonly load: number }
   /** Runs retention and compaction now (they also run by themselves). */
   readonly clean: Effect.Effect<void, StorageError>
   /** Makes all earlier appends durable, whatever their durability. A journal calls it on the engines that do not store its log. */

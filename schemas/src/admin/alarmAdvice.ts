@@ -9,6 +9,7 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-set-aside": "Once all shard groups are online, delete the folder that the alarm names, and check this node's disk.",
   "storage-slow": "Look for other programs that use this disk. Topics with durability interval do not wait for syncs.",
   "object-store-away": "Check that S3 or HDFS is reachable and accepts the credentials. Topics of other engines keep working.",
+  "object-store-behind": "Look for slow or failing requests to S3 or HDFS in the log, or spread the partitions over more nodes.",
   "storage-tier-away":
     "Check the address, keys and bucket of the tier; the log has the cause. Topics grow on the disk meanwhile.",
   "event-loop-slow": "The node is CPU-bound. Move clients to another node, or look for a client that floods it.",

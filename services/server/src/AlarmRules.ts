@@ -5,6 +5,7 @@
  * | --- | --- |
  * | `storage-takes-no-writes` | an engine is fenced or full |
  * | `object-store-away` | S3 or HDFS takes nothing, and its writers are paused |
+ * | `object-store-behind` | the log in S3 or HDFS grows faster than it is merged |
  * | `storage-tier-away` | the storage tier takes nothing, and topics grow on the disk |
  * | `storage-slow` | a sync of the write-ahead log takes long |
  * | `event-loop-slow` | the process is too busy to answer in time |
@@ -34,6 +35,8 @@ import { ServedProtocols } from "@effectmq/admin/Protocol"
 export interface AlarmSources {
   storageError(): StorageError | undefined
   sharedStoreError?(): StorageError | undefined
+  /** Of the engine that is closest to its limit. */
+  mergeBacklog?(): { readonly bytes: number; readonly load: number } | undefined
   tierFault(): string | undefined
   connections(): number
   /** Of the tenant that has most. */
@@ -54,6 +57,9 @@ export interface AlarmSources {
 
 /** What has been raised clears below this share of the mark it was raised at. */
 const clearAt = 0.85
+
+/** The share of its limit from which a backlog of merges raises an alarm. */
+const mergeLoadHigh = 0.5
 
 const noSyncs: HistogramSummary = { count: 0, sum: 0 }
 
@@ -103,6 +109,13 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
     },
     // Apart from the alarm above, which blocks all AMQP publishers.
     { name: "object-store-away", check: () => sources.sharedStoreError?.()?.message },
+    above(
+      "object-store-behind",
+      () => mergeLoadHigh,
+      () => sources.mergeBacklog?.()?.load ?? 0,
+      (load) =>
+        `${Math.round((sources.mergeBacklog?.()?.bytes ?? 0) / 1024 / 1024)} MiB in the object store are not merged yet, ${percent(load, 1)} % of the limit at which writers are slowed`
+    ),
     {
       name: "storage-tier-away",
       check: () => {
@@ -181,6 +194,8 @@ export const layer = (
       const rules = alarmRules(live, {
         storageError: () => faultOf(false),
         sharedStoreError: () => faultOf(true),
+        mergeBacklog: () =>
+          engines.all.flatMap((engine) => engine.mergeBacklog?.() ?? []).sort((one, other) => other.load - one.load)[0],
         tierFault: () => engines.all.map((engine) => engine.tierFault?.()).find((fault) => fault !== undefined),
         connections: () => limits.connections(),
         persistentSessions: () =>

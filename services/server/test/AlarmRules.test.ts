@@ -21,6 +21,7 @@ const started = settingsWith({
 class Node {
   error: StorageError | undefined = undefined
   tierFault: string | undefined = undefined
+  mergeBacklog = { bytes: 0, load: 0 }
   connections = 0
   sessions = 0
   retained = 0
@@ -38,6 +39,7 @@ class Node {
     const sources: AlarmSources = {
       storageError: () => this.error,
       tierFault: () => this.tierFault,
+      mergeBacklog: () => this.mergeBacklog,
       connections: () => this.connections,
       persistentSessions: () => this.sessions,
       retainedMessages: () => this.retained,
@@ -75,6 +77,14 @@ describe("alarms", () => {
     node.tierFault = "no answer"
     expect(Object.keys(node.look())).toEqual(["storage-tier-away"])
     node.tierFault = undefined
+    expect(node.look()).toEqual({})
+  })
+
+  it("tell that merging in the object store is behind, before writers are slowed", () => {
+    const node = new Node()
+    node.mergeBacklog = { bytes: 1536 * 1024 * 1024, load: 0.75 }
+    expect(node.look()).toEqual({ "object-store-behind": expect.stringMatching(/^1536 MiB .* 75 %/) })
+    node.mergeBacklog = { bytes: 1024, load: 0.25 }
     expect(node.look()).toEqual({})
   })
 

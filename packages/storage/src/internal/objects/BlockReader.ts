@@ -1,6 +1,8 @@
 /**
  * Blocks out of the object store, as batches whose checksums were looked at: from memory, else from the disk of this node, else by a
  * ranged read. Who asks for a block that is on its way gets the same one.
+ *
+ * Small runs in log objects and shared objects are cut out of aligned pages, which the readers of all shards share.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import {
@@ -17,13 +19,25 @@ import type { DiskCache } from "./DiskCache.js"
 import { LeastRecent } from "./LeastRecent.js"
 import { isOfLog, objectKey } from "./ObjectNames.js"
 import type { Run } from "./Run.js"
-import { type Block, decodeIndex } from "./Segment.js"
+import { type Block, bytesOf, decodeIndex } from "./Segment.js"
 import type { StoreCalls } from "./StoreCalls.js"
 
 type Range = Pick<Block, "start" | "end" | "firstOffset" | "endOffset">
 
+/** A reader that goes through one shard after another needs a page of each shared object in the cache, so pages are smaller than blocks. */
+export const pageBytes = 1024 * 1024
+
+interface Page {
+  readonly bytes: Buffer
+  /** The runs in it that have been checked, by their position in the object. */
+  readonly batchesByStart: Map<number, BatchTail>
+}
+
 /** The batches that fill a range of offsets. Throws `corrupt`. */
-const batchesOf = (name: string, bytes: Buffer, { firstOffset, endOffset }: Range): BatchTail => {
+export const batchesOf = (name: string, bytes: Buffer, range: Range): BatchTail => {
+  const { firstOffset, endOffset } = range
+  if (bytes.length !== range.end - range.start)
+    throw definiteError({ reason: "corrupt", message: `${name} ends before its batches do` })
   const tail = new BatchTail()
   let expected = firstOffset
   for (let at = 0; at < bytes.length; ) {
@@ -38,8 +52,12 @@ const batchesOf = (name: string, bytes: Buffer, { firstOffset, endOffset }: Rang
   return tail
 }
 
+const runName = (id: ShardId, run: Run): string => `${objectKey(id, run.object)}@${run.start}`
+
 export class BlockReader {
-  private readonly blocks: LeastRecent<BatchTail>
+  /** Blocks are named `<key>@<position>`, and pages `<key>#<number>`. */
+  private readonly blocks: LeastRecent<BatchTail | Page>
+  private readonly loadingPages = new Map<string, Promise<Page>>()
   private readonly indexes = new LeastRecent<ReadonlyArray<Block>>(() => 16 * 1024 * 1024)
   private readonly loading = new Map<string, Promise<BatchTail>>()
 
@@ -69,17 +87,81 @@ export class BlockReader {
   keep(id: ShardId, run: Run, batches: ReadonlyArray<Uint8Array>): void {
     const tail = new BatchTail()
     for (const batch of batches) tail.push(batch)
-    this.blocks.set(`${objectKey(id, run.object)}@${run.start}`, tail, tail.sizeBytes)
+    this.blocks.set(runName(id, run), tail, tail.sizeBytes)
+  }
+
+  /** The batches of a whole run of a log, if they are in memory. */
+  kept(id: ShardId, run: Run): BatchTail | undefined {
+    return isOfLog(run.object) ? (this.blocks.get(runName(id, run)) as BatchTail | undefined) : undefined
+  }
+
+  /** Keeps a shared object that was just written. Each page is a copy, so that it does not keep the others in memory. */
+  keepPages(key: string, bytes: Buffer): void {
+    for (let number = 0; number * pageBytes < bytes.length; number++) {
+      const page = Buffer.from(bytes.subarray(number * pageBytes, (number + 1) * pageBytes))
+      this.blocks.set(`${key}#${number}`, { bytes: page, batchesByStart: new Map() }, page.length)
+    }
+  }
+
+  /** Drops runs that were replaced. */
+  forget(id: ShardId, runs: ReadonlyArray<Run>): void {
+    for (const run of runs) this.blocks.delete(runName(id, run))
   }
 
   /** `passing` blocks are not kept: whoever reads all of a shard once would drive out what others read. */
   read(id: ShardId, object: string, range: Range, use: "kept" | "passing" = "kept"): BatchTail | Promise<BatchTail> {
     const key = objectKey(id, object)
     const name = `${key}@${range.start}`
-    const known = this.blocks.get(name) ?? this.loading.get(name)
+    const known = (this.blocks.get(name) as BatchTail | undefined) ?? this.loading.get(name)
     if (known !== undefined) return known
-    const loading = this.load(key, name, range, use).finally(() => this.loading.delete(name))
+    const pageName = `${key}#${Math.floor(range.start / pageBytes)}`
+    const page = isOfLog(object) ? (this.blocks.get(pageName) as Page | undefined) : undefined
+    const checked = page?.batchesByStart.get(range.start)
+    if (checked !== undefined) return checked
+    const isSmall = range.end - range.start < pageBytes
+    const isPaged = page !== undefined || (isOfLog(object) && isSmall && use === "kept")
+    const load = isPaged ? this.cut(key, name, range) : this.load(key, name, range, use)
+    const loading = load.finally(() => this.loading.delete(name))
     this.loading.set(name, loading)
+    return loading
+  }
+
+  /** A run out of the pages that hold it. */
+  private async cut(key: string, name: string, range: Range): Promise<BatchTail> {
+    const first = Math.floor(range.start / pageBytes)
+    const numbers = Array.from({ length: Math.ceil(range.end / pageBytes) - first }, (_, index) => first + index)
+    const pages = await Promise.all(numbers.map((number) => this.page(key, number)))
+    const pieces = pages.map(({ bytes }) => bytes)
+    try {
+      const tail = batchesOf(name, bytesOf(pieces, range.start - first * pageBytes, range.end - first * pageBytes), range)
+      if (pages.length === 1) pages[0].batchesByStart.set(range.start, tail)
+      return pages.length === 1 ? tail : this.loaded(name, tail, "kept")
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
+    // The copy on this node's disk may be the damaged one.
+    for (const number of numbers) {
+      this.blocks.delete(`${key}#${number}`)
+      this.disk?.delete(`${key}#${number}`)
+    }
+    return this.load(key, name, range, "kept")
+  }
+
+  private page(key: string, number: number): Page | Promise<Page> {
+    const name = `${key}#${number}`
+    const known = (this.blocks.get(name) as Page | undefined) ?? this.loadingPages.get(name)
+    if (known !== undefined) return known
+    const load = async () => {
+      const range = { start: number * pageBytes, end: (number + 1) * pageBytes }
+      const onDisk = await this.disk?.get(name)
+      const bytes = onDisk ?? (await this.calls.run(this.calls.store.get(key, range))).bytes
+      if (onDisk === undefined) void this.disk?.put(name, bytes)
+      const page: Page = { bytes, batchesByStart: new Map() }
+      this.blocks.set(name, page, bytes.length)
+      return page
+    }
+    const loading = load().finally(() => this.loadingPages.delete(name))
+    this.loadingPages.set(name, loading)
     return loading
   }
 
@@ -87,15 +169,13 @@ export class BlockReader {
     const onDisk = await this.disk?.get(name)
     if (onDisk !== undefined) {
       try {
-        if (onDisk.length === range.end - range.start) return this.loaded(name, batchesOf(name, onDisk, range), use)
+        return this.loaded(name, batchesOf(name, onDisk, range), use)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
       }
       this.disk?.delete(name)
     }
     const { bytes } = await this.calls.run(this.calls.store.get(key, { start: range.start, end: range.end }))
-    if (bytes.length !== range.end - range.start)
-      throw definiteError({ reason: "corrupt", message: `${key} ends before its batches do` })
     const tail = batchesOf(name, bytes, range)
     if (use === "kept") void this.disk?.put(name, bytes)
     return this.loaded(name, tail, use)

@@ -100,6 +100,11 @@ export class GroupWriter {
     return this.flying[0]?.number ?? this.next
   }
 
+  /** The first object whose upload has not started. */
+  get launchedEnd(): number {
+    return this.next
+  }
+
   /** Whether as much is on its way as may be. */
   get isBusy(): boolean {
     return this.flying.length >= this.options().putsMax

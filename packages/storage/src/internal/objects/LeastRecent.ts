@@ -11,6 +11,8 @@ const entryBytes = 256
 
 export class LeastRecent<A> {
   private readonly held = new Map<string, Held<A>>()
+  /** Stays before the oldest name. A new iterator would first have to skip the places of all deleted names. */
+  private readonly oldest = this.held.keys()
   private bytes = 0
 
   constructor(
@@ -40,8 +42,8 @@ export class LeastRecent<A> {
     this.held.set(name, { value, bytes })
     this.bytes += bytes
     const bytesMax = this.bytesMax()
-    for (const oldest of this.held.keys()) {
-      if (this.bytes <= bytesMax) return
+    while (this.bytes > bytesMax && this.held.size > 0) {
+      const oldest = this.oldest.next().value as string
       this.delete(oldest)
       this.dropped?.(oldest)
     }

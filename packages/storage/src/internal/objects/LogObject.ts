@@ -42,6 +42,9 @@ export interface GatheredPart {
 
 const headBytes = 16 * 1024
 
+/** No seal is larger. Other objects may be as small. */
+export const sealBytesMax = 256
+
 export const sealBytes = (by: string): Buffer => encodeChecked("log", { sealedBy: by })
 
 const partsOf = (object: string, rows: ReadonlyArray<PartRow>, dataStart: number): ReadonlyArray<LogPart> => {
@@ -73,6 +76,19 @@ export const encodeLogObject = (
     }
   }
   return { bytes, parts: partsOf(object, rows, directory.length) }
+}
+
+/** Whether the log has a seal under this number. Reads only the first bytes of the object. */
+export const isSeal = async (calls: StoreCalls, log: string, number: number): Promise<boolean> => {
+  const key = `${logFolder}${logObject(log, number)}`
+  try {
+    const { bytes } = await calls.run(calls.store.get(key, { start: 0, end: sealBytesMax }))
+    const decoded = decodeChecked<object>("log", key, bytes)
+    return "value" in decoded && "sealedBy" in decoded.value
+  } catch (error) {
+    if (hasReason(error, "absent")) return false
+    throw error
+  }
 }
 
 /** undefined where there is no such object. */

@@ -9,6 +9,7 @@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ObjectVersion, PutCondition } from "../../ObjectStore.js"
 import { decodeWhole, encodeChecked } from "./CheckedJson.js"
+import type { ClaimState } from "./LogRecovery.js"
 import { manifestKey } from "./ObjectNames.js"
 import { rowOf, type Run, type RunRow, runOf } from "./Run.js"
 import { hasReason, type StoreCalls } from "./StoreCalls.js"
@@ -45,6 +46,22 @@ export const firstManifest = (owner: Owner): Manifest => ({
   runs: [],
   ...owner
 })
+
+/** The first manifest of a new owner: the earlier manifest, and what the earlier owner's log holds beyond it. */
+export const inheritedManifest = (before: Manifest, owner: Owner, state: ClaimState | undefined): Manifest => {
+  const startOffset = Math.max(before.startOffset, state?.startOffset ?? 0)
+  const newer = state?.runs.filter(({ firstOffset }) => firstOffset >= before.endOffset) ?? []
+  return {
+    ...before,
+    ...owner,
+    epoch: before.epoch + 1,
+    revision: before.revision + 1,
+    startOffset,
+    // Where all was trimmed, no run is left to tell the end.
+    endOffset: Math.max(startOffset, newer[newer.length - 1]?.endOffset ?? before.endOffset),
+    runs: [...before.runs, ...newer].filter(({ endOffset }) => endOffset > startOffset)
+  }
+}
 
 /** For a new owner, who encrypts with a key of this generation. */
 export const withKeyGeneration = (manifest: Manifest, generation: number | undefined): Manifest =>

@@ -9,49 +9,35 @@
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
-import { keyProblem, type ObjectVersion, type PutCondition } from "../../ObjectStore.js"
+import { keyProblem, type ObjectVersion } from "../../ObjectStore.js"
 import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
 import { type StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
+import { Backlog } from "./Backlog.js"
 import { BlockReader } from "./BlockReader.js"
 import type { DiskCache } from "./DiskCache.js"
 import { type Entry, type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
-import { type ClaimStates, encodeCheckpoint, putSeal, takeOver } from "./LogRecovery.js"
-import {
-  firstManifest,
-  isSameOwner,
-  type Manifest,
-  type Owner,
-  readManifest,
-  type StoredManifest,
-  withKeyGeneration,
-  writeManifest
-} from "./Manifest.js"
+import { inParallel } from "./inParallel.js"
+import { LogLedger } from "./LogLedger.js"
+import { EndedLogs, putSeal } from "./LogRecovery.js"
+import { firstManifest, inheritedManifest, type Manifest, readManifest, withKeyGeneration, writeManifest } from "./Manifest.js"
 import type { ObjectLogOptions } from "./ObjectLogOptions.js"
-import {
-  checkpointKey,
-  isOfLog,
-  logFolder,
-  logObject,
-  logOf,
-  manifestFolder,
-  manifestKey,
-  objectKey,
-  segmentsKey,
-  shardOfManifest
-} from "./ObjectNames.js"
+import { isOfLog, logObject, manifestKey, objectKey } from "./ObjectNames.js"
 import { ObjectShard, type ShardHost } from "./ObjectShard.js"
 import { reopenWaitMs } from "./reopenWait.js"
-import type { Run } from "./Run.js"
+import { type Run, runBytes } from "./Run.js"
 import { ShardReader } from "./ShardReader.js"
 import { closedError, hasReason, type StoreCalls } from "./StoreCalls.js"
+import { deleteShard, storeManifest } from "./StoredShards.js"
 
 /** Of an engine whose store other nodes use too. */
 export interface Sharing {
   readonly nodeId: number
   /** Asked before a shard is taken from another node. Fails where it is not this node's at this moment. */
   mayTake(id: ShardId): Effect.Effect<void, StorageError>
+  /** Whether every node that could take a shard over knows shared objects (0.7.1). Without this member, merges write only segments. */
+  knowsSharedObjects?(): boolean
 }
 
 export interface ObjectLogHooks {
@@ -63,6 +49,15 @@ export interface ObjectLogHooks {
   readonly stored: (bytes: number) => void
 }
 
+/** The result of a merge, a compaction or a key rotation. Its objects are stored. */
+export interface Replacement {
+  /** The log in whose name the objects were written. */
+  readonly logName: string
+  readonly sources: ReadonlyArray<Run>
+  readonly outputs: ReadonlyArray<Run>
+  readonly cleanEnd?: number | undefined
+}
+
 /** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
 const idleMsMax = 7 * 24 * 60 * 60 * 1000
 /** Manifests that are written at once where a log has to be opened anew. */
@@ -71,28 +66,28 @@ const claimsAtOnce = 16
 export class ObjectLog implements ShardHost, GroupHost {
   readonly shardsByName = new Map<string, ObjectShard>()
   readonly blocks: BlockReader
+  /** Belongs to the current log. */
+  ledger!: LogLedger
+  backlog = new Backlog()
+  /** Called for each log object with batches. Returns whether a merge is running, which stores a checkpoint when it ends. */
+  onLogged = (_bytes: number, _runCount: number): boolean => false
+  /** Since when objects of earlier logs may be unused. Only a sweep can tell, because other nodes may need them. */
+  sweepWantedAtMs: number | undefined
+  readonly endedLogs: EndedLogs
   private readonly reader: ShardReader
   private readonly opening = new Map<string, Promise<ObjectShard>>()
-  /** What logs that were ended held, by log. */
-  private readonly endedLogs = new Map<string, Promise<ClaimStates>>()
+  /** Shards that were removed here, but whose manifests may still be stored. */
+  private readonly removing = new Map<string, ObjectShard>()
   private writer: GroupWriter
+  private lastObjectNumber = 0
   private lastClaim = 0
   private isClosed = false
   private trouble: StorageError | undefined
   private reopenMs = 0
   private openedAtMs = 0
   private writtenAtMs = 0
-  /** How many runs of open shards lie in each object of the log. */
-  private readonly runCountByNumber = new Map<number, number>()
-  /** Objects of the log that hold nothing of an open shard. They go once the checkpoint is past them. */
-  private emptyNumbers: Array<number> = []
-  /** Segments that no manifest names any more. */
-  private garbage: Array<string> = []
-  private checkpointNext = 0
-  private checkpointDue = 0
-  private isCheckpointing = false
-  /** Of the checkpoint: one that comes late must not replace a newer one. */
-  private checkpointCondition: PutCondition = "absent"
+  /** The keys of segments that no manifest names any more. */
+  private readonly garbage: Array<string> = []
 
   constructor(
     readonly calls: StoreCalls,
@@ -102,6 +97,7 @@ export class ObjectLog implements ShardHost, GroupHost {
   ) {
     this.blocks = new BlockReader(calls, () => options().cacheBytes, disk)
     this.reader = new ShardReader(this.blocks, () => options().readAheadBytes)
+    this.endedLogs = new EndedLogs(calls, hooks.now)
     this.writer = this.newWriter()
     this.writer.begin()
   }
@@ -123,17 +119,29 @@ export class ObjectLog implements ShardHost, GroupHost {
     return this.writer.isBusy
   }
 
+  mayShare(): boolean {
+    const { sharing } = this.hooks
+    return sharing === undefined || sharing.knowsSharedObjects?.() === true
+  }
+
+  /** Whether the shard's runs may be replaced now. Objects of a log that its manifest does not name could be swept by other nodes. */
+  mayChange(shard: ObjectShard): boolean {
+    return shard.isOwned && shard.manifest.log === this.writer.log
+  }
+
+  /** A number for the name of a segment or a shared object. */
+  nextObjectNumber(): number {
+    return ++this.lastObjectNumber
+  }
+
   private newWriter(): GroupWriter {
     const { now, random } = this.hooks
     const name = `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`
     this.openedAtMs = now()
     this.writtenAtMs = now()
-    this.runCountByNumber.clear()
-    this.emptyNumbers = []
-    this.checkpointNext = 0
-    this.checkpointCondition = "absent"
-    this.checkpointDue = this.options().checkpointObjects
-    return new GroupWriter(name, this.calls, this.options, this)
+    const writer = new GroupWriter(name, this.calls, this.options, this)
+    this.ledger = new LogLedger(writer, this.calls, now)
+    return writer
   }
 
   // --- appends
@@ -141,24 +149,39 @@ export class ObjectLog implements ShardHost, GroupHost {
   refusal(sizeBytes: number): StorageError | undefined {
     if (this.isClosed) return closedError()
     const { gatheredBytesMax } = this.options()
-    if (sizeBytes === 0 || this.writer.waitingBytes + sizeBytes <= gatheredBytesMax) return undefined
+    if (sizeBytes === 0) return undefined
+    if (this.backlogLoad() >= 2)
+      return definiteError({ reason: "full", message: `${this.backlog.bytes} bytes in the object store wait to be merged` })
+    if (this.writer.waitingBytes + sizeBytes <= gatheredBytesMax) return undefined
     const why = this.trouble === undefined ? "" : `; ${this.trouble.message}`
     return definiteError({ reason: "full", message: `${gatheredBytesMax} bytes wait to be stored${why}` })
   }
 
+  backlogLoad(): number {
+    return this.backlog.load(this.options().unmergedBytesMax)
+  }
+
   isCongested(): boolean {
+    return this.isWriterCongested() || this.backlogLoad() >= 1
+  }
+
+  private isWriterCongested(): boolean {
     return this.writer.waitingBytes * 2 > this.options().gatheredBytesMax
   }
 
   log(entry: Entry): void {
-    if (this.writer.isIdle && this.hooks.now() - this.writtenAtMs > idleMsMax) this.sealed(this.writer.giveBack())
+    if (this.isStale()) this.sealed(this.writer.giveBack())
     this.writer.push(entry)
+  }
+
+  private isStale(): boolean {
+    return this.writer.isIdle && this.hooks.now() - this.writtenAtMs > idleMsMax
   }
 
   /** Why nothing is taken: only once no more can wait. */
   fault(): StorageError | undefined {
     if (this.isClosed) return closedError()
-    return this.trouble !== undefined && this.isCongested() ? this.trouble : undefined
+    return this.trouble !== undefined && this.isWriterCongested() ? this.trouble : undefined
   }
 
   troubled(error: unknown): void {
@@ -175,18 +198,18 @@ export class ObjectLog implements ShardHost, GroupHost {
       this.trouble = undefined
       this.calls.tell(Effect.logInfo("the object store accepts writes again"))
     }
-    const nowMs = this.hooks.now()
-    this.writtenAtMs = nowMs
-    let count = 0
+    this.writtenAtMs = this.hooks.now()
+    let [count, bytes] = [0, 0]
     for (const { shard, batches, part } of group.parts) {
       if (part.run === undefined || shard.removed) continue
       shard.commit(part.run)
-      shard.looseSinceMs ??= nowMs
       this.blocks.keep(shard.id, part.run, batches)
       count++
+      bytes += runBytes(part.run)
     }
-    if (count > 0) this.runCountByNumber.set(group.number, count)
-    else this.emptyNumbers.push(group.number)
+    const hasWaste = group.parts.some(({ shard, part }) => shard.removed && part.run !== undefined)
+    this.ledger.add(logObject(this.writer.log, group.number), count, hasWaste)
+    this.backlog.addObject(bytes, count)
     for (const { shard, baseOffset, done } of group.entries)
       guard(() => (shard.removed ? done(closedError(), -1) : done(undefined, baseOffset)))
     for (const { shard, part } of group.parts) {
@@ -195,7 +218,9 @@ export class ObjectLog implements ShardHost, GroupHost {
       shard.forgetBefore(part.startOffset)
     }
     this.hooks.stored(group.bytes.length)
-    if (group.number >= this.checkpointDue) void this.checkpoint()
+    const isMerging = count > 0 && this.onLogged(bytes, count)
+    if (!isMerging && this.ledger.isCheckpointDue(this.options().checkpointObjects))
+      this.checkpoint().catch((error) => this.calls.isStopped || this.troubled(error))
   }
 
   // --- reads
@@ -210,28 +235,16 @@ export class ObjectLog implements ShardHost, GroupHost {
 
   // --- shards
 
-  async list(): Promise<ReadonlyArray<ShardId>> {
-    const ids: Array<ShardId> = []
-    for (let after: string | undefined; ; ) {
-      const page = await this.calls.run(this.calls.store.list(manifestFolder, { after }))
-      for (const { key } of page.objects) {
-        const id = shardOfManifest(key)
-        if (id !== undefined) ids.push(id)
-      }
-      if (page.next === undefined) return ids
-      after = page.next
-    }
-  }
-
   async open(id: ShardId, options: ShardOptions): Promise<ObjectShard> {
     const name = shardIdToString(id)
     if (this.isClosed) throw closedError()
     if (shardIdFromString(name) === undefined || keyProblem(manifestKey(id)) !== undefined)
       throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
+    if (this.removing.has(name)) await this.remove(id)
     const known = this.shardsByName.get(name)
     if (known?.isReleased === true) {
       // Storing its manifest shows whether another node has had it.
-      await this.store(known, () => known.nextManifest(known.runs))
+      await this.store(known, () => known.nextManifest())
       known.isReleased = false
     }
     // One that another owner has taken is taken back.
@@ -262,7 +275,10 @@ export class ObjectLog implements ShardHost, GroupHost {
         await this.calls.run(sharing.mayTake(id))
       const { log } = this.writer
       const owner = { log, claim: ++this.lastClaim, nodeId: sharing?.nodeId }
-      const claimed = found === undefined ? firstManifest(owner) : await this.inherit(found.manifest, owner)
+      const before = found?.manifest
+      const states = before === undefined || before.log === log ? undefined : await this.endedLogs.end(before.log, log)
+      if (states !== undefined) this.wantSweep()
+      const claimed = before === undefined ? firstManifest(owner) : inheritedManifest(before, owner, states?.get(before.claim))
       const manifest = withKeyGeneration(claimed, options.cipher?.generation)
       let version: ObjectVersion
       try {
@@ -274,158 +290,102 @@ export class ObjectLog implements ShardHost, GroupHost {
       // Ended meanwhile: what is appended now would be in no log that the manifest names.
       if (this.writer.log !== log) continue
       const shard = new ObjectShard(this, id, options, manifest, version)
-      if (shard.runs.some(({ object }) => isOfLog(object))) shard.looseSinceMs = this.hooks.now()
       this.shardsByName.set(shardIdToString(id), shard)
       return shard
     }
   }
 
-  /** The manifest before, and what the log of the owner before holds beyond it. */
-  private async inherit(before: Manifest, owner: Owner): Promise<Manifest> {
-    const state = before.log === owner.log ? undefined : (await this.endLog(before.log)).get(before.claim)
-    const startOffset = Math.max(before.startOffset, state?.startOffset ?? 0)
-    const newer = state?.runs.filter(({ firstOffset }) => firstOffset >= before.endOffset) ?? []
-    return {
-      ...before,
-      ...owner,
-      epoch: before.epoch + 1,
-      revision: before.revision + 1,
-      startOffset,
-      // Where all was trimmed, no run is left to tell the end.
-      endOffset: Math.max(startOffset, newer[newer.length - 1]?.endOffset ?? before.endOffset),
-      runs: [...before.runs, ...newer].filter(({ endOffset }) => endOffset > startOffset)
-    }
-  }
-
-  private endLog(log: string): Promise<ClaimStates> {
-    const known = this.endedLogs.get(log)
-    if (known !== undefined) return known
-    const ended = takeOver(this.calls, log, this.writer.log)
-    this.endedLogs.set(log, ended)
-    ended.catch(() => this.endedLogs.delete(log))
-    return ended
-  }
-
-  /**
-   * Stores the shard's next manifest; false where `next` gives none, or where another owner has the shard by now.
-   */
-  store(shard: ObjectShard, next: () => Manifest | undefined): Promise<boolean> {
-    return shard.inTurn(async () => {
-      for (;;) {
-        const manifest = shard.removed || shard.fault !== undefined ? undefined : next()
-        if (manifest === undefined) return false
-        let found: StoredManifest | undefined
-        try {
-          const version = await writeManifest(this.calls, shard.id, manifest, { version: shard.version })
-          found = { manifest, version }
-        } catch (error) {
-          if (!hasReason(error, "conflict")) throw error
-          found = await readManifest(this.calls, shard.id)
-        }
-        // Another manifest of this owner is one whose answer was lost.
-        if (found === undefined || !(isSameOwner(found.manifest, manifest) || isSameOwner(found.manifest, shard.manifest))) {
-          shard.fence()
-          return false
-        }
-        shard.version = found.version
-        if (found.manifest.revision !== manifest.revision || !isSameOwner(found.manifest, manifest)) continue
-        shard.manifest = manifest
-        return true
-      }
+  /** Stores the shard's next manifest. Returns false if `next` gives none, or if another owner has the shard by now. */
+  store(shard: ObjectShard, next: () => Manifest | undefined, whenStored?: () => void): Promise<boolean> {
+    return shard.turns.take(async () => {
+      if (!(await storeManifest(this.calls, shard, next))) return false
+      // No earlier manifest can arrive after this one.
+      this.release(shard, shard.doubtfulRuns)
+      shard.doubtfulRuns = []
+      whenStored?.()
+      return true
     })
+  }
+
+  /** Gives a shard new runs in place of old ones. Returns false, and releases the new runs, if the shard may not be changed any more. */
+  async replace(shard: ObjectShard, { logName, sources, outputs, cleanEnd }: Replacement): Promise<boolean> {
+    const isAllowed = () => this.writer.log === logName && this.mayChange(shard)
+    const apply = () => shard.replace(sources, outputs)
+    const isShared = outputs.length > 0 && isOfLog(outputs[0].object)
+    if (isShared && sources[0].firstOffset >= shard.manifestEnd && isAllowed()) {
+      // The next checkpoint records the change. The sources are kept until then.
+      this.ledger.hasSharedRuns = true
+      apply()
+      return true
+    }
+    const { endOffset } = sources[sources.length - 1]
+    const changes = () => ({ runs: shard.replaced(sources, outputs), endOffset, cleanEnd: cleanEnd ?? shard.cleanEnd })
+    try {
+      if (await this.store(shard, () => (isAllowed() ? shard.nextManifest(changes()) : undefined), apply)) return true
+    } catch (error) {
+      shard.doubtfulRuns = [...shard.doubtfulRuns, ...outputs]
+      throw error
+    }
+    this.release(shard, outputs)
+    return false
   }
 
   async remove(id: ShardId): Promise<void> {
     const name = shardIdToString(id)
     await this.opening.get(name)?.catch(() => {})
-    const shard = this.shardsByName.get(name)
+    const shard = this.shardsByName.get(name) ?? this.removing.get(name)
     this.shardsByName.delete(name)
-    if (shard !== undefined) {
+    if (shard === undefined) this.wantSweep()
+    else {
       shard.removed = true
-      await shard.inTurn(() => Promise.resolve())
-      this.countDown(shard.runs)
+      this.removing.set(name, shard)
+      await shard.turns.take(() => {})
     }
-    if (keyProblem(manifestKey(id)) !== undefined) return
-    await this.calls.run(this.calls.store.deleteMany([manifestKey(id)]))
-    for (;;) {
-      const { objects, next } = await this.calls.run(this.calls.store.list(segmentsKey(id)))
-      await this.calls.run(this.calls.store.deleteMany(objects.map(({ key }) => key)))
-      if (next === undefined) return
-    }
+    await deleteShard(this.calls, id)
+    if (shard === undefined || this.removing.get(name) !== shard) return
+    this.removing.delete(name)
+    const shared = [...shard.runs, ...shard.doubtfulRuns].filter(({ object }) => isOfLog(object))
+    this.release(shard, shared)
   }
 
   // --- what nobody needs any more
 
   release(shard: ObjectShard, runs: ReadonlyArray<Run>): void {
-    // What another owner's manifest may name stays.
-    if (shard.fault !== undefined) return
-    this.countDown(runs)
-    for (const { object } of runs) if (!isOfLog(object)) this.garbage.push(objectKey(shard.id, object))
-  }
-
-  /** Objects of the logs of others are swept: who else needs them is not known here. */
-  private countDown(runs: ReadonlyArray<Run>): void {
-    const { log } = this.writer
     for (const { object } of runs) {
-      if (!isOfLog(object) || logOf(object) !== log) continue
-      const number = Number(object.slice(log.length + 1))
-      const count = (this.runCountByNumber.get(number) ?? 1) - 1
-      if (count > 0) this.runCountByNumber.set(number, count)
-      else {
-        this.runCountByNumber.delete(number)
-        this.emptyNumbers.push(number)
-      }
+      // Another owner's manifest may name a segment. The ledger has its own protection against other owners.
+      if (!isOfLog(object) && shard.fault === undefined) this.garbage.push(objectKey(shard.id, object))
+      else if (isOfLog(object) && !this.ledger.release(object)) this.wantSweep()
     }
   }
 
-  /** Removes what is not needed any more. */
-  async collectGarbage(): Promise<void> {
-    const { garbage, writer, checkpointNext } = this
-    const numbers = this.emptyNumbers.filter((number) => number < checkpointNext)
-    if (garbage.length + numbers.length === 0) return
-    this.garbage = []
-    this.emptyNumbers = this.emptyNumbers.filter((number) => number >= checkpointNext)
-    const ofLog = numbers.map((number) => `${logFolder}${logObject(writer.log, number)}`)
-    // What is left by a failure here is swept later.
-    await this.calls.run(this.calls.store.deleteMany([...garbage, ...ofLog]))
+  private wantSweep(): void {
+    this.sweepWantedAtMs ??= this.hooks.now()
   }
 
-  /** Stores where whoever takes over begins to read the log. */
-  async checkpoint(): Promise<void> {
-    if (this.isCheckpointing) return
-    this.isCheckpointing = true
-    const { writer } = this
-    const next = writer.committedEnd
-    const states = [...this.shardsByName.values()]
-      .filter((shard) => shard.manifest.log === writer.log && shard.fault === undefined)
-      .map((shard) => ({ shard, runs: shard.runsInLog() }))
-      .filter(({ shard, runs }) => runs.length > 0 || shard.startOffset() > shard.manifest.startOffset)
-      .map(({ shard, runs }) => [shard.manifest.claim, { startOffset: shard.startOffset(), runs }] as const)
-    const bytes = encodeCheckpoint(next, states)
-    try {
-      const version = await this.putCheckpoint(checkpointKey(writer.log), bytes)
-      if (this.writer !== writer) return
-      this.checkpointCondition = { version }
-      this.checkpointNext = next
-      // The more there is to say, the rarer.
-      this.checkpointDue = next + Math.max(this.options().checkpointObjects, Math.ceil(bytes.length / 65536))
-    } catch (error) {
-      if (!this.calls.isStopped) this.troubled(error)
-    } finally {
-      this.isCheckpointing = false
-    }
+  /** Deletes unused objects, after a checkpoint if one is due. Returns false if the log has ended. Calls must not overlap. */
+  async collectGarbage(when: "due" | "now"): Promise<boolean> {
+    const { ledger, writer } = this
+    const segments = [...this.garbage]
+    if (segments.length > 0) await this.calls.run(this.calls.store.deleteMany(segments))
+    this.garbage.splice(0, segments.length)
+    if (when === "now" || ledger.isCheckpointUseful || ledger.isCheckpointDue(this.options().checkpointObjects))
+      await this.checkpoint()
+    if (this.writer !== writer) return false
+    if (!ledger.hasDeletable || (!this.isStale() && (await ledger.deleteUnused()))) return true
+    // A writer with uploads in flight finds the seal by itself.
+    if (writer.isIdle) this.sealed(writer.giveBack())
+    return false
   }
 
-  private async putCheckpoint(key: string, bytes: Buffer): Promise<ObjectVersion> {
-    const { store } = this.calls
-    try {
-      return await this.calls.run(store.put(key, bytes, this.checkpointCondition))
-    } catch (error) {
-      if (!hasReason(error, "conflict")) throw error
-      // Nobody else writes it: an answer was lost.
-      const { version } = await this.calls.run(store.head(key))
-      return this.calls.run(store.put(key, bytes, { version }))
-    }
+  private checkpoint(): Promise<void> {
+    const { ledger, writer } = this
+    const states = () =>
+      [...this.shardsByName.values()]
+        .filter((shard) => shard.manifest.log === writer.log && shard.fault === undefined)
+        .map((shard) => ({ shard, runs: shard.runsInLog() }))
+        .filter(({ shard, runs }) => runs.length > 0 || shard.startOffset() > shard.manifest.startOffset)
+        .map(({ shard, runs }) => [shard.manifest.claim, { startOffset: shard.startOffset(), runs }] as const)
+    return ledger.checkpoint(() => (this.writer === writer ? states() : undefined))
   }
 
   // --- the log was ended by another owner
@@ -443,6 +403,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     })
     const writer = this.newWriter()
     this.writer = writer
+    this.wantSweep()
     for (const entry of entries) writer.push(entry)
     void this.goOn(writer)
   }
@@ -458,8 +419,7 @@ export class ObjectLog implements ShardHost, GroupHost {
           ({ manifest, fault }) => manifest.log !== writer.log && fault === undefined
         )
         if (left.length === 0) break
-        for (let at = 0; at < left.length; at += claimsAtOnce)
-          await Promise.all(left.slice(at, at + claimsAtOnce).map((shard) => this.renew(shard, writer.log)))
+        await inParallel(left, claimsAtOnce, (shard) => this.renew(shard, writer.log))
       } catch (error) {
         if (this.calls.isStopped) return
         this.troubled(error)
@@ -471,7 +431,7 @@ export class ObjectLog implements ShardHost, GroupHost {
 
   private renew(shard: ObjectShard, log: string): Promise<boolean> {
     const claim = ++this.lastClaim
-    return this.store(shard, () => shard.nextManifest(shard.runs, { log, claim }))
+    return this.store(shard, () => shard.nextManifest({ log, claim, endOffset: shard.committedOffset() }))
   }
 
   // --- the end
@@ -482,7 +442,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     const { writer } = this
     const end = Effect.promise(async () => {
       await this.calls.run(writer.idle)
-      await this.checkpoint()
+      await this.checkpoint().catch(() => {})
       await putSeal(this.calls, writer.log, writer.committedEnd, writer.log)
     })
     await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))

@@ -10,10 +10,20 @@ export interface ObjectLogOptions extends GroupOptions {
   readonly gatheredBytesMax: number
   /** Largest segment that batches are gathered into; 64 MiB. It is held in memory while it is made. */
   readonly segmentBytes: number
-  /** How long batches lie in the log, where those of all shards are, before they move to a segment of their shard; 10 minutes. */
+  /** The longest time that batches stay in the log before they are merged; 10 minutes. */
   readonly mergeAfterMs: number
-  /** They move sooner where a shard has this many objects in the log; 64. */
+  /** The log is merged sooner when it has this many objects, and shared objects when a shard has this many runs in them; 64. */
   readonly mergeRunsMax: number
+  /** The log is also merged when it has this many bytes. One step of a merge holds about as many in memory; 128 MiB. */
+  readonly mergeBytes: number
+  /** A merge gives a shard a segment of its own if it moves at least this many of the shard's bytes; 8 MiB. */
+  readonly ownSegmentBytes: number
+  /** The longest time that batches stay in shared objects before they move to a segment; 24 hours. */
+  readonly sharedMsMax: number
+  /** How long a shared object may hold deleted batches before it is rewritten; 1 hour. */
+  readonly purgeAfterMs: number
+  /** Unmerged bytes from which appenders are asked to slow down; 2 GiB. At twice as many, appends are refused as `full`. */
+  readonly unmergedBytesMax: number
   /** How long compaction keeps the record that removes a key; 5 minutes. */
   readonly tombstoneRetentionMs: number
   /** Batches kept in memory for readers; 128 MiB. */
@@ -36,6 +46,11 @@ export const objectLogDefaults: ObjectLogOptions = {
   segmentBytes: 64 * 1024 * 1024,
   mergeAfterMs: 10 * 60 * 1000,
   mergeRunsMax: 64,
+  mergeBytes: 128 * 1024 * 1024,
+  ownSegmentBytes: 8 * 1024 * 1024,
+  sharedMsMax: 24 * 60 * 60 * 1000,
+  purgeAfterMs: 60 * 60 * 1000,
+  unmergedBytesMax: 2 * 1024 * 1024 * 1024,
   tombstoneRetentionMs: 5 * 60 * 1000,
   cacheBytes: 128 * 1024 * 1024,
   readAheadBytes: 16 * 1024 * 1024,

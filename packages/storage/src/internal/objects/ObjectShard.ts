@@ -4,6 +4,9 @@
  * Invariants
  * - `runs` holds what is committed, in offset order, without overlap. Where retention, compaction or trimming took records, there are gaps.
  * - `manifest` and `version` are what the store last took from this owner. What it does not have yet is in the owner's log.
+ * - A new owner takes the runs before the manifest's end from the manifest, and the others from the checkpoint and the log. So no run may
+ *   cross the end of a manifest that may be the stored one: runs before `manifestEnd` are replaced only together with the manifest, and a
+ *   shared run always ends where one of its sources ended.
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -24,8 +27,9 @@ import { definiteError } from "../../WriteOutcome.js"
 import { BaseShard, removedError } from "../BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest } from "./Manifest.js"
-import { type Run, runBytes, runIndexOf } from "./Run.js"
+import { type Run, runBytes, runIndexOf, totalBytes } from "./Run.js"
 import { hasReason, toReadError, toStorageError } from "./StoreCalls.js"
+import { Turns } from "./Turns.js"
 
 export interface ShardHost {
   readonly batchBytesMax: number
@@ -47,12 +51,17 @@ export class ObjectShard extends BaseShard implements Shard {
   isReleased = false
   /** Set once another owner has taken the shard over. */
   fault: StorageError | undefined
-  /** Since when batches lie in a log, or undefined where all are in segments. */
-  looseSinceMs: number | undefined
+  /** Set while a compaction, a key rotation or a sweep works on the shard. Merges skip it meanwhile. */
+  isReserved = false
+  /** The highest end offset of all manifests that this owner has tried to store. */
+  manifestEnd: number
+  /** New runs that a manifest with an unknown outcome lists. Their objects are kept until another manifest is stored. */
+  doubtfulRuns: ReadonlyArray<Run> = []
+  /** Manifests of a shard are written one after another. */
+  readonly turns = new Turns()
   /** When the last compaction began. */
   compactedAtMs = Number.NEGATIVE_INFINITY
   private bytes = 0
-  private turn: Promise<unknown> = Promise.resolve()
   /** Of the manifest that was last tried: an answer can be lost, and the next try must not look like it. */
   private revision: number
   private unstoredSnapshot: Uint8Array | undefined
@@ -69,8 +78,14 @@ export class ObjectShard extends BaseShard implements Shard {
     this.start = manifest.startOffset
     this.committed = manifest.endOffset
     this.end = manifest.endOffset
+    this.manifestEnd = manifest.endOffset
     this.runs = [...manifest.runs]
-    for (const run of this.runs) this.bytes += runBytes(run)
+    this.bytes = totalBytes(this.runs)
+  }
+
+  /** Whether the shard is this node's, as far as it knows. */
+  get isOwned(): boolean {
+    return this.fault === undefined && !this.removed && !this.isReleased
   }
 
   get cleanEnd(): number {
@@ -96,7 +111,7 @@ export class ObjectShard extends BaseShard implements Shard {
     for (let next: Uint8Array | undefined; next !== this.unstoredSnapshot; ) {
       next = this.unstoredSnapshot
       const encoded = Buffer.from(next).toString("base64")
-      const manifest = () => (this.isReleased ? undefined : { ...this.manifest, revision: ++this.revision, snapshot: encoded })
+      const manifest = () => (this.isReleased ? undefined : this.nextManifest({ snapshot: encoded }))
       // Appends and upkeep report a store that fails.
       await this.host.store(this, manifest).catch(() => false)
     }
@@ -126,16 +141,21 @@ export class ObjectShard extends BaseShard implements Shard {
     return Effect.tryPromise({ try: () => this.readNow(fromOffset, withKeyTest(options)), catch: toReadError })
   }
 
-  private async readNow(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
-    for (;;) {
+  private readNow(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
+    return this.followingMoves(() => {
       const refusal = this.readRefusal(fromOffset)
       if (refusal !== undefined) throw refusal
-      const { start, committed, runs } = this
-      if (fromOffset === committed) return { batches: [], nextOffset: committed }
+      return fromOffset === this.committed ? { batches: [], nextOffset: fromOffset } : this.host.read(this, fromOffset, options)
+    })
+  }
+
+  /** Repeats a read whose object was deleted after the read had begun. The batches are in another object by then, or were trimmed. */
+  private async followingMoves<A>(read: () => A | Promise<A>): Promise<A> {
+    for (;;) {
+      const { start, runs } = this
       try {
-        return await this.host.read(this, fromOffset, options)
+        return await read()
       } catch (error) {
-        // Its object went after the read had begun: the batches are in another by now, or were trimmed.
         const isMoved = hasReason(error, "absent") && (this.runs !== runs || this.start !== start)
         if (!isMoved) throw error
       }
@@ -144,7 +164,10 @@ export class ObjectShard extends BaseShard implements Shard {
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
     return Effect.tryPromise({
-      try: async () => Math.max(this.start, (await this.host.offsetForTimestamp(this, timestampMs)) ?? this.committed),
+      try: async () => {
+        const found = await this.followingMoves(() => this.host.offsetForTimestamp(this, timestampMs))
+        return Math.max(this.start, found ?? this.committed)
+      },
       catch: (cause) => toStorageError("looking for a time", cause)
     })
   }
@@ -171,21 +194,29 @@ export class ObjectShard extends BaseShard implements Shard {
     if (count > 0) this.replace(this.runs.slice(0, count), [])
   }
 
-  /** The runs with others in place of some that follow each other. Some of those may be gone by now. */
+  /** Whether these consecutive runs are still the shard's. */
+  has(runs: ReadonlyArray<Run>): boolean {
+    const first = runIndexOf(this.runs, runs[0].firstOffset)
+    return runs.every((run, index) => this.runs[first + index] === run)
+  }
+
+  /** The runs, with `by` in place of the consecutive runs `old`. Trimming may have removed the first of those, or all of them. */
   replaced(old: ReadonlyArray<Run>, by: ReadonlyArray<Run>): Array<Run> {
     const gone = new Set(old)
     const at = this.runs.findIndex((run) => gone.has(run))
     if (at < 0) return this.runs
-    return [...this.runs.slice(0, at), ...by, ...this.runs.slice(at).filter((run) => !gone.has(run))]
+    const needed = by.filter(({ endOffset }) => endOffset > this.runs[at].firstOffset)
+    return [...this.runs.slice(0, at), ...needed, ...this.runs.slice(at).filter((run) => !gone.has(run))]
   }
 
   replace(old: ReadonlyArray<Run>, by: ReadonlyArray<Run>): void {
-    const before = new Set(this.runs)
+    const candidates = [...this.runs, ...by]
     this.runs = this.replaced(old, by)
-    this.bytes = this.runs.reduce((sum, run) => sum + runBytes(run), 0)
+    this.bytes = totalBytes(this.runs)
+    const kept = new Set(this.runs)
     this.host.release(
       this,
-      old.filter((run) => before.has(run))
+      candidates.filter((run) => !kept.has(run))
     )
   }
 
@@ -194,25 +225,20 @@ export class ObjectShard extends BaseShard implements Shard {
     return this.runs.slice(runIndexOf(this.runs, this.manifest.endOffset))
   }
 
-  /** The manifest that says what holds now, with these runs. */
-  nextManifest(runs: ReadonlyArray<Run>, changes: Partial<Manifest> = {}): Manifest {
+  /** The next manifest. It lists no more runs than it has to, because a merge of listed runs needs another manifest. */
+  nextManifest(changes: Partial<Manifest> = {}): Manifest {
     const { manifest } = this
+    const { runs = this.runs, endOffset = 0 } = changes
+    this.manifestEnd = Math.max(this.manifestEnd, endOffset)
     const next = {
       ...manifest,
+      ...changes,
       revision: ++this.revision,
       startOffset: this.start,
-      endOffset: this.committed,
-      runs,
-      ...changes
+      endOffset: this.manifestEnd,
+      runs: runs.slice(0, runIndexOf(runs, this.manifestEnd))
     }
     return isSameOwner(manifest, next) ? next : { ...next, epoch: manifest.epoch + 1 }
-  }
-
-  /** Manifests of a shard are written one after another. */
-  inTurn<A>(run: () => Promise<A>): Promise<A> {
-    const result = this.turn.then(run)
-    this.turn = result.catch(() => {})
-    return result
   }
 
   /** Another owner has the shard. */

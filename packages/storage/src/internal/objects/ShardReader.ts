@@ -6,8 +6,9 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses } from "../BatchTail.js"
-import type { BlockReader } from "./BlockReader.js"
-import { type Run, runIndexOf } from "./Run.js"
+import { type BlockReader, pageBytes } from "./BlockReader.js"
+import { isOfLog } from "./ObjectNames.js"
+import { type Run, runBytes, runIndexOf } from "./Run.js"
 import type { Block } from "./Segment.js"
 
 interface StoredRuns {
@@ -59,6 +60,7 @@ export class ShardReader {
     let bytes = 0
     let seenBytes = 0
     let nextOffset = fromOffset
+    let aheadEnd = 0
     for (let index = first; index < runs.length; index++) {
       const run = runs[index]
       const known = this.blocks.blocksOf(id, run)
@@ -69,6 +71,9 @@ export class ShardReader {
           continue
         }
         const loading = this.blocks.read(id, run.object, block)
+        // Small runs are in different objects. Those that this read will need are requested together.
+        if (loading instanceof Promise && isOfLog(run.object) && index >= aheadEnd)
+          aheadEnd = this.requestRuns(id, runs, index, bytesMax - bytes)
         const tail = loading instanceof Promise ? await loading : loading
         for (let at = tail.indexOf(nextOffset); at < tail.count; at++) {
           const batch = tail.at(at)
@@ -90,6 +95,24 @@ export class ShardReader {
     return { batches, nextOffset: Math.max(nextOffset, limitOffset) }
   }
 
+  /** Asks for runs of logs from `first` on, until they hold `bytesMax`. Returns the index of the first run that it did not ask for. */
+  private requestRuns(id: ShardId, runs: ReadonlyArray<Run>, first: number, bytesMax: number): number {
+    let index = first
+    for (
+      let bytes = 0, fetchedBytes = 0;
+      index < runs.length && bytes < bytesMax && fetchedBytes < this.readAheadBytes();
+      index++
+    ) {
+      const run = runs[index]
+      if (!isOfLog(run.object)) break
+      bytes += runBytes(run)
+      fetchedBytes += Math.max(pageBytes, runBytes(run))
+      const loading = this.blocks.read(id, run.object, run)
+      if (loading instanceof Promise) loading.catch(() => {})
+    }
+    return index
+  }
+
   /** Asks for the next blocks; those that are at hand cost nothing. */
   private async readAhead({ id }: StoredRuns, runs: ReadonlyArray<Run>, first: number, fromOffset: number): Promise<void> {
     let restBytes = this.readAheadBytes()
@@ -99,7 +122,7 @@ export class ShardReader {
       for (const block of known instanceof Promise ? await known : known) {
         if (block.endOffset <= fromOffset) continue
         if (restBytes <= 0) return
-        restBytes -= block.end - block.start
+        restBytes -= Math.max(block.end - block.start, isOfLog(run.object) ? pageBytes : 0)
         const loading = this.blocks.read(id, run.object, block)
         // Whoever needs the block meets the error himself.
         if (loading instanceof Promise) loading.catch(() => {})

@@ -65,6 +65,10 @@ export class StoreCalls {
 export const hasReason = (error: unknown, reason: ObjectStoreErrorReason): boolean =>
   error instanceof ObjectStoreError && error.reason === reason
 
+/** Whether an object is missing or corrupt. Trying again does not help then. */
+export const isDamage = (error: unknown): boolean =>
+  hasReason(error, "absent") || (error instanceof StorageError && error.reason === "corrupt")
+
 /** Anything but an error of the object store or the port is a bug, and is thrown on. */
 export const toStorageError = (action: string, cause: unknown): StorageError => {
   if (cause instanceof StorageError) return cause

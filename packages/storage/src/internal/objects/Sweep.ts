@@ -10,41 +10,48 @@
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
-import type { ObjectInfo } from "../../ObjectStore.js"
-import { readLogHead } from "./LogObject.js"
+import { inParallel } from "./inParallel.js"
+import { readLogHead, sealBytesMax } from "./LogObject.js"
 import { takeOver } from "./LogRecovery.js"
 import { readManifest } from "./Manifest.js"
 import type { ObjectLog } from "./ObjectLog.js"
-import { logFolder, logOf, objectKey, segmentFolder } from "./ObjectNames.js"
+import { levelOf, logFolder, logOf, numberOf, objectKey, segmentFolder } from "./ObjectNames.js"
+import type { ObjectShard } from "./ObjectShard.js"
+import { listShards, visitObjects } from "./StoredShards.js"
 
-/** No seal is larger. Other objects may be as small, and stay with them. */
-const sealBytesMax = 256
 const sealsKeptMs = 30 * 24 * 60 * 60 * 1000
+const readsAtOnce = 16
 
-const pages = async (log: ObjectLog, prefix: string, visit: (objects: ReadonlyArray<ObjectInfo>) => void): Promise<void> => {
-  for (let after: string | undefined; ; ) {
-    const page = await log.calls.run(log.calls.store.list(prefix, { after }))
-    visit(page.objects)
-    if (page.next === undefined) return
-    after = page.next
-  }
-}
+/** Runs a task while nothing else writes segments of the shard. */
+export type Reserve = <A>(shard: ObjectShard, run: () => Promise<A>) => Promise<A>
 
 const remove = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<number> => {
   if (keys.length > 0) await log.calls.run(log.calls.store.deleteMany(keys))
   return keys.length
 }
 
-/** Segments of a shard whose manifest names others. */
-const sweepShard = async (log: ObjectLog, id: ShardId, keys: ReadonlyArray<string>): Promise<number> => {
-  const shard = log.shardsByName.get(shardIdToString(id))
-  if (shard !== undefined && shard.fault === undefined && !shard.isReleased) {
-    const named = new Set(shard.runs.map(({ object }) => objectKey(id, object)))
-    const others = keys.filter((key) => !named.has(key))
-    if (others.length === 0) return 0
-    // An earlier manifest whose answer was lost may name them, and may still arrive: behind this one it cannot.
-    return (await log.store(shard, () => shard.nextManifest(shard.runs))) ? remove(log, others) : 0
+const sweepOwnShard = async (
+  log: ObjectLog,
+  shard: ObjectShard,
+  keys: ReadonlyArray<string>,
+  reserve: Reserve
+): Promise<number> => {
+  const unnamed = () => {
+    const named = new Set(shard.runs.map(({ object }) => objectKey(shard.id, object)))
+    return keys.filter((key) => !named.has(key))
   }
+  if (unnamed().length === 0) return 0
+  return reserve(shard, async () => {
+    const others = unnamed()
+    // An earlier manifest whose answer was lost may name them, and may still arrive: behind this one it cannot.
+    return others.length > 0 && (await log.store(shard, () => shard.nextManifest())) ? remove(log, others) : 0
+  })
+}
+
+/** Segments of a shard whose manifest names others. */
+const sweepShard = async (log: ObjectLog, id: ShardId, keys: ReadonlyArray<string>, reserve: Reserve): Promise<number> => {
+  const shard = log.shardsByName.get(shardIdToString(id))
+  if (shard?.isOwned === true) return sweepOwnShard(log, shard, keys, reserve)
   const found = await readManifest(log.calls, id)
   const named = new Set(found?.manifest.runs.map(({ object }) => objectKey(id, object)))
   const isOwners = (key: string) => logOf(key.slice(key.lastIndexOf("/") + 1)) === found?.manifest.log
@@ -54,74 +61,86 @@ const sweepShard = async (log: ObjectLog, id: ShardId, keys: ReadonlyArray<strin
   )
 }
 
-const sweepSegments = async (log: ObjectLog): Promise<number> => {
+const sweepSegments = async (log: ObjectLog, reserve: Reserve): Promise<number> => {
   const keysByShard = new Map<string, Array<string>>()
-  await pages(log, segmentFolder, (objects) => {
-    for (const { key } of objects) {
-      const shard = key.slice(segmentFolder.length, key.lastIndexOf("/"))
-      const keys = keysByShard.get(shard)
-      if (keys === undefined) keysByShard.set(shard, [key])
-      else keys.push(key)
-    }
+  await visitObjects(log.calls, segmentFolder, ({ key }) => {
+    const shard = key.slice(segmentFolder.length, key.lastIndexOf("/"))
+    const keys = keysByShard.get(shard)
+    if (keys === undefined) keysByShard.set(shard, [key])
+    else keys.push(key)
   })
   let count = 0
-  for (const [name, keys] of keysByShard) {
+  await inParallel([...keysByShard], readsAtOnce, async ([name, keys]) => {
     const id = shardIdFromString(name)
-    if (id !== undefined) count += await sweepShard(log, id, keys)
-  }
+    const removed = id === undefined ? 0 : await sweepShard(log, id, keys, reserve)
+    count += removed
+  })
   return count
 }
 
-const logOfKey = (key: string): string => logOf(key.slice(logFolder.length))
+const objectOfKey = (key: string): string => key.slice(logFolder.length)
+
+const logOfKey = (key: string): string => logOf(objectOfKey(key))
 
 /** Those of the objects of logs that no manifest needs. */
 const unneeded = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<ReadonlyArray<string>> => {
   if (keys.length === 0) return keys
   const logs = new Set([log.logName])
   const named = new Set<string>()
-  for (const id of await log.list()) {
+  await inParallel(await listShards(log.calls), readsAtOnce, async (id) => {
     const shard = log.shardsByName.get(shardIdToString(id))
-    const isOwn = shard !== undefined && shard.fault === undefined && !shard.isReleased
-    const own = isOwn ? [shard.manifest, { log: shard.manifest.log, runs: shard.runs }] : []
+    const own = shard?.isOwned === true ? [shard.manifest, { log: shard.manifest.log, runs: shard.runs }] : []
     // The stored one counts in any case: this node may not know yet that the shard was taken from it.
     for (const manifest of [...own, (await readManifest(log.calls, id))?.manifest]) {
       if (manifest === undefined) continue
       logs.add(manifest.log)
-      for (const { object } of manifest.runs) named.add(`${logFolder}${object}`)
+      for (const { object } of manifest.runs) if (levelOf(object) >= 0) named.add(object)
     }
-  }
-  return keys.filter((key) => !named.has(key) && !logs.has(logOfKey(key)))
+  })
+  return keys.filter((key) => !named.has(objectOfKey(key)) && !logs.has(logOfKey(key)))
 }
 
 const hasBatches = async ({ calls }: ObjectLog, key: string): Promise<boolean> => {
-  const number = Number(key.slice(key.lastIndexOf("/") + 1))
+  if (levelOf(objectOfKey(key)) > 0) return true
+  const number = numberOf(key)
   const head = Number.isInteger(number) ? await readLogHead(calls, logOfKey(key), number) : undefined
   return head !== undefined && "parts" in head && head.parts.some(({ run }) => run !== undefined)
 }
 
-/** `thorough` reads the small objects, so that none with batches stays. */
-type Depth = "quick" | "thorough"
+/** A trim is recorded only in the log. So a manifest can still name trimmed runs of earlier logs, which would keep their objects. */
+const dropTrimmedRuns = (log: ObjectLog): Promise<void> => {
+  const isOfEarlierLog = (object: string) => levelOf(object) >= 0 && logOf(object) !== log.logName
+  const outdated = [...log.shardsByName.values()].filter(
+    (shard) =>
+      log.mayChange(shard) &&
+      shard.manifest.runs.some((run) => run.endOffset <= shard.startOffset() && isOfEarlierLog(run.object))
+  )
+  return inParallel(outdated, readsAtOnce, (shard) => log.store(shard, () => shard.nextManifest()))
+}
 
-const sweepLogs = async (log: ObjectLog, depth: Depth): Promise<number> => {
+/** Deletes the unused log objects, shared objects and checkpoints. Objects that are as small as a seal and hold no batch stay as long as seals. */
+export const sweepLogs = async (log: ObjectLog): Promise<number> => {
+  await dropTrimmedRuns(log)
+  const { ledger, logName } = log
   const sealsBeforeMs = log.nowMs() - postponedMs() - sealsKeptMs
-  const keys: Array<string> = []
-  const small: Array<string> = []
+  const [keys, small, strays]: Array<Array<string>> = [[], [], []]
   const recentLogs = new Set<string>()
-  await pages(log, logFolder, (objects) => {
-    for (const { key, modifiedMs, sizeBytes } of objects) {
-      if (logOfKey(key) === log.logName) continue
-      if (modifiedMs >= sealsBeforeMs) recentLogs.add(logOfKey(key))
-      if (sizeBytes > sealBytesMax || modifiedMs < sealsBeforeMs) keys.push(key)
-      else if (depth === "thorough") small.push(key)
+  await visitObjects(log.calls, logFolder, ({ key, modifiedMs, sizeBytes }) => {
+    if (logOfKey(key) === logName) {
+      if (ledger.isStray(objectOfKey(key))) strays.push(key)
+      return
     }
+    if (modifiedMs >= sealsBeforeMs) recentLogs.add(logOfKey(key))
+    if (sizeBytes > sealBytesMax || modifiedMs < sealsBeforeMs) keys.push(key)
+    else small.push(key)
   })
-  for (const key of small) if (await hasBatches(log, key)) keys.push(key)
+  await inParallel(small, readsAtOnce, async (key) => (await hasBatches(log, key)) && keys.push(key))
   const found = await unneeded(log, keys)
   for (const name of new Set(found.map(logOfKey))) if (recentLogs.has(name)) await takeOver(log.calls, name, log.logName)
   // Its node may have opened a shard just before the seal.
-  return remove(log, await unneeded(log, found))
+  return remove(log, [...strays, ...(await unneeded(log, found))])
 }
 
-/** Returns how many objects went. */
-export const sweep = async (log: ObjectLog, depth: Depth = "quick"): Promise<number> =>
-  (await sweepSegments(log)) + (await sweepLogs(log, depth))
+/** Returns how many objects were deleted. */
+export const sweep = async (log: ObjectLog, reserve: Reserve): Promise<number> =>
+  (await sweepSegments(log, reserve)) + (await sweepLogs(log))

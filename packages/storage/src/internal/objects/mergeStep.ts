@@ -1,0 +1,112 @@
+/**
+ * Carries out one step of a merge: reads the sources of its jobs, writes shared objects and segments, and gives the shards their new runs.
+ *
+ * A shared object has the format of a log object: an index of its runs, followed by the runs in the order of the jobs.
+ */
+import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import type { BatchTail } from "../BatchTail.js"
+import { inParallel } from "./inParallel.js"
+import { loadRuns } from "./loadRuns.js"
+import { encodeLogObject, type GatheredPart } from "./LogObject.js"
+import { type MergeJob, stepsOf } from "./MergePlan.js"
+import type { ObjectLog } from "./ObjectLog.js"
+import { logFolder, sharedObject, sharedTimesOf } from "./ObjectNames.js"
+import type { ObjectShard } from "./ObjectShard.js"
+import type { Run } from "./Run.js"
+import { type BatchSource, writeSegments } from "./writeSegments.js"
+
+type Job = MergeJob<ObjectShard>
+type BatchesOf = (job: Job) => ReadonlyArray<Uint8Array>
+
+const sharedObjectBytes = 16 * 1024 * 1024
+const sharedObjectsAtOnce = 4
+const shardsAtOnce = 32
+
+const partOf = ({ shard, sources }: Job, all: ReadonlyArray<Uint8Array>): GatheredPart => {
+  const startOffset = shard.startOffset()
+  const batches = all.filter((batch) => batchEndOffset(batch) > startOffset)
+  return {
+    claim: shard.manifest.claim,
+    startOffset,
+    batches,
+    sizeBytes: batches.reduce((sum, { length }) => sum + length, 0),
+    firstOffset: batches.length === 0 ? startOffset : batchBaseOffset(batches[0]),
+    endOffset: sources[sources.length - 1].endOffset,
+    maxTimestampMs: sources.reduce((max, { maxTimestampMs }) => Math.max(max, maxTimestampMs), 0)
+  }
+}
+
+interface StepInput {
+  readonly logName: string
+  readonly level: number
+  readonly batchesOf: BatchesOf
+  /** Whether all batches were in the cache. They stay there then, for readers that are a little behind. */
+  readonly isCached: boolean
+}
+
+const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, { batchesOf, isCached, level, logName }: StepInput) => {
+  if (log.logName !== logName) return
+  const createdAtMs = log.nowMs()
+  let oldestMs = createdAtMs
+  for (const { sources } of jobs) oldestMs = Math.min(oldestMs, sharedTimesOf(sources[0].object)?.oldestMs ?? oldestMs)
+  const object = sharedObject(logName, { level, oldestMs, createdAtMs, number: log.nextObjectNumber() })
+  const gathered = jobs.map((job) => partOf(job, batchesOf(job)))
+  const { bytes, parts } = encodeLogObject(object, gathered)
+  const results = jobs.map((job, index) => {
+    const { run } = parts[index]
+    return { ...job, outputs: run === undefined ? [] : [run] }
+  })
+  const unsettled = new Set(results)
+  // One more than the object has runs, so that it is not deleted before its upload has ended.
+  const { ledger } = log
+  ledger.add(object, results.filter(({ outputs }) => outputs.length > 0).length + 1)
+  try {
+    await log.calls.run(log.calls.store.put(`${logFolder}${object}`, bytes))
+    await inParallel(results, shardsAtOnce, async (result) => {
+      const { shard, sources, outputs } = result
+      unsettled.delete(result)
+      if (await log.replace(shard, { logName, sources, outputs })) log.blocks.forget(shard.id, sources)
+    })
+    if (isCached) log.blocks.keepPages(`${logFolder}${object}`, bytes)
+  } finally {
+    for (const { outputs } of unsettled) if (outputs.length > 0) ledger.release(object)
+    ledger.release(object, "upload")
+  }
+}
+
+/** Skips jobs whose runs have changed since they were planned. Returns the runs that are missing or corrupt, whose jobs it skips too. */
+export const mergeStep = async (
+  log: ObjectLog,
+  planned: ReadonlyArray<Job>,
+  level: number
+): Promise<ReadonlyMap<Run, unknown>> => {
+  const { logName } = log
+  const current = planned.filter(({ shard, sources }) => log.mayChange(shard) && !shard.isReserved && shard.has(sources))
+  const { batchesByRun, damageByRun, isCached } = await loadRuns(log.calls, log.blocks, current)
+  for (const { shard, sources } of current) if (!log.mayChange(shard)) for (const run of sources) damageByRun.delete(run)
+  const jobs = current.filter(({ shard, sources }) => log.mayChange(shard) && sources.every((run) => batchesByRun.has(run)))
+  const batchesOf: BatchesOf = ({ sources }) => {
+    const batches: Array<Uint8Array> = []
+    for (const run of sources) {
+      const tail = batchesByRun.get(run) as BatchTail
+      for (let at = 0; at < tail.count; at++) batches.push(tail.at(at))
+    }
+    return batches
+  }
+  const jobsFor = (wanted: Job["target"]) => jobs.filter(({ target }) => target === wanted)
+  await inParallel(stepsOf(jobsFor("shared"), sharedObjectBytes), sharedObjectsAtOnce, (some) =>
+    writeShared(log, some, { logName, level, batchesOf, isCached })
+  )
+  await inParallel(jobsFor("segment"), shardsAtOnce, async (job) => {
+    const batches: BatchSource = async (visit) => {
+      // Indexing the keys takes time, so clients get a turn before each segment.
+      await new Promise<void>((resolve) => setImmediate(resolve))
+      for (const batch of batchesOf(job)) {
+        const uploading = visit(batch)
+        if (uploading !== undefined) await uploading
+      }
+    }
+    if (await writeSegments(log, job.shard, job.sources, batches)) log.blocks.forget(job.shard.id, job.sources)
+  })
+  return damageByRun
+}
