@@ -46,9 +46,11 @@ export const freeDeletedTopics = ({ isLow, metadata, spaces }: DeletedTopicsOpti
     })
 
     const follow = Effect.gen(function* () {
+      // The first pass comes at once, because a producer may soon create the topic again.
+      yield* Effect.yieldNow()
       while (deletedKeys.size > 0) {
-        yield* Effect.sleep(1000)
         yield* Effect.ignore(trimOnce)
+        yield* Effect.sleep(1000)
       }
       isRunning = false
     })
@@ -57,8 +59,9 @@ export const freeDeletedTopics = ({ isLow, metadata, spaces }: DeletedTopicsOpti
     const stop = metadata.onChange(({ topics }) => {
       if (topics.removed.size === 0 || !isLow()) return
       for (const { name, tenant } of topics.removed.values()) deletedKeys.add(nameKey(tenant, name))
-      if (!isRunning) Runtime.runFork(runtime, follow, { scope })
+      if (isRunning) return
       isRunning = true
+      Runtime.runFork(runtime, follow, { scope })
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
   })

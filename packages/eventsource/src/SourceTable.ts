@@ -145,9 +145,10 @@ export class SourceTable implements SourceStore {
 
   // --- SourceStore
 
-  /** An engine makes its appends durable in their order. The engine `memory` makes nothing durable. */
+  /** An engine makes its appends durable in their order, but a full disk may refuse one and store the next. The engine `memory` makes nothing durable. */
   precedes(engineName: string): boolean {
-    return engineName === "memory" || (this.table !== undefined && engineName === this.options.engine.name)
+    const { name, space } = this.options.engine
+    return engineName === "memory" || (this.table !== undefined && engineName === name && space?.isExhausted() !== true)
   }
 
   nextNumber(): number {

@@ -48,6 +48,7 @@ export interface ReplicaWriter {
 
 const mebibyte = 1024 * 1024
 const roundBytesMax = 4 * mebibyte
+const fullDiskEntryBytes = 16 * 1024
 /** The log takes no more while so much is committed and not applied. */
 const unappliedBytesMax = 32 * mebibyte
 const checkpointBytes = 2 * mebibyte
@@ -403,7 +404,11 @@ export class Replica {
   private writeRound(): Promise<void> | undefined {
     const { applied, committed, synced, tail } = this
     if (synced === tail.last || tail.bytesBetween(applied, Math.min(committed, synced)) > unappliedBytesMax) return undefined
-    const entries = tail.slice(synced, tail.last, roundBytesMax)
+    const waiting = tail.slice(synced, tail.last, roundBytesMax)
+    // A full disk may refuse a large entry and store the small ones before it, which a failed round would write again.
+    const isFull = this.options.logEngine.space?.isExhausted() === true
+    const largeAt = isFull ? waiting.findIndex(({ bytes }, at) => at > 0 && bytes.length > fullDiskEntryBytes) : -1
+    const entries = largeAt < 0 ? waiting : waiting.slice(0, largeAt)
     return this.store.write(entries).then(() => {
       this.synced += entries.length
     })
@@ -427,7 +432,7 @@ export class Replica {
     if (last === undefined) return undefined
     // A full disk has no room for the batches that precede a committed removal, and only that removal would free it.
     const removesEarly: IsRemovedLater | undefined = this.options.logEngine.space?.isExhausted()
-      ? (key, { index }) => this.tail.removes(key, index + 1, this.committed)
+      ? (key, { index }) => this.tail.removes(key, index + 1, Math.min(this.committed, this.synced))
       : undefined
     return this.shards.apply(entries, this.removalsUpTo(this.committed), removesEarly).then(
       () => {

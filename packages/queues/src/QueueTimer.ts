@@ -13,7 +13,7 @@ export class QueueTimer {
   sparedUntilMs = 0
   /** When the queue first read the clock, or last saw it go back. */
   clockSinceMs = 0
-  private lastReadingMs = Number.POSITIVE_INFINITY
+  private highestReadingMs = Number.POSITIVE_INFINITY
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
 
@@ -24,8 +24,8 @@ export class QueueTimer {
 
   /** Takes each reading of the clock by which the queue stamps or expires messages. */
   observe(nowMs: number): void {
-    if (nowMs < this.lastReadingMs - toleranceMs) this.clockSinceMs = nowMs
-    this.lastReadingMs = nowMs
+    if (nowMs < this.highestReadingMs - toleranceMs) this.clockSinceMs = this.highestReadingMs = nowMs
+    else this.highestReadingMs = Math.max(this.highestReadingMs, nowMs)
   }
 
   used(nowMs: number): void {

@@ -75,7 +75,7 @@ export interface PasswordHashService {
     withSha512?: boolean
   ) => Effect.Effect<Secrets | undefined, PasswordHashBusy>
   /** True if the password was verified against these secrets recently, and `renew` has nothing to do for them. It does no hashing. */
-  readonly isCached?: (password: Uint8Array, secrets: Secrets) => boolean
+  isCached?(password: Uint8Array, secrets: Secrets): boolean
   /** Nobody has this hash any more. */
   readonly forget?: (hash: string) => void
   /** The same at a tenant's own cost, with the same queue. */
@@ -268,28 +268,30 @@ const atCost = (
 
   const verifyNobody = (password: Uint8Array) => Effect.as(bounded(compute(password, nobody, hashBytes)), false as const)
 
+  const verify: PasswordHashService["verify"] = (password, text) =>
+    Effect.suspend(() => {
+      if (remembered.knows(password, text)) return Effect.succeed(true)
+      const imported = verifyImported(password, text)
+      if (imported !== undefined) {
+        return Effect.flatMap(imported, (right) => {
+          // As slow as a hash of ours: how long it takes says nothing of the user to whoever guesses.
+          if (!right) return verifyNobody(password)
+          remembered.remember(password, text)
+          return Effect.succeed(true)
+        })
+      }
+      const stored = parseScrypt(text)
+      if (stored === undefined) return verifyNobody(password)
+      return Effect.flatMap(bounded(compute(password, stored, stored.hash.length)), (hash) => {
+        const right = timingSafeEqual(hash, stored.hash)
+        if (right) remembered.remember(password, text)
+        return right ? Effect.succeed(true) : Effect.as(payTheRest(password, stored), false)
+      })
+    })
+
   return {
     hash: (password) => Effect.suspend(() => hashWith(password, randomBytes(saltBytes))),
-    verify: (password, text) =>
-      Effect.suspend(() => {
-        if (remembered.knows(password, text)) return Effect.succeed(true)
-        const imported = verifyImported(password, text)
-        if (imported !== undefined) {
-          return Effect.flatMap(imported, (right) => {
-            // As slow as a hash of ours: how long it takes says nothing of the user to whoever guesses.
-            if (!right) return verifyNobody(password)
-            remembered.remember(password, text)
-            return Effect.succeed(true)
-          })
-        }
-        const stored = parseScrypt(text)
-        if (stored === undefined) return verifyNobody(password)
-        return Effect.flatMap(bounded(compute(password, stored, stored.hash.length)), (hash) => {
-          const right = timingSafeEqual(hash, stored.hash)
-          if (right) remembered.remember(password, text)
-          return right ? Effect.succeed(true) : Effect.as(payTheRest(password, stored), false)
-        })
-      }),
+    verify,
     verifyNobody,
     scramVerifier: (password) => Effect.suspend(() => scramWith(password, randomBytes(saltBytes))),
     scramSecrets: (password) =>
@@ -311,10 +313,11 @@ const atCost = (
           return storedKey.length === expected.length && timingSafeEqual(storedKey, expected)
         })
       }),
-    isCached: (password, secrets) =>
-      secrets.passwordHash !== undefined &&
-      remembered.knows(password, secrets.passwordHash) &&
-      renewalOf(secrets, true) === undefined,
+    isCached(password, secrets) {
+      // A copy of this service with a `verify` of its own must be asked every time.
+      if (this.verify !== verify || secrets.passwordHash === undefined) return false
+      return remembered.knows(password, secrets.passwordHash) && renewalOf(secrets, true) === undefined
+    },
     renew: (password, secrets, withSha512 = true) =>
       Effect.gen(function* () {
         const renewal = renewalOf(secrets, withSha512)

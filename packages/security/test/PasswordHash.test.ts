@@ -177,3 +177,12 @@ describe("a tenant's policy", () => {
     expect((await renewed({}, imported))?.passwordHash).toMatch(/^\$scrypt/)
   })
 })
+
+it("a copy with its own `verify` has no cached passwords", async () => {
+  const passwords = PasswordHash.make({ costLog2: 4 })
+  const password = Buffer.from("secret")
+  const passwordHash = await Effect.runPromise(passwords.hash(password))
+  await Effect.runPromise(passwords.verify(password, passwordHash))
+  const stricter = { ...passwords, verify: () => Effect.succeed(false) }
+  expect([passwords, stricter].map((one) => one.isCached?.(password, { passwordHash }))).toEqual([true, false])
+})

@@ -33,7 +33,8 @@ export const ownerStep = (
   const canTake = (nodeId: number) => nodeId !== primary && isClose(nodeId) && progressOf(nodeId).canOwn
   if (mustLeave) {
     const able = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && canTake(nodeId))
-    return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to: able[0] as number, replicas }
+    const to = able.find((nodeId) => !progressOf(nodeId).isDiskFull) ?? (able[0] as number)
+    return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to, replicas }
   }
   const preferred = target[0] as number
   const close = target.filter(isClose)
