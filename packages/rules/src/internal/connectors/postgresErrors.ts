@@ -42,7 +42,7 @@ export const refusalOfError = async (
   convert: () => Promise<pg.DatabaseError | undefined>
 ): Promise<Refusal | undefined> => {
   if (aboutServer.test(code)) return undefined
-  // An error with a position lies in the text of the statement, which has no values.
+  // An error that has a position refers to the text of the statement, which contains no values.
   const isAboutRow =
     aboutRow.test(code) || refusingRoutines.has(routine) || (position === undefined && (await convert())?.code === code)
   const summary = `PostgreSQL refused it (${code})`
