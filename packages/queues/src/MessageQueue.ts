@@ -43,7 +43,7 @@ import { Claims } from "./core/Claims.js"
 import { answerRepeat, isFull, lanePriorityOf } from "./internal/admission.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
-import { deadlineOf, hasExpired, timeToLiveMs } from "./internal/messageExpiry.js"
+import { timeToLiveMs } from "./internal/messageExpiry.js"
 import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -151,8 +151,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.enteredCount++
     this.readyCount++
     this.readyBytes += message.bodySize
-    const nowMs = this.turns.now()
-    this.timer.observe(nowMs)
+    const nowMs = this.timer.observe(this.turns.now())
     if (!lane.publish(message, mustStore, nowMs, publisher, tag)) this.receipts.add(publisher, tag, true)
   }
 
@@ -216,11 +215,10 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   /** The next message that can be given out. What has expired before it leaves. */
   private first(nowMs: number): Entry | undefined {
-    this.timer.observe(nowMs)
     for (let index = 0; index < this.lanes.length; index++) {
       const lane = this.lanes[index] as Lane
       for (let entry = lane.first(); entry !== undefined; entry = lane.first()) {
-        if (!hasExpired(entry, nowMs, this.timer.clockSinceMs) || lane.isFresh(entry)) return entry
+        if (!this.timer.hasExpired(entry, nowMs) || lane.isFresh(entry)) return entry
         if (!this.deadLetters.hasRoom()) return undefined
         this.bury(this.take(entry), "expired")
       }
@@ -321,8 +319,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   /** Says when the queue has to look again although nothing happens. */
   private lookAhead(nowMs: number): void {
     const head = this.first(nowMs)
-    if (head !== undefined && head.expiresAtMs !== Number.POSITIVE_INFINITY)
-      this.timer.expiresAt(deadlineOf(head, nowMs, this.timer.clockSinceMs), nowMs)
+    if (head !== undefined) this.timer.atExpiryOf(head, nowMs)
     const { dueMs: restedMs } = this.resting
     if (restedMs !== Number.POSITIVE_INFINITY) this.timer.at(restedMs, nowMs)
     if (this.claims.dueMs <= nowMs) cancelOverdue(this, this.claims, nowMs)

@@ -4,6 +4,8 @@
  */
 import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
+import type { Entry } from "./Entry.js"
+import { deadlineOf, hasExpired } from "./internal/messageExpiry.js"
 import type { Time } from "./Time.js"
 
 export class QueueTimer {
@@ -12,7 +14,7 @@ export class QueueTimer {
   /** Until then it is not idle. */
   sparedUntilMs = 0
   /** When the queue first read the clock, or last saw it go back. */
-  clockSinceMs = 0
+  private clockSinceMs = 0
   private highestReadingMs = Number.POSITIVE_INFINITY
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
@@ -22,10 +24,19 @@ export class QueueTimer {
     private readonly wake: () => void
   ) {}
 
-  /** Takes each reading of the clock by which the queue stamps or expires messages. */
-  observe(nowMs: number): void {
+  /** Takes each reading of the clock by which the queue stamps or expires messages, and returns it. */
+  observe(nowMs: number): number {
     if (nowMs < this.highestReadingMs - toleranceMs) this.clockSinceMs = this.highestReadingMs = nowMs
     else this.highestReadingMs = Math.max(this.highestReadingMs, nowMs)
+    return nowMs
+  }
+
+  hasExpired(entry: Entry, nowMs: number): boolean {
+    return hasExpired(entry, this.observe(nowMs), this.clockSinceMs)
+  }
+
+  atExpiryOf(entry: Entry, nowMs: number): void {
+    this.expiresAt(deadlineOf(entry, nowMs, this.clockSinceMs), nowMs)
   }
 
   used(nowMs: number): void {
