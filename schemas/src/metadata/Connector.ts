@@ -108,7 +108,7 @@ const KafkaBridge = Schema.Struct({
   remoteTopic: filled(249),
   /** With it, the remote topic is copied into this local one. Without it, the connector sends to the remote topic. */
   intoTopic: optional(storedTopicName),
-  /** The remote consumer group that keeps the position of `intoTopic`. */
+  /** The remote consumer group to which the position of `intoTopic` is also committed. */
   group: optional(filled(255)),
   ...common
 })

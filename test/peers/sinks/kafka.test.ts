@@ -146,6 +146,16 @@ it("copies only what transactions have committed", async () => {
   expect(await admin.records("committed")).toEqual(["first", "second"])
 })
 
+it.each(["compact", "compact,delete"])("gives a new topic the partitions and the policy %s of its source", async (cleanup) => {
+  const name = cleanup.replace(",", "-")
+  await createRemote(name, 4, { "cleanup.policy": cleanup })
+  await (await producerAt(plainPort)).send({ topic: name, messages: [{ key: "k", value: "v", partition: 3 }] })
+  await admin.put(`connectors/${name}`, { type: "kafka", url, remoteTopic: name, intoTopic: name })
+  await admin.status(`connectors/${name}`, ({ sent }) => sent === 1, 60_000)
+  expect(await admin.call("GET", `topics/${name}`)).toMatchObject({ partitions: 4, cleanup })
+  expect(await rowsOf(broker, name)).toMatchObject([{ _partition: 3 }])
+})
+
 it("loses nothing in an outage or by kill -9", async () => {
   await createRemote("steady", 3)
   await roundTrip(admin.put, "steady")
@@ -169,7 +179,7 @@ it("continues on the other nodes after a failover", async () => {
   await status("connectors/moved-back", ({ sent }) => sent >= 300, 60_000)
   setUp(false)
   await producer.send({ topic: "moved", messages: numbers(300, 3000) })
-  // The node with the first group runs the copying.
+  // Each node copies its own partitions, so the loss of any one interrupts the copy.
   const [{ owner }] = (await ask("GET", "cluster/groups")).body
   await cluster.node(owner).kill9()
   setUp(true)
