@@ -59,6 +59,7 @@ export class BlockReader {
   private readonly blocks: LeastRecent<BatchTail | Page>
   private readonly loadingPages = new Map<string, Promise<Page>>()
   private readonly indexes = new LeastRecent<ReadonlyArray<Block>>(() => 16 * 1024 * 1024)
+  private readonly loadingIndexes = new Map<string, Promise<ReadonlyArray<Block>>>()
   private readonly loading = new Map<string, Promise<BatchTail>>()
 
   constructor(
@@ -73,7 +74,11 @@ export class BlockReader {
   blocksOf(id: ShardId, run: Run): ReadonlyArray<Block> | Promise<ReadonlyArray<Block>> {
     if (isOfLog(run.object)) return [{ ...run, keys: undefined }]
     const key = objectKey(id, run.object)
-    return this.indexes.get(key) ?? this.loadIndex(key, run)
+    const known = this.indexes.get(key) ?? this.loadingIndexes.get(key)
+    if (known !== undefined) return known
+    const loading = this.loadIndex(key, run).finally(() => this.loadingIndexes.delete(key))
+    this.loadingIndexes.set(key, loading)
+    return loading
   }
 
   private async loadIndex(key: string, run: Run): Promise<ReadonlyArray<Block>> {
