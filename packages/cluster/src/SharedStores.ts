@@ -3,6 +3,7 @@
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
 import { groupOf } from "@effectmq/metadata/core/Groups"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { groupOfStored } from "./SharedEngine.js"
 import { areMoving } from "./ShardGroups.js"
@@ -23,6 +24,9 @@ import { followOwners } from "./internal/sharedPartitions.js"
 import { notOwner, SharedEngine, topicOfStored } from "./SharedEngine.js"
 
 type EngineLayer = Layer.Layer<ShardEngine, StorageError>
+
+/** The first release that can take over a partition whose batches were merged into shared objects. */
+const sharedObjectsSince = "0.7.1"
 
 export class SharedStores implements Sharing {
   private readonly engines: Array<{ readonly store: ShardEngineService; readonly ofNode: SharedEngine }> = []
@@ -66,6 +70,10 @@ export class SharedStores implements Sharing {
         return isOwn ? Effect.void : Effect.fail(notOwner(id))
       })
     )
+  }
+
+  knowsSharedObjects(): boolean {
+    return this.started !== undefined && isEveryNodeAtLeast(this.started.image(), sharedObjectsSince)
   }
 
   readonly layer = Layer.scopedDiscard(

@@ -204,3 +204,17 @@ simulated("keeps a shared object that a manifest with a lost answer names", asyn
   objects.treat = () => undefined
   await expectValues(await objects.start(), "a", 11)
 })
+
+simulated("keeps merged log objects until a checkpoint that was made after their merge is stored", async () => {
+  const { node, shards } = await started(["a"], { checkpointObjects: 1, mergeRunsMax: 64 })
+  // This checkpoint is made before the merge, and arrives after it. All later ones fail.
+  let checkpoints = 0
+  objects.treat = ({ key, verb }) =>
+    verb === "put" && key.endsWith("checkpoint") ? (checkpoints++ === 0 ? mergedMs : "error") : undefined
+  await write(node, shards, 2)
+  await sleep(2 * mergedMs)
+  expect([objects.keys(sharedObjects).length, objects.keys(logObjects).length]).toEqual([1, 2])
+  node.process.kill()
+  objects.treat = () => undefined
+  await expectValues(await objects.start(), "a", 2)
+})

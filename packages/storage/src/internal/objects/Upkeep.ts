@@ -116,11 +116,14 @@ export class Upkeep {
     }
     // An object that held stale batches stays as long as any shard has a run in it.
     if (this.staleEnds === undefined || (due.length > 0 && damage === undefined)) this.staleEnds = this.committedEnds()
+    const { logName } = log
+    const isRenewing = [...log.shardsByName.values()].some((shard) => shard.isOwned && !log.mayChange(shard))
     const mergeDamage = await this.moveToSegments(this.staleEnds)
     const isCollected = await merger.collectGarbage("now")
     await this.sweep()
     if ((damage ?? mergeDamage) !== undefined) throw damage ?? mergeDamage
-    if (!isCollected) throw definiteError({ reason: "io", message: "the log was ended before its old objects were deleted" })
+    if (!isCollected || isRenewing || log.logName !== logName)
+      throw definiteError({ reason: "io", message: "the log was ended before its old objects were deleted" })
     this.staleEnds = undefined
     return true
   }
@@ -174,7 +177,11 @@ export class Upkeep {
 
   private async compactIfDue(shard: ObjectShard, which: "due" | "all"): Promise<void> {
     if ((await dueCompactionEnd(shard, sized(shard.runs), which, this.now())) === undefined) return
-    await this.reserve(shard, () => this.compact(shard, which))
+    const startOffset = shard.startOffset()
+    await this.reserve(shard, () => this.compact(shard, which)).catch((error) => {
+      // Retention or a removal may have deleted a source meanwhile.
+      if (!isDamage(error) || (shard.isOwned && shard.startOffset() === startOffset)) throw error
+    })
   }
 
   private async compact(shard: ObjectShard, which: "due" | "all"): Promise<void> {

@@ -1,0 +1,18 @@
+import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import { SharedStores } from "../src/SharedStores.js"
+
+it("allows shared objects only once the metadata show that every node can take them over", () => {
+  let versions = ["0.7.1", "0.7.0", "0.7.1"]
+  const image = () =>
+    ({ ...emptyImage, nodesById: new Map(versions.map((version, id) => [id, { version }])) }) as unknown as Image
+  const stores = new SharedStores(1)
+  expect(stores.knowsSharedObjects()).toBe(false)
+  Effect.runSync(Effect.scoped(Layer.build(Layer.provide(stores.layer, Layer.succeed(Metadata, { image } as MetadataService)))))
+  expect(stores.knowsSharedObjects()).toBe(false)
+  versions = ["0.7.1", "0.8.0", "0.7.1"]
+  expect(stores.knowsSharedObjects()).toBe(true)
+})

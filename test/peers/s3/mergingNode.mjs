@@ -1,0 +1,47 @@
+/**
+ * A node for merging.test.ts: the object engine over an S3 server, appending to its topics until it is fenced or killed.
+ * It reports each acknowledged record, and each request that belongs to a merge.
+ */
+import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
+import { ObjectStore } from "@effectmq/storage/ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/S3ObjectStore"
+import { append, idOf, run, start } from "@effectmq/testing/EngineHarness"
+import * as Context from "effect/Context"
+import * as Layer from "effect/Layer"
+
+const { engine: engineOptions, store: storeOptions, topics } = JSON.parse(process.argv[2])
+
+const reported = (store) => {
+  const report = (verb, key) => process.send({ request: `${verb} ${key}` })
+  return {
+    put: (key, ...rest) => {
+      report("put", key)
+      return store.put(key, ...rest)
+    },
+    deleteMany: (keys) => {
+      report("delete", keys[0])
+      return store.deleteMany(keys)
+    },
+    ...Object.fromEntries(["putLarge", "get", "head", "list"].map((verb) => [verb, store[verb].bind(store)]))
+  }
+}
+const store = Layer.map(S3ObjectStore.layer(storeOptions), (context) =>
+  Context.make(ObjectStore, reported(Context.get(context, ObjectStore)))
+)
+const running = await start(Layer.provide(ObjectEngine.layer(engineOptions), store))
+
+process.on("disconnect", () => process.exit())
+process.on("message", ({ remove }) => run(running.engine.remove(idOf(remove))).then(() => process.send({ removed: remove })))
+
+await Promise.all(
+  topics.map(async (topic, index) => {
+    const shard = await running.open(topic)
+    for (let count = 0; ; count++) {
+      const value = `<${topic}:${process.pid}.${count}>`
+      const offset = await append(shard, [{ key: "k", value: value.padEnd(index === 0 ? 700 : 0) }]).catch(() => undefined)
+      if (offset === undefined) return
+      process.send({ topic, offset, value })
+    }
+  })
+)
+process.send({ isFenced: true })
