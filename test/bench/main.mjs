@@ -46,6 +46,7 @@ const others = {
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   rocketmq: async () => (await import("./rocketmq/main.mjs")).benchRocketMq,
   rules: async () => (await import("./rules/main.mjs")).benchRules,
+  "s3-requests": async () => (await import("./storage/requests.mjs")).benchRequests,
   scale: async () => (await import("./scale/main.mjs")).benchScale,
   schemas: async () => (await import("./schemas.mjs")).benchSchemas,
   storage: async () => (await import("./storage/main.mjs")).benchStorage
@@ -57,7 +58,7 @@ const benchmarksByOption = {
   before: ["amqp", "mqtt"],
   list: ["mqtt", "rocketmq", "scale", "simulation"],
   sizes: ["scale"],
-  scale: ["scale"],
+  scale: ["s3-requests", "scale"],
   slow: ["scale"],
   processes: ["scale"],
   "per-node": ["scale"],

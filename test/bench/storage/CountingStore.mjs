@@ -1,0 +1,112 @@
+/**
+ * An object store that counts requests as S3 bills them, and takes simulated time for each.
+ *
+ * All batches of a run are copies of one batch. The store keeps only their offsets, so a simulated hour fits into memory.
+ */
+import { ObjectStoreError } from "@effectmq/storage/ObjectStore"
+import * as Effect from "effect/Effect"
+
+const partBytes = 8 * 2 ** 20
+const isLogObject = (key) => /^log\/.*\/\d{12}$/.test(key)
+const failure = (reason, key) => Effect.fail(new ObjectStoreError({ reason, message: key }))
+
+export class CountingStore {
+  /** LIST is billed as PUT, HEAD as GET, and DELETE is free. */
+  counts = { puts: 0, gets: 0 }
+  /** How often each range was read. */
+  readsByRange = undefined
+  /** The memory that the stored objects take here. */
+  heldBytes = 0
+  #logAgeMsMax = 0
+  #objects = new Map()
+  #lastVersion = 0
+
+  constructor(batch, delayMs) {
+    this.batch = batch
+    const after = (count, run) =>
+      Effect.suspend(() => {
+        count()
+        return Effect.zipRight(Effect.sleep(delayMs), Effect.suspend(run))
+      })
+    const asPut = () => this.counts.puts++
+    const asGet = () => this.counts.gets++
+    const found = (key, use) => (this.#objects.has(key) ? Effect.succeed(use(this.#objects.get(key))) : failure("absent", key))
+    this.service = {
+      put: (key, bytes, condition) => after(asPut, () => this.#put(key, bytes, condition)),
+      putLarge: (key, { read, sizeBytes }) =>
+        after(
+          () => {
+            this.counts.puts += 2 + Math.ceil(sizeBytes / partBytes)
+          },
+          () => Effect.flatMap(Effect.delay(read(0, sizeBytes), 3 * delayMs), (bytes) => this.#put(key, bytes))
+        ),
+      get: (key, range) => after(asGet, () => found(key, (held) => ({ ...held, bytes: this.#read(key, held, range) }))),
+      head: (key) => after(asGet, () => found(key, (held) => ({ ...held, key }))),
+      list: (prefix, { after: last = "" } = {}) =>
+        after(asPut, () => {
+          const keys = [...this.#objects.keys()].filter((key) => key.startsWith(prefix) && key > last).sort()
+          const objects = keys.slice(0, 1000).map((key) => ({ ...this.#objects.get(key), key }))
+          return Effect.succeed({ objects, next: keys.length > 1000 ? keys[999] : undefined })
+        }),
+      deleteMany: (keys) =>
+        after(
+          () => {},
+          () => Effect.sync(() => keys.map((key) => this.#delete(key)))
+        )
+    }
+  }
+
+  /** The longest time that a log object has been stored. Its batches were merged before it was deleted. */
+  get logAgeMsMax() {
+    for (const [key, held] of this.#objects) this.#noteAge(key, held)
+    return this.#logAgeMsMax
+  }
+
+  #noteAge(key, { modifiedMs }) {
+    if (isLogObject(key)) this.#logAgeMsMax = Math.max(this.#logAgeMsMax, Date.now() - modifiedMs)
+  }
+
+  #delete(key) {
+    const held = this.#objects.get(key)
+    if (held === undefined) return
+    this.#noteAge(key, held)
+    this.heldBytes -= held.head.length + held.offsets.byteLength + held.tail.length
+    this.#objects.delete(key)
+  }
+
+  #put(key, bytes, condition) {
+    const before = this.#objects.get(key)?.version
+    if (condition !== undefined && before !== condition.version) return failure("conflict", key)
+    this.#delete(key)
+    const line = /^effectmq log 1 (\d+) \w+\n/.exec(bytes.toString("latin1", 0, 80))
+    const isSegment = key.startsWith("segments/")
+    const start = isSegment ? 0 : line === null ? bytes.length : line[0].length + Number(line[1]) + 1
+    const end = isSegment ? bytes.lastIndexOf("effectmq index") : bytes.length
+    const { length } = this.batch
+    const offsets = new Uint32Array((end - start) / length).map((_, index) => bytes.readUInt32BE(start + index * length + 4))
+    const [head, tail] = [Buffer.from(bytes.subarray(0, start)), Buffer.from(bytes.subarray(end))]
+    const version = String(++this.#lastVersion)
+    this.#objects.set(key, { head, offsets, tail, version, sizeBytes: bytes.length, modifiedMs: Date.now() })
+    this.heldBytes += head.length + offsets.byteLength + tail.length
+    return Effect.succeed(version)
+  }
+
+  #read(key, { head, offsets, sizeBytes, tail }, { start, end: wantedEnd } = { start: 0, end: sizeBytes }) {
+    this.readsByRange?.set(`${key}@${start}`, (this.readsByRange.get(`${key}@${start}`) ?? 0) + 1)
+    const end = Math.min(wantedEnd, sizeBytes)
+    const bytes = Buffer.allocUnsafe(end - start)
+    const place = (piece, at) => {
+      if (at < end && at + piece.length > start) piece.copy(bytes, Math.max(0, at - start), Math.max(0, start - at))
+    }
+    const batch = Buffer.from(this.batch)
+    place(head, 0)
+    for (let index = Math.max(0, Math.floor((start - head.length) / batch.length)); index < offsets.length; index++) {
+      const at = head.length + index * batch.length
+      if (at >= end) break
+      batch.writeUInt32BE(offsets[index], 4)
+      place(batch, at)
+    }
+    place(tail, sizeBytes - tail.length)
+    return bytes
+  }
+}
