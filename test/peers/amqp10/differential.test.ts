@@ -33,7 +33,6 @@ it.concurrent.each(Object.entries(attempts))("counts the deliveries of a message
 const ownConversions: Readonly<Record<string, object>> = {
   "body string": { content: "0x74c3ab7874", type: undefined },
   "body binary": { content: "0x00ff", type: undefined },
-  "two data sections": { content: "0x005375a00200ff005375a00200ff", type: "amqp-1.0" },
   "annotation binary": { headers: { "x-a": "0x00ff" } },
   "application property binary": { headers: { a: "0x00ff" } }
 }

@@ -6,6 +6,8 @@
  * A message of another format than 0.9.1 is stored converted, and what it was follows in the last header, `emq-native`:
  *
  *     format u8 | has value u8 | properties: size u32, bytes | body before the value: size u32, bytes | body behind the value
+ *
+ * "Has value" is 0 or 1, or 2 for AMQP 1.0's data sections: the value is their joined bytes, and the body before it is their heads.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -21,20 +23,24 @@ import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { StreamWriter } from "@effectmq/queues/MessageFormats"
 import { packedMessage } from "@effectmq/queues/QueueMessage"
 import type { HeaderFields } from "../internal/AmqpFormat.js"
+import { encodeDataSections, splitDataSections } from "../internal/amqp10/codec/DataSections.js"
 import { as091, withHeaders } from "../internal/Formats.js"
 
 export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
   encodeHeaders([amqpHeader(message), ...toHeaders(readProperties(message.properties))])
 
 const nativeHeader = "emq-native"
+const hasJoinedValue = 2
+const noBytes = Buffer.alloc(0)
 
 /** Its body is left out as far as the record's value has it. */
 const encodeNative = ({ body, format, properties }: AmqpMessage, value: Buffer): Buffer => {
-  const at = body.indexOf(value)
-  const before = at < 0 ? body : body.subarray(0, at)
+  const heads = body.length === value.length ? undefined : splitDataSections(body)?.heads
+  const at = heads === undefined ? body.indexOf(value) : -1
+  const before = heads ?? (at < 0 ? body : body.subarray(0, at))
   const writer = new ByteWriter({ sizeBytes: properties.length + before.length + 64 })
   writer.uint8(format)
-  writer.uint8(at < 0 ? 0 : 1)
+  writer.uint8(heads !== undefined ? hasJoinedValue : at < 0 ? 0 : 1)
   for (const part of [properties, before]) {
     writer.uint32(part.length)
     writer.bytes(part)
@@ -50,12 +56,18 @@ const nativeOf = (record: RecordCursor, exchange: string, key: string, offset: H
   try {
     const reader = new ByteReader(last.value)
     const format = reader.uint8()
-    const value = reader.uint8() === 1 && record.value !== undefined ? [record.value] : []
+    const hasValue = reader.uint8()
+    const value = record.value ?? noBytes
     const properties = reader.bytes(reader.uint32())
-    const body = [reader.bytes(reader.uint32()), ...value, reader.bytes(reader.remaining)]
-    const native = packedMessage(exchange, key, properties, body, { ...factsOf(record), format })
-    // What Kafka's readers see is what counts.
-    return as091(native).body.equals(record.value ?? Buffer.alloc(0)) ? withHeaders(native, offset) : undefined
+    const before = reader.bytes(reader.uint32())
+    const body =
+      hasValue === hasJoinedValue
+        ? encodeDataSections({ heads: before, joined: value })
+        : Buffer.concat([before, hasValue === 1 ? value : noBytes, reader.bytes(reader.remaining)])
+    if (body === undefined) return undefined
+    const native = packedMessage(exchange, key, properties, [body], { ...factsOf(record), format })
+    // The value that Kafka's readers see decides. Release 0.7.0 stored several data sections encoded, not joined.
+    return as091(native).body.equals(value) || body.equals(value) ? withHeaders(native, offset) : undefined
   } catch {
     return undefined
   }
@@ -114,5 +126,5 @@ export const streamMessageAt = (record: RecordCursor, filter?: StreamFilter): Am
   const native = known && nativeOf(record, known.exchange, key, offset)
   if (native !== undefined) return native
   const written = writeProperties({ ...properties, headers: new Map([...(properties.headers ?? []), ...offset]) })
-  return framedMessage(known?.exchange ?? "", key, written, record.value ?? Buffer.alloc(0), factsOf(record))
+  return framedMessage(known?.exchange ?? "", key, written, record.value ?? noBytes, factsOf(record))
 }

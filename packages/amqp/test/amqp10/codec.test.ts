@@ -5,9 +5,12 @@ import { fileURLToPath } from "node:url"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { encodeHeaders } from "@effectmq/schemas/record/RecordHeaders"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { AmqpMessage } from "../../src/AmqpMessage.js"
+import { AmqpMessage, framedMessage } from "../../src/AmqpMessage.js"
 import { readProperties } from "../../src/codec/ContentHeader.js"
 import { composite, compositeOf } from "../../src/internal/amqp10/codec/Composite.js"
 import { readDescriptor } from "../../src/internal/amqp10/codec/FieldCursor.js"
@@ -36,7 +39,8 @@ import { checkValue, readValue, skipValue } from "../../src/internal/amqp10/code
 import { writeValue } from "../../src/internal/amqp10/codec/ValueWriter.js"
 import { sqlFilter } from "../../src/internal/amqp10/filter/SqlFilter.js"
 import { DeliveryEncoder } from "../../src/internal/amqp10/message/DeliveryEncoder.js"
-import { as091, withHeaders } from "../../src/internal/Formats.js"
+import { as091, changedLike, withHeaders } from "../../src/internal/Formats.js"
+import { streamMessageAt, streamWriter } from "../../src/queue/StreamMessage.js"
 
 const hex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex")
 const encoded = (...values: ReadonlyArray<Value>): Buffer => {
@@ -222,6 +226,43 @@ describe("messages", () => {
     ["00800000000000000075 a00161", "005375a0", "61"]
   ])("%s is kept as %s and %s", (published, sections, body) => {
     expect(messageOf(hex(published))).toMatchObject({ properties: hex(sections), body: hex(body) })
+  })
+
+  describe("with several data sections", () => {
+    const body = hex("005375a00161 005375a000 005375b0000000026263")
+    const message = messageOf(body)
+    const recordOf = (append: (builder: RecordBatchBuilder) => void) => {
+      const builder = new RecordBatchBuilder()
+      append(builder)
+      const record = new RecordCursor(builder.finish())
+      record.next()
+      return record
+    }
+    const stored = () => recordOf((builder) => streamWriter().append(builder, message, 0))
+
+    it("reach 0.9.1 joined", () => {
+      expect([String(as091(message).body), readProperties(as091(message).properties).type]).toEqual(["abc", undefined])
+    })
+
+    it("keep their sections unless an interceptor changes the body", () => {
+      const withBody = (text: string) =>
+        changedLike(message, framedMessage("x", "other", as091(message).properties, Buffer.from(text), message))
+      expect(messageOf(delivered(withBody("abc"))).body).toEqual(body)
+      expect(String(messageOf(delivered(withBody("new"))).body)).toBe("new")
+    })
+
+    it("are stored in a stream joined and once, and keep their sections for 1.0", () => {
+      const record = stored()
+      expect([String(record.value), record.headers().at(-1)?.value?.includes("bc")]).toEqual(["abc", false])
+      expect(streamMessageAt(record)?.body).toEqual(body)
+    })
+
+    it("are read from a stream of release 0.7.0", () => {
+      const native = { name: "emq-native", value: hex("01 01 00000004 00537045 00000000") }
+      const headers = encodeHeaders([stored().headers()[0], native])
+      const read = streamMessageAt(recordOf((builder) => builder.appendRange(0, "k", body, 0, body.length, headers)))
+      expect([read?.body, read && String(as091(read).body)]).toEqual([body, "abc"])
+    })
   })
 
   it("are refused before a huge array in a section or a descriptor is decoded", () => {

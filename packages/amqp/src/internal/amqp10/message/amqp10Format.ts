@@ -7,6 +7,7 @@ import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import { framedMessage } from "../../../AmqpMessage.js"
 import { readProperties, writeProperties } from "../../../codec/ContentHeader.js"
 import type { AmqpFormat } from "../../AmqpFormat.js"
+import { splitDataSections } from "../codec/DataSections.js"
 import { dataMark, isEncodedBody, isTextMark, readSections, writeSections } from "../codec/Sections.js"
 import { nil } from "../codec/Value.js"
 import { propertiesOfSections } from "./propertiesOfSections.js"
@@ -16,8 +17,9 @@ export const amqp10Format: AmqpFormat = {
   to091: (message) => {
     const { body, exchange, expirationMs, persistent, priority, publishedAtMs, routingKey } = message
     const sections = readSections(message.properties)
-    const properties = writeProperties(propertiesOfSections(body.length === 0 ? { ...sections, mark: dataMark } : sections))
-    return framedMessage(exchange, routingKey, properties, body, { persistent, priority, expirationMs, publishedAtMs })
+    const bare = sections.mark !== 0 || body.length === 0 ? body : splitDataSections(body)?.joined
+    const properties = writeProperties(propertiesOfSections(bare === undefined ? sections : { ...sections, mark: dataMark }))
+    return framedMessage(exchange, routingKey, properties, bare ?? body, { persistent, priority, expirationMs, publishedAtMs })
   },
 
   withHeaders: (message, headers, dropsExpiration) => {
@@ -31,8 +33,13 @@ export const amqp10Format: AmqpFormat = {
     const before = readSections(message.properties)
     const sections = withChanges(before, propertiesOfSections(before), readProperties(properties))
     const { mark } = sections
-    const fits = mark === 0 ? body.length === 0 || isEncodedBody(body, 0, body.length) : !isTextMark(mark) || isUtf8(body)
     const facts = { persistent, priority, expirationMs, publishedAtMs, format: messageFormat.amqp10 }
-    return packedMessage(exchange, routingKey, writeSections({ ...sections, mark: fits ? mark : dataMark }), [body], facts)
+    const packed = (bodyMark: number, stored: Buffer) =>
+      packedMessage(exchange, routingKey, writeSections({ ...sections, mark: bodyMark }), [stored], facts)
+    // The interceptor has seen several data sections as their joined bytes. They stay apart unless it has changed those bytes.
+    const joined = mark === 0 ? splitDataSections(message.body)?.joined : undefined
+    if (joined !== undefined) return joined.equals(body) ? packed(mark, message.body) : packed(dataMark, body)
+    const fits = mark === 0 ? body.length === 0 || isEncodedBody(body, 0, body.length) : !isTextMark(mark) || isUtf8(body)
+    return packed(fits ? mark : dataMark, body)
   }
 }
