@@ -22,6 +22,9 @@ export class DecimalText {
   }
 }
 
+/** A number that a double holds exactly but would write in another way, such as `19.90` or `1e3`. Only `parseVerbatim` returns it. */
+export class VerbatimNumber extends DecimalText {}
+
 export type ExactNumber = number | bigint | DecimalText
 
 export const isExactNumber = (value: unknown): value is ExactNumber =>
@@ -107,6 +110,14 @@ const isExponentMark = (code: number): boolean => (code | 0x20) === 0x65
 /** While `JSON.parse` runs, the n-th long number is replaced by `-(firstPlaceholder + n)`. Real numbers in that range are replaced too. */
 const firstPlaceholder = 1e15
 
+/** Finds trailing zeros, exponents, negative zero, and fractions so small that a double is written with an exponent. */
+const otherSpelling = /(?:\.\d*0|\d[eE][+-]?\d+|-0)(?![^\s,\]}])|0\.0{6}/
+
+const verbatimNumberOf = (token: string): ExactNumber => {
+  const value = numberOf(token)
+  return typeof value === "number" && String(value) !== token ? new VerbatimNumber(token) : value
+}
+
 const withPlaceholders = (text: string, numbers: Array<ExactNumber>, read: typeof numberOf): string => {
   let [result, copied] = ["", 0]
   for (let at = 0; at < text.length; at++) {
@@ -125,8 +136,10 @@ const withPlaceholders = (text: string, numbers: Array<ExactNumber>, read: typeo
       }
       const end = at--
       const isShort = end - start < 16 && end - exponentAt < 4
-      if (isShort && (exponentAt > end || text.charCodeAt(start) !== 0x2d)) continue
+      const isPlain = isShort && (exponentAt > end || text.charCodeAt(start) !== 0x2d)
+      if (isPlain && read !== verbatimNumberOf) continue
       const token = text.slice(start, end)
+      if (isPlain && !otherSpelling.test(token)) continue
       if (!numberSyntax.test(token)) throw new SyntaxError(`Invalid number in JSON at position ${start}`)
       const value = read(token)
       if (typeof value === "number" && value > -firstPlaceholder) continue
@@ -138,7 +151,7 @@ const withPlaceholders = (text: string, numbers: Array<ExactNumber>, read: typeo
 }
 
 const parseWith = (text: string, read: typeof numberOf): unknown => {
-  if (!mayHaveLongNumbers(text)) return JSON.parse(text)
+  if (!mayHaveLongNumbers(text) && !(read === verbatimNumberOf && otherSpelling.test(text))) return JSON.parse(text)
   const numbers: Array<ExactNumber> = []
   const root = [JSON.parse(withPlaceholders(text, numbers, read))]
   const holders: Array<Record<string | number, unknown>> = numbers.length === 0 ? [] : [root as never]
@@ -154,6 +167,9 @@ const parseWith = (text: string, read: typeof numberOf): unknown => {
 
 /** Throws `SyntaxError`. */
 export const parseExact = (text: string): unknown => parseWith(text, numberOf)
+
+/** Like `parseExact`, but `stringifyExact` writes every number back as it was spelled. Throws `SyntaxError`. */
+export const parseVerbatim = (text: string): unknown => parseWith(text, verbatimNumberOf)
 
 /** For values that are 64-bit integers or doubles, as in AMQP: all numbers but those integers are read as doubles. Throws `SyntaxError`. */
 export const parseWithBigInts = (text: string): unknown =>

@@ -1,6 +1,14 @@
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { compareExact, indentJson, parseExact, parseWithBigInts, stringifyExact, stringifyWithBigInts } from "../src/ExactJson.js"
+import {
+  compareExact,
+  indentJson,
+  parseExact,
+  parseVerbatim,
+  parseWithBigInts,
+  stringifyExact,
+  stringifyWithBigInts
+} from "../src/ExactJson.js"
 
 const tokens = fc.stringMatching(/^-?(0|[1-9]\d{0,25})(\.\d{1,25})?([eE][+-]?\d{1,3})?$/, { size: "medium" })
 
@@ -17,6 +25,16 @@ it("writes every number with the value that it was read with, wherever it stands
     }),
     { numRuns: 1000 }
   ))
+
+it("writes every number as it was spelled, if it was read verbatim", () => {
+  const short = fc.stringMatching(/^-?(0|[1-9]\d{0,3})(\.[01]{1,9})?([eE][+-]?\d{1,2})?$/)
+  fc.assert(
+    fc.property(fc.array(fc.oneof(short, tokens), { minLength: 1, maxLength: 3 }), (numbers) => {
+      for (const text of [numbers[0], `{"a":"1.0 ","b":[${numbers}]}`]) expect(stringifyExact(parseVerbatim(text))).toBe(text)
+    }),
+    { numRuns: 1000 }
+  )
+})
 
 it.each([
   ["9007199254740991", 9007199254740991],

@@ -35,6 +35,9 @@ describe("a record of another version", () => {
   const event = (name: string) => ({ type: "record", name, fields: [{ name: "id", type: "int" }] })
   const stamped = proto('import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp x = 1; }')
   const dated = proto('import "google/type/date.proto"; message M { google.type.Date x = 1; }')
+  const cents = { type: "bytes", logicalType: "decimal", precision: 10, scale: 2 }
+  const duration = { type: "fixed", name: "D", size: 12, logicalType: "duration" }
+  const longest = { months: 1n, days: 2n, milliseconds: 2n ** 32n - 1n }
   const own = (source: SchemaSource) => [source, source] as const
   it.each([
     ["an alias", x("double", { aliases: ["y"] }), avro({ name: "y", type: "int" }), { y: 3 }, 3, false],
@@ -49,6 +52,9 @@ describe("a record of another version", () => {
     ["a time past midnight", ...own(x({ type: "int", logicalType: "time-millis" })), { x: 86_400_000 }, null, true],
     ["a union of records", ...own(x([event("Created"), event("Deleted")])), { x: { id: 1 } }, '{"id":1}', true],
     ["a map with NaN", ...own(x({ type: "map", values: "double" })), { x: { a: Number.NaN } }, '{"a":"NaN"}', false],
+    ["a map of decimals", ...own(x({ type: "map", values: cents })), { x: { a: hex("3132") } }, '{"a":125.94}', true],
+    ["a union with a date", ...own(x(["string", { type: "int", logicalType: "date" }])), { x: -1 }, '"1969-12-31"', true],
+    ["a duration", ...own(x(duration)), { x: hex("0100000002000000ffffffff") }, longest, false],
     ["a renamed number", proto("message M { int64 x = 1; }"), proto("message M { int32 y = 1; }"), { y: -1 }, -1n, false],
     ["a reserved number", ...own(proto("message M { int32 x = 1; reserved 2; }")), hex("0008011001"), 1, true],
     ["a message in two parts", ...own(stamped), hex("000a0208010a0310e807"), 1_000_001n, false],
@@ -74,6 +80,14 @@ it("keeps a payload without a schema id raw if versions read it differently", ()
   expect(bare({ others: [place("lon")] })).toEqual({ cells: { lon: 1, lat: 2 }, hasLoss: false })
   const pinned = { bound: place("lat", "lon"), isPinned: true, others: [place("lon", "lat")] }
   expect(bare(pinned)).toEqual({ cells: { lat: 1, lon: 2 }, hasLoss: true })
+})
+
+it("keeps the digits of a JSON number in JSON text, and loses nothing in a double", () => {
+  const source = json({ x: { type: "number" }, y: {} })
+  expect(read(source, source, Buffer.from('{"x":19.90,"y":[19.90]}'))).toEqual({
+    cells: { x: 19.9, y: "[19.90]" },
+    hasLoss: false
+  })
 })
 
 it("keeps the base types of release 0.6.0 on request", () => {

@@ -62,6 +62,8 @@ export interface DecodeOptions {
   readonly message?: string | undefined
   /** Of JSON: read long numbers as `parseExact` does, instead of as their nearest doubles. */
   readonly isExact?: boolean | undefined
+  /** Return a `LogicalValue` for each Avro logical type and well-known Protobuf message, and read JSON as `parseVerbatim` does. */
+  readonly hasLogicalValues?: boolean | undefined
   /** Called if the payload has data that the decoded value does not show. */
   readonly onSkipped?: (() => void) | undefined
 }
@@ -79,7 +81,7 @@ export interface ParsedSchema {
   serialized?(): string
   /** Reads from `start` to the end. `isFramed`: a schema id was before it, so Protobuf's message indexes follow. Throws `PayloadError`. */
   decode(payload: Buffer, start: number, isFramed: boolean, options?: DecodeOptions): unknown
-  /** Throws `PayloadError`. */
+  /** A value of a logical type can be given by its meaning or in its base type. Throws `PayloadError`. */
   encode(value: unknown, isFramed: boolean, message?: string): Buffer
   shape(message?: string): Shape
   /** Of Protobuf: the full name of this message, or of the first. Throws `PayloadError` if the file has no such message. */

@@ -24,6 +24,8 @@ export interface SubjectOptions {
   readonly message?: string | undefined
   /** Of JSON: decode long numbers as `parseExact` does. */
   readonly isExact?: boolean | undefined
+  /** Decode as `DecodeOptions.hasLogicalValues` describes. */
+  readonly hasLogicalValues?: boolean | undefined
 }
 
 /** A subject as it was at one moment. */
@@ -128,7 +130,8 @@ export class SchemaCodecs {
     const { definitions } = this.metadata.image()
     if (definitions !== this.codecsOf || this.codecsByKey.size >= parsedMax) this.codecsByKey.clear()
     this.codecsOf = definitions
-    const key = `${tenant}/${options.version}/${options.framing}/${options.message}/${options.isExact}/${options.subject}`
+    const { framing, hasLogicalValues, isExact, message, subject, version } = options
+    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${subject}`
     let codec = this.codecsByKey.get(key)
     if (codec === undefined) {
       codec = this.codecOf(tenant, options)

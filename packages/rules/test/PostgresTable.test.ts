@@ -1,3 +1,5 @@
+import { TimeValue } from "@effectmq/registry/logical/TimeValue"
+import { parseVerbatim } from "@effectmq/schemas/ExactJson"
 import { expect, it } from "vitest"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
@@ -13,6 +15,12 @@ it.each([
   ["_text", ["a"], '"{\\"value\\":[\\"a\\"]}"'],
   ["float8", Number.NEGATIVE_INFINITY, "-Infinity"],
   ["timestamptz", 1_700_000_000_000.001, '"2023-11-14T22:13:20.000001Z"'],
+  ["timestamptz", -0.5, '"1969-12-31T23:59:59.999500Z"'],
+  ["date", "-000043-03-15", '"0044-03-15 BC"'],
+  ["int4", parseVerbatim("2.0"), '"2"'],
+  ["numeric", parseVerbatim("19.90"), '"19.90"'],
+  ["timestamp", new TimeValue("timestamp", -1n, 6), '"1969-12-31T23:59:59.999999000Z"'],
+  ["int8", new TimeValue("timestamp", 2n ** 62n, 9), '"4611686018427387904"'],
   ["jsonb", "[1]", '"\\"[1]\\""'],
   ["jsonb", payload, '"{\\"note\\":\\"[1]\\"}"']
 ])("a column of type %s keeps the value %s", (type, value, expected) => {

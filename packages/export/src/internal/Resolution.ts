@@ -5,17 +5,20 @@
  * Invariant: a cell holds the written value, or the conversion reports a loss, and the row then keeps the raw value.
  */
 import { isUtf8 } from "node:buffer"
+import { Decimal, type Scaled } from "@effectmq/registry/logical/Decimal"
+import { jsonValueOf, LogicalValue } from "@effectmq/registry/logical/LogicalValue"
+import type { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import type { Shape, ShapeField } from "@effectmq/registry/ParsedSchema"
-import { DecimalText, integerOf, isExactNumber, isFields, type JsonReplacer, stringifyExact } from "@effectmq/schemas/ExactJson"
 import {
-  type ColumnType,
-  decimalText,
-  type Logical,
-  logicalNameOf,
-  logicalOf,
-  type Scaled,
-  type ScaledType
-} from "./ColumnType.js"
+  DecimalText,
+  integerOf,
+  isExactNumber,
+  isFields,
+  type JsonReplacer,
+  stringifyExact,
+  VerbatimNumber
+} from "@effectmq/schemas/ExactJson"
+import { type ColumnType, type Logical, logicalNameOf, logicalOf, type ScaledType } from "./ColumnType.js"
 
 type Convert = (value: unknown) => unknown
 
@@ -24,7 +27,8 @@ export const base64 = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, b
 const negativeZero = new DecimalText("-0.0")
 
 const withinJson: JsonReplacer = {
-  replace: (value) => {
+  replace: (given) => {
+    const value = jsonValueOf(given)
     if (typeof value !== "number") return value instanceof Uint8Array ? base64(value) : value
     return Object.is(value, -0) ? negativeZero : Number.isFinite(value) ? value : String(value)
   }
@@ -32,6 +36,10 @@ const withinJson: JsonReplacer = {
 
 /** Bytes are written in base64. NaN and the infinities, which JSON lacks, are written as strings. */
 export const toJson = (value: unknown): string => stringifyExact(value, withinJson)
+
+/** A typed column converts from the base type, because the writer's logical type may differ from the column's. */
+const baseOf = (value: unknown): unknown =>
+  value instanceof LogicalValue ? value.base : value instanceof VerbatimNumber ? Number(value) : value
 
 /** A surrogate without its partner has no encoding in UTF-8. */
 const loneSurrogate = /\p{Surrogate}/u
@@ -67,7 +75,8 @@ export class Resolution {
   }
 
   private of(reader: Shape, writer: Shape): Convert {
-    const convert = this.ofPresent(reader, writer)
+    const present = this.ofPresent(reader, writer)
+    const convert: Convert = reader.type === "json" ? present : (value) => present(baseOf(value))
     const isAmbiguous = writer.type === "json" && writer.isAmbiguous === true
     return (value) => (value === null || value === undefined ? null : isAmbiguous ? this.lose(convert(value)) : convert(value))
   }
@@ -119,17 +128,21 @@ export class Resolution {
   private ofLogical(reader: Logical, writer: Shape): Convert {
     const { family, read } = logicalOf(writer, false) ?? reader
     if (family !== reader.family || writer.type === "json") return () => this.lose()
-    const { column } = reader
-    const cellOf =
-      "scale" in column
-        ? this.ofScaled(column)
-        : family.endsWith("decimal")
-          ? (decimalText as Convert)
-          : this.ofScalar(column.type)
+    const cellOf = this.ofMeaning(reader.column)
     return (value) => {
       const natural = read(value)
       return natural === undefined ? this.lose() : cellOf(natural)
     }
+  }
+
+  private ofMeaning(column: ColumnType): Convert {
+    if ("scale" in column) return this.ofScaled(column)
+    // An Avro duration is the only meaning with parts.
+    if (column.type === "struct")
+      return (parts) => Object.fromEntries(Object.entries(parts as object).map(([name, count]) => [name, BigInt(count)]))
+    const scalar = this.ofScalar(column.type)
+    if (column.type === "date") return (date) => scalar(Number((date as TimeValue).units))
+    return (value) => scalar(value instanceof Decimal ? value.text : value)
   }
 
   private ofScaled(column: ScaledType): Convert {
@@ -180,7 +193,6 @@ export class Resolution {
       case "bytes":
         return (value) => (value instanceof Uint8Array ? value : typeof value === "string" ? Buffer.from(value) : this.lose())
       default:
-        // A logical type has built this cell.
         return (value) => value
     }
   }

@@ -10,6 +10,7 @@ import { limits } from "@effectmq/registry/limits"
 import { InvalidSchema, type ParsedSchema, type SchemaSource, type Shape } from "@effectmq/registry/ParsedSchema"
 import { PayloadError } from "@effectmq/registry/PayloadError"
 import { parseSchema } from "@effectmq/registry/parseSchema"
+import { hasJson } from "./ColumnType.js"
 import type { FileSchema } from "./EncoderCalls.js"
 import { Resolution } from "./Resolution.js"
 
@@ -33,6 +34,8 @@ export class ValueReader {
   /** Of Protobuf: the message that has the columns. */
   private readonly message: string | undefined
   private readonly assumed: ParsedSchema
+  /** JSON text shows logical values by their meaning. Typed columns need only the base types, which are cheaper to decode. */
+  private readonly hasLogicalValues: boolean
   private readonly named = new Map<number | string, ParsedSchema>()
   private readonly resolutions = new Map<ParsedSchema, Resolution>()
   private rivals: ReadonlyArray<ParsedSchema> | undefined
@@ -43,6 +46,7 @@ export class ValueReader {
   ) {
     const own = parseSchema(schema.columns)
     this.shape = own.shape(schema.message)
+    this.hasLogicalValues = !keepsBaseTypes && hasJson(this.shape)
     this.message = this.shape.type === "json" ? schema.message : own.messageName?.(schema.message)
     this.assumed = schema.bound === undefined ? own : parseSchema(schema.bound)
   }
@@ -84,6 +88,7 @@ export class ValueReader {
       const value = writer.decode(payload, start, start > 0, {
         message,
         isExact: true,
+        hasLogicalValues: this.hasLogicalValues,
         onSkipped: () => void (hasSkipped = true)
       })
       const resolution = this.resolutions.get(writer) ?? new Resolution(this.shape, writer.shape(message), this.keepsBaseTypes)

@@ -1,8 +1,9 @@
 /**
  * JSON Lines: an object for each row, without its null columns. Times are numbers, and bytes base64.
  */
+import { decimalText } from "@effectmq/registry/logical/Decimal"
 import type { Row, Sink } from "./Columns.js"
-import { type Column, type ColumnType, decimalText } from "./ColumnType.js"
+import type { Column, ColumnType } from "./ColumnType.js"
 import { toJson } from "./Resolution.js"
 
 const textOf = (column: ColumnType, value: unknown): string => {

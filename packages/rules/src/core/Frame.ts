@@ -20,6 +20,8 @@ export interface SchemaUse {
   readonly framing?: "id" | "bare"
   /** Of Protobuf. */
   readonly message?: string
+  /** Decode logical types as the bytes, integers and messages that the payload holds. */
+  readonly hasBaseTypes?: boolean
 }
 
 /** All that is not a function of the message. The codecs are those of the rule's tenant, and throw. */

@@ -3,10 +3,10 @@
  *
  * Invariant: SQL text holds only names and types from the server's catalog. Each column's values are one array parameter.
  */
-import { isExactNumber } from "@effectmq/schemas/ExactJson"
 import type { Frame } from "./Frame.js"
+import { type Holds, holdsOf, postgresValue } from "./postgresValue.js"
 import { isJson } from "./Template.js"
-import { type Fields, fail, getField, shown, textOrBytes, toBytes, toJson, toText, wellFormed } from "./Values.js"
+import { type Fields, fail, getField, shown, textOrBytes, toJson, toText, unwrapped, wellFormed } from "./Values.js"
 
 export interface TableColumn {
   readonly name: string
@@ -28,7 +28,7 @@ export interface Row {
 /** How a column's values are sent: as the text of its own type, or as JSON from which the server builds arrays, composites and other types. */
 interface SentColumn extends TableColumn {
   readonly isDirect: boolean
-  readonly holds: "bytes" | "time" | "json" | "other"
+  readonly holds: Holds
 }
 
 /** In place of the omitted columns of a row that has only its keys, and deletes the row with those keys. */
@@ -41,28 +41,14 @@ const directTypes = among(
   "bool int2 int4 int8 text uuid float4 float8 numeric varchar date timestamp timestamptz json jsonb bytea"
 )
 
-const holdsOf = (type: string): SentColumn["holds"] =>
-  type === "bytea" ? "bytes" : /^timestamp(tz)?$/.test(type) ? "time" : /^jsonb?$/.test(type) ? "json" : "other"
-
-const yearTenThousandMs = Date.UTC(10_000, 0)
-
-/** A number of milliseconds since 1970, to the microsecond. */
-const timeOf = (ms: number): string => {
-  if (!(ms >= 0 && ms < yearTenThousandMs)) fail(`${shown(ms)} is not a time in milliseconds since 1970`)
-  const micros = String(Math.min(999, Math.round((ms % 1) * 1000))).padStart(3, "0")
-  return `${new Date(ms).toISOString().slice(0, -1)}${micros}Z`
-}
-
 const needsCare = /["\\\ud800-\udfff]/
 
 const quoted = (text: string): string => `"${needsCare.test(text) ? wellFormed(text).replace(/["\\]/g, "\\$&") : text}"`
 
-const cellOf = ({ holds, isDirect, name }: SentColumn, given: unknown, frame: Frame): string => {
-  if (given === null || given === undefined) return isDirect ? "NULL" : '"{}"'
-  let value: unknown = given
-  if (holds === "bytes") value = `\\x${toBytes(value, frame).toString("hex")}`
-  else if (holds === "time" && isExactNumber(value)) value = timeOf(Number(value))
-  else if (Buffer.isBuffer(value) && textOrBytes(value) === value) fail(`the column ${name} cannot hold binary data`)
+const cellOf = ({ baseType, holds, isDirect, name }: SentColumn, given: unknown, frame: Frame): string => {
+  if ((unwrapped(given) ?? null) === null) return isDirect ? "NULL" : '"{}"'
+  const value = postgresValue(holds, baseType[0] === "_", given, frame)
+  if (Buffer.isBuffer(value) && textOrBytes(value) === value) fail(`the column ${name} cannot hold binary data`)
   // PostgreSQL also reads the names of NaN and the infinities, which Avro and Protobuf have.
   if (isDirect && holds !== "json") return typeof value === "number" ? String(value) : quoted(toText(value, frame))
   // The message's `payload` is text, and is meant as the JSON that it holds. Any other text stays a string.
@@ -117,7 +103,7 @@ export class PostgresTable {
     }
     const names = Object.keys(values)
     if (names.length > givenCount) this.check(names)
-    for (const key of upsertKeys) if ((getField(values, key) ?? null) === null) fail(`the key ${key} has no value`)
+    for (const key of upsertKeys) if ((unwrapped(getField(values, key)) ?? null) === null) fail(`the key ${key} has no value`)
     return givenCount === 0 ? fail("the record has a value for no column") : { omitted, cells }
   }
 

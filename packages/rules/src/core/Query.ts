@@ -3,7 +3,7 @@
  *
  * A selected field is computed when it is first needed, so WHERE may use its name, and a message that WHERE rejects costs no more.
  */
-import { compileExpression, compileRoot, type Names, opened } from "./compileExpression.js"
+import { compileExpression, compileRoot, compileUnwrapped, type Names, opened } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { eventOnlyNames, fieldNames } from "./Inputs.js"
 import { type Expression, parseExpression, parseStatement, type Selected } from "./parse.js"
@@ -97,10 +97,10 @@ const compileCondition = (expression: Expression, scope: Scope): Condition => {
   const parts = (expression.is === "and" ? expression.items : [expression]).map((part) => {
     const operands = part.is === "binary" ? [part.left, part.right].filter(({ is }) => is !== "constant") : []
     const values = operands.map((operand) => [textOf(operand), compileExpression(operand, scope)] as const)
-    return { text: textOf(part), holds: compileExpression(part, scope), values }
+    return { text: textOf(part), holds: compileUnwrapped(part, scope), values }
   })
   return {
-    holds: compileExpression(expression, scope),
+    holds: compileUnwrapped(expression, scope),
     explain: (frame) => {
       const { text, values } = parts.find(({ holds }) => holds(frame) !== true) ?? parts[0]
       const found = values.map(([name, value]) => `${name} is ${shown(value(frame))}`).join(", ")

@@ -3,7 +3,7 @@
  *
  * Invariant: a value stays a value. It cannot add a field to JSON, and the caller says how it is encoded in a URL.
  */
-import { compileExpression, type Names } from "./compileExpression.js"
+import { compileUnwrapped, type Names } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { parseExpression } from "./parse.js"
 import { fail, RuleError, toBytes, toJson, toText, wellFormed } from "./Values.js"
@@ -25,7 +25,7 @@ const compile = (text: string): Evaluate => {
   if (text.trim() === ".") return (frame) => frame.output ?? frame.input.all()
   try {
     const path = text.replace(/^\./, "")
-    return compileExpression(parseExpression(path), namesOf(path))
+    return compileUnwrapped(parseExpression(path), namesOf(path))
   } catch (error) {
     throw error instanceof RuleError ? new RuleError(`\${${text}}: ${error.message}`) : error
   }
@@ -62,8 +62,8 @@ export class Template {
   private readonly placeholders: ReadonlyArray<Placeholder>
   private readonly isJson: boolean
 
-  /** @throws RuleError */
-  constructor(source: string) {
+  /** `outsideQuotes` replaces each value that does not stand between double quotes. @throws RuleError */
+  constructor(source: string, outsideQuotes?: (value: unknown) => unknown) {
     const parts = source.split(/\$\{([^}]*)\}/)
     this.literals = parts.filter((_, at) => at % 2 === 0)
     if (this.literals.some((literal) => literal.includes("${"))) fail("a placeholder is not closed")
@@ -72,7 +72,12 @@ export class Template {
     this.placeholders = this.literals.slice(0, -1).map((literal, at) => {
       quotes += literal.replace(/\\./g, "").split('"').length - 1
       const text = parts[2 * at + 1]
-      return { text, value: compile(text), isInString: quotes % 2 === 1 }
+      const [value, isInString] = [compile(text), quotes % 2 === 1]
+      return {
+        text,
+        isInString,
+        value: isInString || outsideQuotes === undefined ? value : (frame) => outsideQuotes(value(frame))
+      }
     })
     this.isJson = /^\s*(\[\s*)*\{\s*["$]/.test(source) || (/^\s*[[{]/.test(source) && isJson(this.literals.join("0")))
   }

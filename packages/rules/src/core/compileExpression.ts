@@ -3,6 +3,7 @@
  */
 import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
 import { DecimalText } from "@effectmq/schemas/ExactJson"
+import { difference, divisor, product, quotient, sum } from "./arithmetic.js"
 import type { Builtin, Evaluate, Frame } from "./Frame.js"
 import { collectionFunctions } from "./functions/collections.js"
 import { encodingFunctions } from "./functions/encodings.js"
@@ -16,20 +17,17 @@ import {
   asArray,
   asBigInt,
   asInteger,
-  asNumber,
   asText,
-  asWhole,
   bounded,
   compare,
   equals,
   fail,
-  finite,
   getField,
-  isExactInteger,
   parseJson,
   RuleError,
   shown,
-  toText
+  toText,
+  unwrapped
 } from "./Values.js"
 
 export const builtins: ReadonlyMap<string, Builtin> = new Map(
@@ -53,27 +51,7 @@ export const opened = (value: unknown, frame: Frame): unknown => {
   return parseJson(value)
 }
 
-const divisor = <A extends number | bigint>(value: A): A => (Number(value) === 0 ? fail("division by zero") : value)
-
 type Operator = (left: unknown, right: unknown, frame: Frame) => unknown
-
-/** The result of two integers is exact. */
-const arithmetic =
-  (ofDoubles: (left: number, right: number) => number, ofIntegers: (left: bigint, right: bigint) => bigint): Operator =>
-  (givenLeft, givenRight, frame) => {
-    const left = asWhole(givenLeft)
-    const right = asWhole(givenRight)
-    const result = ofDoubles(asNumber(left), asNumber(right))
-    const isRounded = typeof left === "bigint" || typeof right === "bigint" || Math.abs(result) > Number.MAX_SAFE_INTEGER
-    if (!isRounded || !isExactInteger(left) || !isExactInteger(right)) return finite(result)
-    frame.charge(4)
-    return bounded(ofIntegers(BigInt(left), BigInt(right)))
-  }
-
-const sum = arithmetic(
-  (left, right) => left + right,
-  (left, right) => left + right
-)
 
 /** With a value that is missing or null, it is false. */
 const ordered =
@@ -103,15 +81,9 @@ const operators: Readonly<Record<string, Operator>> = {
     frame.chargeFor(text)
     return text
   },
-  "-": arithmetic(
-    (left, right) => left - right,
-    (left, right) => left - right
-  ),
-  "*": arithmetic(
-    (left, right) => left * right,
-    (left, right) => left * right
-  ),
-  "/": (left, right) => finite(asNumber(left) / divisor(asNumber(right))),
+  "-": difference,
+  "*": product,
+  "/": quotient,
   div: (left, right) => bounded(asBigInt(left) / divisor(asBigInt(right))),
   mod: (left, right) => bounded(asBigInt(left) % divisor(asBigInt(right)))
 }
@@ -150,6 +122,13 @@ const compileCall = ({ items, name, start }: Extract<Expression, { is: "call" }>
   }
 }
 
+/** For a place that needs the meaning of a logical value and not its type, such as an operand or a condition. */
+export const compileUnwrapped = (expression: Expression, names: Names): Evaluate => {
+  const evaluate = compileExpression(expression, names)
+  const mayBeLogical = ["name", "field", "index", "call", "case"].includes(expression.is)
+  return mayBeLogical ? (frame) => unwrapped(evaluate(frame)) : evaluate
+}
+
 /** As the beginning of a path. */
 export const compileRoot = (expression: Expression, names: Names): Evaluate => {
   const root = expression.is === "name" ? names.root(expression.name) : undefined
@@ -160,6 +139,7 @@ export const compileRoot = (expression: Expression, names: Names): Evaluate => {
 
 export const compileExpression = (expression: Expression, names: Names): Evaluate => {
   const compile = (inner: Expression) => compileExpression(inner, names)
+  const operand = (inner: Expression) => compileUnwrapped(inner, names)
   switch (expression.is) {
     case "constant": {
       const { value } = expression
@@ -182,7 +162,7 @@ export const compileExpression = (expression: Expression, names: Names): Evaluat
         expression.to && compile(expression.to)
       ]
       return (frame) => {
-        const given = of(frame)
+        const given = unwrapped(of(frame))
         if (to === undefined) return Array.isArray(given) ? given[placeOf(from(frame), given)] : undefined
         const items = asArray(given)
         frame.chargeFor(items)
@@ -196,12 +176,12 @@ export const compileExpression = (expression: Expression, names: Names): Evaluat
     case "call":
       return compileCall(expression, names)
     case "not": {
-      const of = compile(expression.of)
+      const of = operand(expression.of)
       return (frame) => of(frame) === false
     }
     case "and":
     case "or": {
-      const items = expression.items.map(compile)
+      const items = expression.items.map(operand)
       const decides = expression.is === "or"
       return (frame) => {
         for (let at = 0; at < items.length; at++) if ((items[at](frame) === true) === decides) return decides
@@ -209,7 +189,7 @@ export const compileExpression = (expression: Expression, names: Names): Evaluat
       }
     }
     case "binary": {
-      const [left, right, operate] = [compile(expression.left), compile(expression.right), operators[expression.operator]]
+      const [left, right, operate] = [operand(expression.left), operand(expression.right), operators[expression.operator]]
       const text = names.sql.slice(expression.start, Math.min(expression.end, expression.start + 80))
       return (frame) => {
         const one = left(frame)
@@ -225,7 +205,7 @@ export const compileExpression = (expression: Expression, names: Names): Evaluat
     }
     case "case": {
       const subject = expression.subject && compile(expression.subject)
-      const branches = expression.branches.map(([when, then]) => [compile(when), compile(then)])
+      const branches = expression.branches.map(([when, then]) => [operand(when), compile(then)])
       const otherwise = expression.otherwise && compile(expression.otherwise)
       return (frame) => {
         const value = subject?.(frame)

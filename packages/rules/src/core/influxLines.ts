@@ -5,7 +5,7 @@
  */
 import type { Frame } from "./Frame.js"
 import { Template } from "./Template.js"
-import { fail } from "./Values.js"
+import { fail, operandOf } from "./Values.js"
 
 export const withoutBreak = (value: string): string => (/[\r\n]/.test(value) ? fail("a value has a line break") : value)
 
@@ -16,6 +16,9 @@ const escaped = (value: string, isInQuotes: boolean): string => {
     ? fail("a value outside quotes has a quote or a backslash, or begins with #")
     : withoutBreak(value).replace(/[,= ]/g, "\\$&")
 }
+
+/** The protocol has no type for a time, and refuses `2.0i`. So a time is the count of its units, and a number has its shortest form. */
+const templateOf = (source: string): Template => new Template(source, operandOf)
 
 /** Splits at each separator that is not in a placeholder, in a string or behind a backslash. */
 const split = (source: string, separator: string): ReadonlyArray<string> => {
@@ -33,11 +36,11 @@ const split = (source: string, separator: string): ReadonlyArray<string> => {
 const compileLine = (source: string): ((frame: Frame) => string | undefined) => {
   const [series, fieldSet, ...rest] = split(source, " ").filter((part) => part !== "")
   if (fieldSet === undefined || series.startsWith("#")) {
-    const whole = new Template(source)
+    const whole = templateOf(source)
     return (frame) => whole.text(frame, escaped)
   }
-  const [head, tail] = [new Template(series), new Template(["", ...rest].join(" "))]
-  const fields = split(fieldSet, ",").map((field) => new Template(field))
+  const [head, tail] = [templateOf(series), templateOf(["", ...rest].join(" "))]
+  const fields = split(fieldSet, ",").map((field) => templateOf(field))
   return (frame) => {
     const present = fields.flatMap((field) => field.textIfComplete(frame, escaped) ?? [])
     return present.length === 0 ? undefined : `${head.text(frame, escaped)} ${present.join()}${tail.text(frame, escaped)}`

@@ -136,7 +136,12 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
       environmentOf: (tenant) => ({
         nowMs: agreedNowMs,
         random: Math.random,
-        decode: (payload, use, headers) => codecs.decode(tenant, withHeaderFrame(payload, headers), { ...use, isExact: true }),
+        decode: (payload, { hasBaseTypes, ...use }, headers) =>
+          codecs.decode(tenant, withHeaderFrame(payload, headers), {
+            ...use,
+            isExact: true,
+            hasLogicalValues: hasBaseTypes !== true
+          }),
         encode: (value, use) => codecs.encode(tenant, value, use),
         schemaSteps: () => codecs.stepsTaken
       })

@@ -4,16 +4,27 @@
 import { isUtf8 } from "node:buffer"
 import { narrowed } from "@effectmq/schemas/ExactJson"
 import { limits, payloadStepsMax } from "../../limits.js"
+import { LogicalValue } from "../../logical/LogicalValue.js"
 import { PayloadError, within } from "../../PayloadError.js"
+import type { LogicalReader } from "../logicalValues.js"
 import { expected, type Fields, setOwn, tooDeep } from "../values.js"
-import type { AvroType } from "./AvroType.js"
+import { type AvroType, conversionOf, logicalNameOf } from "./AvroType.js"
+
+const logicalUnions = new WeakMap<ReadonlyArray<AvroType>, boolean>()
+
+const hasLogicalBranch = (branches: ReadonlyArray<AvroType>): boolean => {
+  if (!logicalUnions.has(branches)) logicalUnions.set(branches, branches.some(logicalNameOf))
+  return logicalUnions.get(branches) === true
+}
 
 export class AvroReader {
   private steps: number
 
+  /** Without `logical`, a value of a logical type is returned in its base type. */
   constructor(
     private readonly bytes: Buffer,
-    private at: number
+    private at: number,
+    private readonly logical?: LogicalReader
   ) {
     this.steps = payloadStepsMax(bytes.length)
   }
@@ -22,6 +33,25 @@ export class AvroReader {
     const value = this.value(type, 0)
     if (this.at < this.bytes.length) throw new PayloadError(`${this.bytes.length - this.at} bytes follow the value`)
     return value
+  }
+
+  /** Confluent's serializers write a whole value of the type `bytes` without its length. */
+  rest(type: AvroType): unknown {
+    return this.converted(type, this.bytes.subarray(this.at))
+  }
+
+  private converted(type: AvroType, base: unknown): unknown {
+    const conversion = this.logical && conversionOf(type)
+    return conversion === undefined ? base : this.logical?.read(logicalNameOf(type) as string, conversion, base)
+  }
+
+  /** A number or bytes could also be written to a logical branch of the union, so such a value keeps the name of its own branch. */
+  private branch(branches: ReadonlyArray<AvroType>, depth: number): unknown {
+    const branch = this.chosen(branches, "branch")
+    const value = this.value(branch, depth)
+    if (this.logical === undefined || value === null || !hasLogicalBranch(branches)) return value
+    const isAmbiguous = typeof value === "number" || typeof value === "bigint" || value instanceof Uint8Array
+    return isAmbiguous ? new LogicalValue(branch.kind, value, value) : value
   }
 
   /** Answers where they begin. */
@@ -96,24 +126,24 @@ export class AvroReader {
       case "int": {
         const value = this.long()
         if (value < -(2 ** 31) || value >= 2 ** 31) throw expected("an int")
-        return value
+        return this.converted(type, value)
       }
       case "long":
-        return this.long()
+        return this.converted(type, this.long())
       case "float":
         return this.bytes.readFloatLE(this.take(4))
       case "double":
         return this.bytes.readDoubleLE(this.take(8))
       case "bytes":
-        return this.slice(this.long())
+        return this.converted(type, this.slice(this.long()))
       case "fixed":
-        return this.slice(type.size)
+        return this.converted(type, this.slice(type.size))
       case "string":
         return this.string()
       case "enum":
         return this.chosen(type.symbols, "symbol")
       case "union":
-        return this.value(this.chosen(type.branches, "branch"), depth)
+        return this.branch(type.branches, depth)
       case "record": {
         const record: Fields = {}
         for (const field of type.fields) setOwn(record, field.name, this.member(field.name, field.type, depth))

@@ -3,7 +3,8 @@
  */
 import { mayHaveLongNumbers, parseExact } from "@effectmq/schemas/ExactJson"
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
-import type { ParsedSchema, SchemaSource, SchemaText, Shape } from "../../ParsedSchema.js"
+import type { DecodeOptions, ParsedSchema, SchemaSource, SchemaText, Shape } from "../../ParsedSchema.js"
+import { LogicalReader } from "../logicalValues.js"
 import { compactJson, fromRoot, largeIntegersOf, parseSchemaJson } from "../values.js"
 import { AvroReader } from "./AvroReader.js"
 import { AvroParser, type AvroType } from "./AvroType.js"
@@ -39,14 +40,19 @@ export class AvroSchema implements ParsedSchema {
     return this.normal + largeIntegersOf(this.text.schema)
   }
 
-  /** Confluent's serializers write a value of the type `bytes` as it is. */
-  decode(payload: Buffer, start: number, isFramed: boolean): unknown {
-    return isFramed && this.root.kind === "bytes" ? payload.subarray(start) : new AvroReader(payload, start).whole(this.root)
+  decode(payload: Buffer, start: number, isFramed: boolean, options?: DecodeOptions): unknown {
+    const reader = new AvroReader(
+      payload,
+      start,
+      options?.hasLogicalValues === true ? new LogicalReader(payload.length) : undefined
+    )
+    return isFramed && this.root.kind === "bytes" ? reader.rest(this.root) : reader.whole(this.root)
   }
 
   encode(value: unknown, isFramed: boolean): Buffer {
-    if (isFramed && this.root.kind === "bytes" && value instanceof Uint8Array) return Buffer.from(value)
-    return new AvroWriter().whole(this.root, value)
+    const writer = new AvroWriter()
+    const base = isFramed && this.root.kind === "bytes" ? writer.baseOf(this.root, value) : undefined
+    return base instanceof Uint8Array ? Buffer.from(base) : writer.whole(this.root, value)
   }
 
   shape(): Shape {

@@ -1,6 +1,7 @@
 /**
  * Avro's types, parsed from their JSON [Avro 1.12, Schema Declaration]. Defaults are not checked, as by Confluent's registry.
  */
+import { avroConversionOf, type Conversion } from "../../logical/Conversion.js"
 import { InvalidSchema, type LogicalType } from "../../ParsedSchema.js"
 import { checkNameLength, type Fields, isFields, own } from "../values.js"
 
@@ -28,6 +29,17 @@ export type AvroType =
   | { readonly kind: "union"; readonly branches: ReadonlyArray<AvroType> }
 
 export const nameOf = (type: AvroType): string => ("name" in type ? type.name : type.kind)
+
+export const logicalNameOf = (type: AvroType): string | undefined => ("logical" in type ? type.logical?.name : undefined)
+
+const conversionsByType = new WeakMap<AvroType, Conversion | undefined>()
+
+export const conversionOf = (type: AvroType): Conversion | undefined => {
+  if (!("logical" in type) || type.logical === undefined) return undefined
+  if (!conversionsByType.has(type))
+    conversionsByType.set(type, avroConversionOf(type.logical, type.kind === "fixed" ? type.size : undefined))
+  return conversionsByType.get(type)
+}
 
 const widths = new WeakMap<AvroType, number>()
 

@@ -4,9 +4,13 @@
  */
 import { isExactNumber } from "@effectmq/schemas/ExactJson"
 import { limits } from "../../limits.js"
+import { Decimal } from "../../logical/Decimal.js"
+import { LogicalValue, meaningOf } from "../../logical/LogicalValue.js"
+import { TimeValue } from "../../logical/TimeValue.js"
 import { PayloadError, within } from "../../PayloadError.js"
+import { type PlainKind, plainValueFor } from "../logicalValues.js"
 import { bytesOf, expected, type Fields, isFields, isInteger, own, Steps, tooDeep } from "../values.js"
-import { type AvroField, type AvroType, nameOf, valueOfDefault, widthOf } from "./AvroType.js"
+import { type AvroField, type AvroType, conversionOf, logicalNameOf, nameOf, valueOfDefault, widthOf } from "./AvroType.js"
 
 const nullable = new WeakMap<AvroType, boolean>()
 
@@ -61,6 +65,18 @@ const exactBranch = (branches: ReadonlyArray<AvroType>, value: number | bigint):
     return branch.kind === "double" ? typeof value === "number" : fits(branch, value)
   })
 
+const plainKinds: Readonly<Partial<Record<AvroType["kind"], PlainKind>>> = {
+  int: "integer",
+  long: "integer",
+  string: "string",
+  bytes: "bytes",
+  fixed: "bytes",
+  record: "fields",
+  map: "fields"
+}
+
+const plainValueOf = ({ kind }: AvroType, value: unknown): unknown => plainValueFor(plainKinds[kind] ?? "other", value)
+
 export class AvroWriter {
   private buffer = Buffer.allocUnsafe(256)
   private at = 0
@@ -69,6 +85,47 @@ export class AvroWriter {
   whole(type: AvroType, value: unknown): Buffer {
     this.value(type, value, 0)
     return this.buffer.subarray(0, this.at)
+  }
+
+  /** Returns the value in the base type of `type`. Throws `PayloadError` if a logical type cannot hold it. */
+  baseOf(type: AvroType, value: unknown): unknown {
+    const conversion = conversionOf(type)
+    if (conversion === undefined) return plainValueOf(type, value)
+    const base = this.converted(type, value)
+    if (base === undefined) throw expected(conversion.expected)
+    return base
+  }
+
+  /** Returns undefined unless `type` has a logical type that holds the value. */
+  private converted(type: AvroType, given: unknown): unknown {
+    const conversion = conversionOf(type)
+    if (conversion === undefined) return undefined
+    const value = meaningOf(given)
+    if (fits(type, value)) return value
+    this.steps.take(4)
+    const base = conversion.write(value)
+    return fits(type, base) ? base : undefined
+  }
+
+  /** Returns -1 if no branch holds the value. */
+  private branchOf(branches: ReadonlyArray<AvroType>, given: unknown): number {
+    const isPlainFit = (branch: AvroType) => fits(branch, conversionOf(branch) ? meaningOf(given) : plainValueOf(branch, given))
+    const isLogicalFit = (branch: AvroType) => this.converted(branch, given) !== undefined
+    let index = -1
+    if (given instanceof LogicalValue) {
+      const isNamed = (branch: AvroType) => (logicalNameOf(branch) ?? branch.kind) === given.name
+      index = branches.findIndex((branch) => isNamed(branch) && (isPlainFit(branch) || isLogicalFit(branch)))
+      if (index < 0 && (given.value instanceof TimeValue || given.value instanceof Decimal))
+        index = branches.findIndex(isLogicalFit)
+    }
+    const value = plainValueFor("other", given)
+    if (index < 0 && (typeof value === "number" || typeof value === "bigint")) {
+      index = exactBranch(branches, value)
+      // The count of a time must not be written to a branch of another unit.
+      if (index >= 0 && !isPlainFit(branches[index])) index = -1
+    }
+    if (index < 0) index = branches.findIndex(isPlainFit)
+    return index < 0 ? branches.findIndex(isLogicalFit) : index
   }
 
   /** Answers where they begin. It may replace `buffer`. */
@@ -114,11 +171,10 @@ export class AvroWriter {
   private value(type: AvroType, given: unknown, depth: number): void {
     // A branch or a symbol is searched for.
     this.steps.take(type.kind === "union" || type.kind === "enum" ? 1 + (widthOf(type) >> 5) : 1)
-    const value = given ?? null
+    const value = type.kind === "union" ? (given ?? null) : this.baseOf(type, given ?? null)
     if (type.kind === "union") {
       const { branches } = type
-      let index = typeof value === "number" || typeof value === "bigint" ? exactBranch(branches, value) : -1
-      if (index < 0) index = branches.findIndex((branch) => fits(branch, value))
+      let index = this.branchOf(branches, value)
       // An optional value: its own type says best what is wrong.
       if (index < 0 && branches.length === 2 && fits(type, null)) index = branches.findIndex(({ kind }) => kind !== "null")
       if (index < 0) throw expected(`one of ${branches.map(nameOf).join(", ")}`)

@@ -2,9 +2,10 @@
  * A JSON Schema. Each of its uses prepares only what it needs, because a node parses schemas on its event loop.
  */
 import { isUtf8 } from "node:buffer"
-import { type JsonReplacer, mayHaveLongNumbers, parseExact, stringifyExact } from "@effectmq/schemas/ExactJson"
+import { type JsonReplacer, mayHaveLongNumbers, parseExact, parseVerbatim, stringifyExact } from "@effectmq/schemas/ExactJson"
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
 import { limits } from "../../limits.js"
+import { jsonValueOf } from "../../logical/LogicalValue.js"
 import type { DecodeOptions, ParsedSchema, ScalarType, SchemaSource, SchemaText, Shape } from "../../ParsedSchema.js"
 import { PayloadError } from "../../PayloadError.js"
 import {
@@ -51,7 +52,8 @@ const shapeOf = (schema: unknown, builder: ShapeBuilder, isBranch = false): Shap
 }
 
 const bytesAsBase64: JsonReplacer = {
-  replace: (value, depth) => {
+  replace: (given, depth) => {
+    const value = jsonValueOf(given)
     if (depth > limits.payloadDepthMax) throw tooDeep()
     if (typeof value === "number" && !Number.isFinite(value)) throw new PayloadError(`JSON cannot represent ${value}`)
     if (value instanceof Uint8Array) return Buffer.from(value).toString("base64")
@@ -111,6 +113,7 @@ export class JsonSchema implements ParsedSchema {
     }
     this.validator ??= new JsonValidator(this.root, this.dependencies, this.twins)
     this.validator.validate(value, size, text)
+    if (options?.hasLogicalValues === true) return parseVerbatim(text)
     return options?.isExact === true && mayHaveLongNumbers(text) ? parseExact(text) : value
   }
 

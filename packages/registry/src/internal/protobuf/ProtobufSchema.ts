@@ -71,7 +71,7 @@ export class ProtobufSchema implements ParsedSchema {
 
   decode(payload: Buffer, start: number, isFramed: boolean, options?: DecodeOptions): unknown {
     const wanted = options?.message === undefined ? undefined : this.message(options.message)
-    return decodeMessage(this.file.messages, payload.subarray(start), isFramed, wanted, options?.onSkipped)
+    return decodeMessage(this.file.messages, payload.subarray(start), isFramed, wanted, options)
   }
 
   encode(value: unknown, isFramed: boolean, message?: string): Buffer {

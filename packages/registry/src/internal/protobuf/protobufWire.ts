@@ -11,9 +11,11 @@ import { isExactNumber, narrowed } from "@effectmq/schemas/ExactJson"
 import { limits, payloadStepsMax } from "../../limits.js"
 import type { DecodeOptions } from "../../ParsedSchema.js"
 import { PayloadError, within } from "../../PayloadError.js"
+import { LogicalReader, type PlainKind, plainValueFor } from "../logicalValues.js"
 import { wire } from "../schemaLibraries.js"
 import { bytesOf, expected, type Fields, isFields, isInteger, own, Steps, setOwn, tooDeep } from "../values.js"
 import { isRequired, scalarName } from "./printProto.js"
+import { messageFieldsOf, readWellKnown } from "./wellKnownMessages.js"
 
 type Scalar = Exclude<keyof BinaryReader & keyof BinaryWriter, "tag">
 
@@ -174,7 +176,7 @@ export const decodeMessage = (
   bytes: Uint8Array,
   hasIndexes: boolean,
   wanted: DescMessage | undefined,
-  onSkipped: DecodeOptions["onSkipped"]
+  { hasLogicalValues, onSkipped }: DecodeOptions = {}
 ): Fields => {
   try {
     const reader = new (wire().BinaryReader)(bytes)
@@ -185,13 +187,19 @@ export const decodeMessage = (
     if (wanted !== undefined && type !== wanted)
       throw new PayloadError(`the payload is a ${type.typeName}, not a ${wanted.typeName}`)
     const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
-    return new Decoder(steps, onSkipped).message(type, bytes.subarray(reader.pos), 0)
+    const message = new Decoder(steps, onSkipped).message(type, bytes.subarray(reader.pos), 0)
+    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length))
+    return message
   } catch (error) {
     throw asPayloadError(error)
   }
 }
 
-const checked = ({ enum: values, scalar }: Item, value: unknown): unknown => {
+const plainKindOf = (scalar: Scalar): PlainKind =>
+  scalar === "string" || scalar === "bytes" ? scalar : scalar === "double" || scalar === "float" ? "other" : "integer"
+
+const checked = ({ enum: values, scalar }: Item, given: unknown): unknown => {
+  const value = plainValueFor(plainKindOf(scalar), given)
   if (values !== undefined) {
     const number =
       values.values.find(({ name }) => name === value)?.number ?? (/^-?\d+$/.test(String(value)) ? Number(value) : undefined)
@@ -213,8 +221,9 @@ const writeItem = (writer: BinaryWriter, item: Item, value: unknown, depth: numb
     : writeMessage(writer.fork(), item.message, value, depth + 1, steps).join()
 }
 
-const writeField = (writer: BinaryWriter, member: Member, value: unknown, depth: number, steps: Steps): void => {
+const writeField = (writer: BinaryWriter, member: Member, given: unknown, depth: number, steps: Steps): void => {
   const { field, key, wireType } = member
+  const value = key !== undefined || field.fieldKind === "list" ? plainValueFor("other", given) : given
   if (key !== undefined) {
     if (!isFields(value)) throw expected("an object")
     for (const [name, item] of Object.entries(value)) {
@@ -240,8 +249,9 @@ const writeField = (writer: BinaryWriter, member: Member, value: unknown, depth:
   }
 }
 
-const writeMessage = (writer: BinaryWriter, type: DescMessage, value: unknown, depth: number, steps: Steps): BinaryWriter => {
+const writeMessage = (writer: BinaryWriter, type: DescMessage, message: unknown, depth: number, steps: Steps): BinaryWriter => {
   if (depth >= limits.payloadDepthMax) throw tooDeep()
+  const value = messageFieldsOf(type, message)
   if (!isFields(value)) throw expected(`a message ${type.typeName}`)
   steps.take(type.fields.length)
   for (const member of membersOf(type).values()) {

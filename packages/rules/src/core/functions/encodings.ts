@@ -25,15 +25,18 @@ const uuid = ({ environment }: Frame): string =>
     return (letter === "x" ? digit : 8 + (digit & 3)).toString(16)
   })
 
-/** After subject and value: a version, `'bare'` for a payload without the schema's id, and the name of a Protobuf message. */
+const flags: ReadonlyArray<unknown> = ["bare", "base-types"]
+
+/** After subject and value: a version, the flags, and the name of a Protobuf message. `'bare'` means a payload without the schema's id. */
 const useOf = (subject: unknown, options: ReadonlyArray<unknown>) => {
   const version = options.find((option) => typeof option !== "string")
-  const message = options.find((option): option is string => typeof option === "string" && option !== "bare")
+  const message = options.find((option): option is string => typeof option === "string" && !flags.includes(option))
   return {
     subject: asText(subject),
     ...(version !== undefined && { version: asInteger(version) }),
     ...(message !== undefined && { message }),
-    ...(options.includes("bare") && { framing: "bare" as const })
+    ...(options.includes("bare") && { framing: "bare" as const }),
+    ...(options.includes("base-types") && { hasBaseTypes: true })
   }
 }
 

@@ -4,7 +4,7 @@
  * So a rule that uses `jq` is evaluated again after each call, with the results of the calls so far.
  */
 import { type Builtin, builtin, type Environment, Frame, type JqResult } from "../Frame.js"
-import { asInteger, asText, fail, parseJson, toJson } from "../Values.js"
+import { asInteger, asText, fail, parseJson, toJson, unwrapped } from "../Values.js"
 
 export interface JqCall {
   readonly program: string
@@ -20,7 +20,7 @@ export class JqPending {
   constructor(readonly call: JqCall) {}
 }
 
-export const jq: Builtin = builtin(2, 3, ([program, given, timeout = jqLimits.timeoutMsMax], frame) => {
+export const jq: Builtin = builtin(2, 3, ([program, value, timeout = jqLimits.timeoutMsMax], frame) => {
   const result = frame.jqResults?.[frame.jqCallCount++]
   if (result !== undefined) {
     if ("error" in result) return fail(result.error)
@@ -28,6 +28,7 @@ export const jq: Builtin = builtin(2, 3, ([program, given, timeout = jqLimits.ti
     return parseJson(`[${result.lines.replaceAll("\n", ",")}]`, "the output")
   }
   if (asText(program).length > jqLimits.programLengthMax) fail(`a program has at most ${jqLimits.programLengthMax} characters`)
+  const given = unwrapped(value)
   const input = typeof given === "string" || Buffer.isBuffer(given) ? asText(given) : toJson(given ?? null, frame)
   const timeoutMs = Math.max(1, Math.min(asInteger(timeout), jqLimits.timeoutMsMax))
   throw new JqPending({ program: asText(program), input, timeoutMs })

@@ -1,8 +1,10 @@
 /**
  * Functions of mathematics and bits, and those that test or convert a type.
  */
+import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { DecimalText, integerDigitsMax, isExactNumber, narrowed, partsOf } from "@effectmq/schemas/ExactJson"
-import { type Builtins, builtin, unary } from "../Frame.js"
+import { roundedDecimal } from "../arithmetic.js"
+import { type Builtin, type Builtins, builtin, unary } from "../Frame.js"
 import {
   asBigInt,
   asInteger,
@@ -14,9 +16,11 @@ import {
   finite,
   isMap,
   numberOfText,
+  operandOf,
   shown,
   toBytes,
-  toText
+  toText,
+  unwrapped
 } from "../Values.js"
 
 const plain = "acos acosh asin asinh atan atanh cos cosh exp log log10 log2 sin sinh sqrt tan tanh".split(" ")
@@ -43,6 +47,7 @@ const rounded = (value: unknown, round: (value: number) => number): number | big
 const rounding = (round: (value: number) => number) => unary((value) => rounded(value, round))
 
 const absolute = (value: unknown): unknown => {
+  if (value instanceof Decimal) return value.units < 0n ? new Decimal(-value.units, value.scale) : value
   if (value instanceof DecimalText) return new DecimalText(value.text.replace(/^-/, ""))
   return typeof value === "bigint" ? (value < 0n ? -value : value) : finite(Math.abs(asNumber(value)))
 }
@@ -82,12 +87,18 @@ const isInteger = (value: unknown): boolean => Number.isInteger(value) || typeof
 
 const firstOf = (isWanted: (value: unknown) => boolean) =>
   builtin(1, 64, (values) =>
-    (values.length === 1 && Array.isArray(values[0]) ? values[0] : values).find(
-      (value) => value !== undefined && value !== null && isWanted(value)
-    )
+    (values.length === 1 && Array.isArray(values[0]) ? values[0] : values).find((given) => {
+      const value = unwrapped(given)
+      return value !== undefined && value !== null && isWanted(value)
+    })
   )
 
-export const numberFunctions: Builtins = {
+/** A decimal of a schema is rounded by its own digits, and not by those of the nearest double. */
+const fixed = (value: unknown, digits: unknown): string =>
+  value instanceof Decimal ? roundedDecimal(value, asInteger(digits)).text : asNumber(value).toFixed(asInteger(digits))
+
+/** These functions compute with their arguments, and get them as `operandOf` returns them. */
+const computing: Builtins = {
   ...Object.fromEntries(plain.map((name) => [name, unary((value) => finite(Math[name as "abs"](asNumber(value))))])),
   abs: unary(absolute),
   ceil: rounding(Math.ceil),
@@ -102,7 +113,6 @@ export const numberFunctions: Builtins = {
   bitsl: bitwise((left, right) => left << shift(right)),
   bitsr: bitwise((left, right) => left >> shift(right)),
   bitnot: unary((value) => narrowed(~asBigInt(value))),
-  subbits,
   is_null: unary((value) => value === undefined),
   is_not_null: unary((value) => value !== undefined),
   is_null_var: unary((value) => value === undefined || value === null),
@@ -114,24 +124,30 @@ export const numberFunctions: Builtins = {
   is_num: unary(isExactNumber),
   is_map: unary(isMap),
   is_array: unary(Array.isArray),
-  str: unary(toText),
-  str_utf8: unary(toText),
   int: unary((value) => {
     const number = typeof value === "string" ? numberOfText(value) : value
     return typeof number === "bigint" || number instanceof DecimalText ? rounded(number, Math.floor) : Math.floor(toNumber(value))
   }),
   float: builtin(1, 2, ([value, digits]) =>
-    digits === undefined ? toNumber(value) : Number(toNumber(value).toFixed(asInteger(digits)))
+    digits === undefined ? toNumber(value) : Number(fixed(value instanceof Decimal ? value : toNumber(value), digits))
   ),
-  float2str: builtin(2, 2, ([value, digits]) =>
-    asNumber(value)
-      .toFixed(asInteger(digits))
-      .replace(/(\.\d+?)0+$/, "$1")
-  ),
+  float2str: builtin(2, 2, ([value, digits]) => fixed(value, digits).replace(/(\.\d+?)0+$/, "$1")),
   bool: unary((value) => {
     if (value === true || value === "true" || value === 1) return true
     return value === false || value === "false" || value === 0 ? false : fail(`${shown(value)} is not a boolean`)
-  }),
+  })
+}
+
+const withOperands = ({ arity, call }: Builtin): Builtin => ({
+  arity,
+  call: (values, frame) => call(values.map(operandOf), frame)
+})
+
+export const numberFunctions: Builtins = {
+  ...Object.fromEntries(Object.entries(computing).map(([name, one]) => [name, withOperands(one)])),
+  subbits,
+  str: unary(toText),
+  str_utf8: unary(toText),
   coalesce: firstOf(() => true),
   coalesce_ne: firstOf((value) => value !== "")
 }

@@ -4,7 +4,7 @@
 import { foldedRangesIn } from "@effectmq/registry/limits"
 import { RE2JS } from "re2js"
 import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
-import { asArray, asInteger, asNumber, asText, fail, toText } from "../Values.js"
+import { asArray, asBigInt, asInteger, asNumber, asText, fail, operandOf, toText } from "../Values.js"
 import { isNativeSearchSafe, searchText } from "./searchText.js"
 
 const patternsBySource = new Map<string, RE2JS>()
@@ -94,10 +94,14 @@ const formatted = (control: string, values: Array<unknown>, frame: Frame): strin
   if (!sprintfSyntax.test(`~${control}`)) fail("the control sequences are ~s, ~p, ~w, ~b, ~n and ~~")
   if (values.length === 0) fail("the format has too many control sequences")
   const value = values.shift()
-  if (control === "s") frame.chargeFor(value)
-  else if (control.toLowerCase() === "b") asInteger(value)
-  else if (typeof value !== "boolean") asNumber(value)
-  return control === "s" ? asText(value) : toText(value, frame)
+  if (control === "s") {
+    frame.chargeFor(value)
+    return asText(value)
+  }
+  if (control.toLowerCase() === "b") return String(asBigInt(value))
+  const operand = operandOf(value)
+  if (typeof operand !== "boolean") asNumber(operand)
+  return toText(operand, frame)
 }
 
 const ofText = (change: (text: string) => unknown) => unary((value) => change(asText(value)))

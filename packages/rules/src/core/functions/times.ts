@@ -1,9 +1,10 @@
 /**
  * Functions of time. The broker's own zone is UTC.
  */
+import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import { narrowed } from "@effectmq/schemas/ExactJson"
 import { type Builtins, builtin, type Frame } from "../Frame.js"
-import { asInteger, asNumber, asText, fail, shown } from "../Values.js"
+import { asInteger, asNumber, asText, fail, operandOf, shown, unwrapped } from "../Values.js"
 
 const perSecondByUnit = new Map<unknown, number>([
   ["second", 1],
@@ -22,7 +23,11 @@ const floorOf = (value: bigint, divisor: bigint): bigint => value / divisor - (v
 /** Times are computed in nanoseconds since 1970, as bigints: a double would round them. */
 const inUnit = (ns: bigint, unit: unknown): number | bigint => narrowed(floorOf(ns, nanosecondsPer(unit)))
 const nowOf = ({ environment }: Frame): bigint => BigInt(Math.floor(environment.nowMs())) * 1_000_000n
-const timeOf = (time: unknown, unit: unknown): bigint => {
+/** A time of a schema has its own unit. */
+const timeOf = (given: unknown, unit: unknown): bigint => {
+  const meaning = unwrapped(given)
+  if (meaning instanceof TimeValue) return meaning.nanoseconds
+  const time = operandOf(meaning)
   const whole = typeof time === "bigint" ? time : BigInt(Math.floor(asNumber(time)))
   const fraction = typeof time === "bigint" ? 0 : asNumber(time) - Number(whole)
   return whole * nanosecondsPer(unit) + BigInt(Math.floor(fraction * Number(nanosecondsPer(unit))))
@@ -30,7 +35,7 @@ const timeOf = (time: unknown, unit: unknown): bigint => {
 const digits = (value: number, length: number): string => String(value).padStart(length, "0")
 
 const offsetSeconds = (offset: unknown): number => {
-  if (typeof offset === "number") return asInteger(offset)
+  if (typeof operandOf(offset) === "number") return asInteger(offset)
   if (/^(z|local)$/i.test(asText(offset))) return 0
   const [, sign, hours, minutes, seconds = "0"] =
     /^([+-])(\d\d):?(\d\d)(?::(\d\d))?$/.exec(asText(offset)) ?? fail(`${shown(offset)} is not a valid UTC offset`)
@@ -99,6 +104,7 @@ export const timeFunctions: Builtins = {
   now_rfc3339: builtin(0, 1, ([unit = "second"], frame) => rfc3339(nowOf(frame), unit)),
   unix_ts_to_rfc3339: builtin(1, 2, ([time, unit = "second"]) => rfc3339(timeOf(time, unit), unit)),
   rfc3339_to_unix_ts: builtin(1, 2, ([given, unit = "second"]) => {
+    if (unwrapped(given) instanceof TimeValue) return inUnit(timeOf(given, unit), unit)
     const text = asText(given).replace(" ", "T")
     return inUnit(read(text, `%Y-%m-%dT%H:%M:%S${text.includes(".") ? ".%N" : ""}%:z`, undefined), unit)
   }),
