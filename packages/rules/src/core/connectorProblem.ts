@@ -5,6 +5,7 @@ import { isAbsolute } from "node:path"
 import { hasWildcard } from "@effectmq/messaging/core/TopicFilter"
 import type { AnyConnectorOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { keyProblem } from "@effectmq/storage/ObjectStore"
+import { parsePostgresUrl } from "./PostgresUrl.js"
 import { compileColumns } from "./Query.js"
 import { filterProblem } from "./Source.js"
 import { hidden } from "./secrets.js"
@@ -86,11 +87,7 @@ const checkParquet = ({ folder, s3 }: OptionsOf<"parquet">): void => {
 }
 
 const checkPostgres = ({ columns, upsertKeys = [], url }: OptionsOf<"postgres">): void => {
-  checkUrl(url, ["postgres", "postgresql"])
-  const { pathname, search, username } = new URL(url)
-  if (username === "" || pathname.length < 2) fail("the URL must name a user and a database")
-  if (!/^(\?sslmode=(disable|require|verify-full))?$/.test(search))
-    fail("the only parameter is sslmode: disable, require or verify-full")
+  parsePostgresUrl(url)
   if (columns === undefined) return
   if (Object.keys(columns).length === 0) fail("give at least one column, or leave the columns out")
   compileColumns(columns)

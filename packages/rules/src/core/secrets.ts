@@ -3,6 +3,7 @@
  * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
 import type { AnyConnectorOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { urlsOfHosts } from "./PostgresUrl.js"
 
 export const hidden = "***"
 
@@ -43,8 +44,10 @@ const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Fie
 }
 
 const shownUrl = (text: string, keepsPath: boolean): string => {
-  if (!URL.canParse(text)) return hidden
-  const { host, password, pathname, protocol, search, username } = new URL(text)
+  const urls = urlsOfHosts(text) ?? (URL.canParse(text) ? [new URL(text)] : undefined)
+  if (urls === undefined) return hidden
+  const [{ password, pathname, protocol, search, username }] = urls
+  const host = urls.map((url) => url.host).join()
   const login = username === "" && password === "" ? "" : `${password === "" ? "" : `${username}:`}${hidden}@`
   const path = keepsPath || pathname.length <= 1 ? pathname : `/${hidden}`
   return `${protocol}//${login}${host}${path}${search === "" ? "" : `?${hidden}`}`

@@ -7,13 +7,12 @@ import { attempt, type Connector } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { Link } from "./Link.js"
 import { PostgresPositions, preparePositions, targetIdOf } from "./PostgresPositions.js"
-import { clientOf } from "./postgresClient.js"
+import { dialPostgres } from "./postgresClient.js"
 import { type Connection, postgresRows, singleRowsMax, tableOf, withTimeouts } from "./postgresRows.js"
 
 const batchBytesMax = 1024 * 1024
 
 const prepare = async (client: pg.Client, options: OptionsOf<"postgres">): Promise<Connection> => {
-  await client.connect()
   const table = await tableOf(client, options)
   return { client, table, positions: await preparePositions(client, options.table) }
 }
@@ -24,16 +23,13 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
     const write = postgresRows(job, options, positions)
     let ended = Effect.unsafeMakeLatch(true)
     const link = yield* Link.make<Connection>((broken) => {
-      const client = clientOf(options.url, job.name)
-      client.on("error", broken).on("end", () => broken("PostgreSQL closed the connection"))
+      const dialing = dialPostgres(options.url, job.name, broken)
       const isEnded = (ended = Effect.unsafeMakeLatch(false))
       const close = () => {
         isEnded.unsafeOpen()
-        // The client waits for the statements in flight, which a server that hangs never answers.
-        setTimeout(() => client.connection.stream.destroy(), 1000).unref()
-        client.end().catch(() => undefined)
+        dialing.close()
       }
-      return { ready: prepare(client, options), close }
+      return { ready: dialing.ready.then((client) => prepare(client, options)), close }
     })
 
     // The partitions of a shard group share the connection.
