@@ -22,7 +22,7 @@ import {
   type ObjectVersion,
   type PutCondition
 } from "./ObjectStore.js"
-import { KeyRing, type S3Credentials } from "./S3Credentials.js"
+import { credentialsProblem, KeyRing, type S3Credentials } from "./S3Credentials.js"
 
 export interface S3ObjectStoreOptions {
   /** For instance `https://s3.eu-central-1.amazonaws.com` or `http://minio:9000`. */
@@ -268,6 +268,8 @@ export const make = (options: S3ObjectStoreOptions) =>
     const clock = yield* Effect.clock
     const refused = (message: string) => new ObjectStoreError({ reason: "refused", message })
     if (!URL.canParse(options.endpoint)) return yield* Effect.fail(refused(`invalid S3 endpoint: ${options.endpoint}`))
+    const problem = credentialsProblem(options.credentials)
+    if (problem !== undefined) return yield* Effect.fail(refused(problem))
     const { certificateAuthorityPath: path, timeoutMs = 10_000 } = options
     const authority = path === undefined ? undefined : yield* Effect.promise(() => readWhole(disk, path))
     if (path !== undefined && authority === undefined) return yield* Effect.fail(refused(`there is no file ${path}`))
@@ -286,11 +288,8 @@ export const make = (options: S3ObjectStoreOptions) =>
     )
     const now = () => clock.unsafeCurrentTimeMillis()
     const run = Runtime.runFork(yield* Effect.runtime<never>())
-    const warn = (error: unknown) => {
-      // The message of a JSON error quotes the text, which may hold keys.
-      const why = error instanceof SyntaxError ? "the answer is not valid JSON" : String(error)
-      run(Effect.logWarning(`the S3 credentials cannot be renewed, so the present ones stay in use: ${why}`))
-    }
+    const warn = (error: unknown) =>
+      run(Effect.logWarning(`the S3 credentials cannot be renewed, so the present ones stay in use: ${String(error)}`))
     const ring = new KeyRing(options.credentials, disk, plainFetch(agent, timeoutMs), now, warn)
     const clientOptions: S3ClientOptions = {
       endpoint: options.endpoint,

@@ -1,14 +1,18 @@
-import { createServer } from "node:http"
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { createServer, type IncomingMessage } from "node:http"
 import type { AddressInfo } from "node:net"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { text as textOf } from "node:stream/consumers"
 import type { ObjectStoreService } from "@effectmq/storage/ObjectStore"
 import * as S3ObjectStore from "@effectmq/storage/S3ObjectStore"
-import { keysOfFile } from "@effectmq/storage/S3Credentials"
+import { credentialsProblem, keysOfFile } from "@effectmq/storage/S3Credentials"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { signed } from "../src/internal/s3/Signature.js"
 import { objectStoreSuite, outcome } from "./ObjectStoreSuite.js"
 import { S3Double, type S3Fault } from "./S3Double.js"
@@ -153,6 +157,76 @@ describe("an object store in S3", () => {
       service.closeAllConnections()
       await new Promise((resolve) => service.close(resolve))
     }
+  })
+
+  /** A service on loopback that issues keys, and a file for its token. */
+  const issuer = async (answer: (request: IncomingMessage, body: string) => readonly [status: number, text: string]) => {
+    const service = createServer(async (request, response) => {
+      const [status, text] = answer(request, await textOf(request))
+      response.writeHead(status).end(text)
+    })
+    await new Promise<void>((resolve) => service.listen(0, "127.0.0.1", resolve))
+    const folder = mkdtempSync(join(tmpdir(), "effectmq-token-"))
+    onTestFinished(() => {
+      service.close().closeAllConnections()
+      rmSync(folder, { recursive: true })
+    })
+    return { url: `http://127.0.0.1:${(service.address() as AddressInfo).port}/SECRET`, tokenPath: join(folder, "token") }
+  }
+  const failureOf = async (store: ObjectStoreService) => (await run(Effect.flip(store.get("with-role")))).message
+
+  it("takes keys from a container's agent, with the token that the file has at each renewal", async () => {
+    const asked: Array<unknown> = []
+    const keys = { AccessKeyId: "key", SecretAccessKey: "secret", Token: "session", Expiration: "2100-01-01T00:00:00Z" }
+    const { tokenPath, url } = await issuer(({ headers }) => {
+      asked.push(headers.authorization)
+      return [200, headers.authorization === "cut" ? '{"SecretAccessKey":SECRET' : JSON.stringify(keys)]
+    })
+    const store = await open({ credentials: { source: "container", url, token: "unused", tokenPath } })
+    expect(await failureOf(store)).toContain("is missing or empty")
+    writeFileSync(tokenPath, "first\n")
+    await run(store.put("with-role", Buffer.from("x")))
+    await run(store.get("with-role"))
+    writeFileSync(tokenPath, "second")
+    failNth(1, "expired")
+    await run(store.get("with-role"))
+    expect(asked).toEqual(["first", "second"])
+    const broken = await open({ credentials: { source: "container", url, token: "cut" } })
+    expect(await failureOf(broken)).toBe("GET below/with-role: the answer for the container is not valid JSON")
+  })
+
+  it("exchanges a web identity token for keys, and reports a refusal without the token", async () => {
+    const asked: Array<Record<string, string>> = []
+    const keys = "<AccessKeyId>key</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>session</SessionToken>"
+    const { tokenPath, url } = await issuer((_, body) => {
+      const form = Object.fromEntries(new URLSearchParams(body))
+      if (form["WebIdentityToken"] === "SECRET") return [400, "<Code>InvalidIdentityToken</Code><Message>SECRET</Message>"]
+      asked.push(form)
+      return [200, `<Credentials>${keys}<Expiration>2100-01-01T00:00:00Z</Expiration></Credentials>`]
+    })
+    const store = await open({ credentials: { source: "web-identity", url, tokenPath, roleArn: "arn:aws:iam::1:role/a+b" } })
+    writeFileSync(tokenPath, "SECRET")
+    expect(await failureOf(store)).toMatch(/POST http:\/\/127.0.0.1:\d+ answered with status 400, InvalidIdentityToken$/)
+    writeFileSync(tokenPath, "first")
+    await run(store.put("with-role", Buffer.from("x")))
+    await run(store.get("with-role"))
+    writeFileSync(tokenPath, "second")
+    failNth(1, "expired")
+    await run(store.get("with-role"))
+    const request = { Action: "AssumeRoleWithWebIdentity", Version: "2011-06-15", RoleArn: "arn:aws:iam::1:role/a+b" }
+    expect(asked).toEqual(
+      ["first", "second"].map((WebIdentityToken) => ({ ...request, RoleSessionName: "effectmq", WebIdentityToken }))
+    )
+  })
+
+  it("refuses an address that would send a token over a network without TLS", () => {
+    const problemsOf = (url: string) => [
+      credentialsProblem({ source: "container", url }),
+      credentialsProblem({ source: "web-identity", url, tokenPath: "/token", roleArn: "role" })
+    ]
+    for (const url of ["http://keys.invalid/", "no address"])
+      expect(problemsOf(url).join()).toMatch(/must use https.*must use https/)
+    for (const url of ["https://keys.invalid/", "http://127.0.0.1:1/"]) expect(problemsOf(url)).toEqual([undefined, undefined])
   })
 
   it("reads the files of Amazon's tools", () => {

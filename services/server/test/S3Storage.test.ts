@@ -21,6 +21,17 @@ it("keys for S3 come from the settings, a file, the machine where that was chose
   expect(credentialsOf(settingsOf(), {})).toBeUndefined()
 })
 
+it("a web identity and then a container's credentials are chosen only by their variables, after all other sources", () => {
+  const url = "http://127.0.0.1:1/keys"
+  const container = { AWS_CONTAINER_CREDENTIALS_FULL_URI: url, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: "/agent" }
+  const identity = { AWS_ROLE_ARN: "role", AWS_WEB_IDENTITY_TOKEN_FILE: "/token", AWS_ENDPOINT_URL_STS: url }
+  const chosen = (variables: Record<string, string>) => credentialsOf(settingsOf(), variables)
+  expect(chosen({ ...container, ...identity, ...environment })).toMatchObject({ source: "keys" })
+  expect(chosen({ ...container, ...identity })).toEqual({ source: "web-identity", url, tokenPath: "/token", roleArn: "role" })
+  expect(chosen({ ...container, AWS_ROLE_ARN: "role" })).toEqual({ source: "container", url, tokenPath: "/agent" })
+  expect(chosen({ AWS_REGION: "eu-central-1", AWS_CONTAINER_CREDENTIALS_FULL_URI: "" })).toBeUndefined()
+})
+
 it("settings of S3 that lack a half are refused", () => {
   const problemOf = (flag: string) =>
     Either.match(resolve({ flags: [flag] }), { onLeft: ({ message }) => message, onRight: () => "" })

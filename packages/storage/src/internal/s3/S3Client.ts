@@ -71,18 +71,21 @@ const flat = (headers: Dispatcher.ResponseData["headers"]): Record<string, strin
 /** Requests that need no signature, for whoever gives keys. */
 export const plainFetch =
   (agent: Agent, timeoutMs: number): PlainFetch =>
-  async (method, url, headers) => {
+  async (method, url, headers, body) => {
     const { origin, pathname, search } = new URL(url)
     const answer = await agent.request({
       origin,
       path: pathname + search,
       method,
       headers,
+      body: body ?? null,
       signal: AbortSignal.timeout(timeoutMs)
     })
     const text = (await readBody(answer.body, answerBytesMax)).toString()
-    if (answer.statusCode !== 200) throw new Error(`${method} ${url} answered with status ${answer.statusCode}`)
-    return text
+    if (answer.statusCode === 200) return text
+    // The path of a container's credentials is a secret, and the rest of the answer could repeat a token.
+    const code = /<Code>(\w{1,64})<\/Code>/.exec(text)?.[1]
+    throw new Error(`${method} ${origin} answered with status ${answer.statusCode}${code === undefined ? "" : `, ${code}`}`)
   }
 
 export class S3Client {
