@@ -42,6 +42,7 @@ const others = {
   logins: async () => (await import("./logins.mjs")).benchLogins,
   quic: async () => (await import("./quic/main.mjs")).benchQuic,
   simulation: async () => (await import("./simulation.mjs")).benchSimulation,
+  size: async () => (await import("./size/main.mjs")).benchSize,
   sizing: async () => (await import("./sizing/main.mjs")).benchSizing,
   metadata: async () => (await import("./metadata/main.mjs")).benchMetadata,
   rocketmq: async () => (await import("./rocketmq/main.mjs")).benchRocketMq,
@@ -56,13 +57,13 @@ const benchmarksByOption = {
   write: ["protocols", "scale", "simulation", "sizing"],
   peers: ["amqp", "amqp-http", "cluster", "kafka", "mqtt", "protocols", "replication", "rocketmq"],
   before: ["amqp", "mqtt"],
-  list: ["mqtt", "rocketmq", "scale", "simulation"],
-  sizes: ["scale"],
-  scale: ["s3-requests", "scale"],
+  list: ["mqtt", "rocketmq", "scale", "simulation", "size"],
+  sizes: ["scale", "size"],
+  scale: ["s3-requests", "scale", "size"],
   slow: ["scale"],
   processes: ["scale"],
   "per-node": ["scale"],
-  set: ["scale"]
+  set: ["scale", "size"]
 }
 const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
 if (!Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {

@@ -67,7 +67,7 @@ describe("files", () => {
   it("open with their purpose", () => {
     const mute = sources
       .filter((source) => isProduct(source.path) && source.path.endsWith(".ts"))
-      .filter((source) => !/^(#![^\n]*\n)?\/\*\*/.test(read(source.path)))
+      .filter((source) => !/^(#![^\n]*\n(":" \/\/;[^\n]*\n)?)?\/\*\*/.test(read(source.path)))
       .map((source) => `${source.path}: begin with a comment that says what the file is for`)
     expect(mute).toEqual([])
   })

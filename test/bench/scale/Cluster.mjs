@@ -43,7 +43,7 @@ export class Cluster {
   pids = []
 
   /** Starts `size` nodes or, with `processes`, one node with `size` processes. */
-  static async start({ size, processes = false, slow = 1, settings = {} }) {
+  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false }) {
     const cluster = new Cluster(size, processes)
     const plans = []
     for (const index of range(processes ? 1 : size)) {
@@ -54,6 +54,7 @@ export class Cluster {
       "cluster.secret": randomBytes(16).toString("hex")
     }
     const env = { BENCH_PROBE_DIR: cluster.folder, BENCH_SLOW: String(slow), BENCH_ORIGIN_MS: String(Date.now()) }
+    if (watchesStalls) env.BENCH_STALLS = "1"
     const startNode = async ({ id, rpc, kafka, amqp }) => {
       const own = { "node.id": id, "cluster.rpc.port": rpc, "kafka.tcp.port": kafka, "amqp.tcp.port": amqp }
       const broker = await startEffectmq({
@@ -86,6 +87,17 @@ export class Cluster {
   /** Indexes wrap around, so consecutive clients use consecutive nodes. */
   port(index, protocol = "mqtt") {
     return this.nodes[index % this.nodes.length][protocol]
+  }
+
+  /** For a node with one process. It does nothing if the node has ended already. */
+  async kill(node) {
+    this.pids = this.pids.filter((pid) => pid !== node.pid)
+    await node.stop("SIGKILL")
+  }
+
+  async restart(node) {
+    node.pid = await node.restart()
+    this.pids = this.nodes.map(({ pid }) => pid)
   }
 
   /** Sends a request to probe.cjs in every process, and returns the answers. */

@@ -1,0 +1,163 @@
+/**
+ * A Kafka client that addresses partitions directly, with one connection to each node. It encodes requests by the broker's own tables.
+ */
+import assert from "node:assert/strict"
+import { createConnection } from "node:net"
+import { apis } from "@effectmq/kafka/Apis"
+import { WireReader } from "@effectmq/kafka/codec/WireReader"
+import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+
+/** None of these versions is a flexible one. */
+const versions = {
+  CreateTopics: 4,
+  DescribeGroups: 0,
+  Fetch: 4,
+  FindCoordinator: 0,
+  InitProducerId: 0,
+  ListGroups: 0,
+  ListOffsets: 1,
+  Metadata: 1,
+  OffsetCommit: 2,
+  Produce: 7
+}
+
+const builder = new RecordBatchBuilder()
+
+export const batchOf = (keys, valueBytes, producerId) => {
+  const value = Buffer.alloc(valueBytes, "v")
+  for (const key of keys) builder.append(Date.now(), String(key), value)
+  return builder.finish(producerId === undefined ? {} : { producerId, producerEpoch: 0, baseSequence: 0 })
+}
+
+const grouped = (items, keyOf) => {
+  const groups = new Map()
+  for (const item of items) if (groups.get(keyOf(item))?.push(item) === undefined) groups.set(keyOf(item), [item])
+  return [...groups]
+}
+
+const byTopic = (partitions, entryOf) => grouped(partitions, ({ topic }) => topic).map(([topic, own]) => entryOf(topic, own))
+
+const checked = (rows) => {
+  for (const { errorCode } of rows) assert.equal(errorCode, 0, `Kafka error ${errorCode}`)
+  return rows
+}
+
+class Link {
+  #waiting = []
+  #held = Buffer.alloc(0)
+
+  constructor(port) {
+    this.socket = createConnection({ port, host: "127.0.0.1", noDelay: true })
+    this.socket.on("error", () => {})
+    this.socket.on("close", () => {
+      for (const { reject } of this.#waiting.splice(0)) reject(new Error("the broker closed a Kafka connection"))
+    })
+    this.socket.on("data", (chunk) => {
+      let held = Buffer.concat([this.#held, chunk])
+      for (; held.length >= 4 && held.length >= 4 + held.readInt32BE(0); held = held.subarray(4 + held.readInt32BE(0))) {
+        this.#waiting.shift().resolve(held.subarray(8, 4 + held.readInt32BE(0)))
+      }
+      this.#held = held
+    })
+  }
+
+  async call(name, request) {
+    const { table } = apis.find((api) => api.table.name === name)
+    const writer = new WireWriter().begin(versions[name], false)
+    writer.uint32(0)
+    writer.uint16(table.key)
+    writer.uint16(versions[name])
+    writer.uint32(0)
+    writer.uint16(0)
+    table.request.write(writer, request)
+    const bytes = Buffer.from(writer.buffer.subarray(0, writer.position))
+    bytes.writeInt32BE(bytes.length - 4)
+    this.socket.write(bytes)
+    const frame = await new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
+    return table.response.read(new WireReader(frame).begin(versions[name], false))
+  }
+}
+
+export class KafkaClient {
+  #linksByPort = new Map()
+
+  constructor(run) {
+    this.run = run
+    run.closers.push(() => {
+      for (const { socket } of this.#linksByPort.values()) socket.destroy()
+    })
+  }
+
+  /** By default it asks the first node that runs. */
+  call(name, request = {}, nodeId = undefined) {
+    const { kafka: port } = nodeId === undefined ? this.run.nodes[0] : this.run.cluster.nodes[nodeId - 1]
+    if (this.#linksByPort.get(port)?.socket.destroyed !== false) this.#linksByPort.set(port, new Link(port))
+    return this.#linksByPort.get(port).call(name, request)
+  }
+
+  async create(names, numPartitions, given = {}) {
+    const configs = Object.entries(given).map(([name, value]) => ({ name, value: String(value) }))
+    const topics = names.map((name) => ({ name, numPartitions, replicationFactor: -1, assignments: [], configs }))
+    checked((await this.call("CreateTopics", { topics, timeoutMs: 120_000, validateOnly: false })).topics)
+  }
+
+  /** Of all topics, unless some are named. Each has `topic`, `index` and `leaderId`. */
+  async partitions(names) {
+    const { topics } = await this.call("Metadata", { topics: names?.map((name) => ({ name })) ?? null })
+    return topics
+      .filter(({ name }) => !name.startsWith("__"))
+      .flatMap(({ name, partitions }) =>
+        partitions.map(({ leaderId, partitionIndex }) => ({ topic: name, index: partitionIndex, leaderId }))
+      )
+  }
+
+  async #atLeaders(partitions, ask) {
+    const answers = grouped(partitions, ({ leaderId }) => leaderId).map(async ([leaderId, own]) => ask(own, leaderId))
+    return checked((await Promise.all(answers)).flat())
+  }
+
+  produce(partitions, records) {
+    return this.#atLeaders(partitions, async (own, leaderId) => {
+      const topicData = byTopic(own, (name, some) => ({
+        name,
+        partitionData: some.map(({ index }) => ({ index, records: [records] }))
+      }))
+      const { responses } = await this.call("Produce", { acks: -1, timeoutMs: 30_000, topicData }, leaderId)
+      return responses.flatMap(({ partitionResponses }) => partitionResponses)
+    })
+  }
+
+  /** The timestamp -1 asks for the end offsets. */
+  offsets(partitions, timestamp = -1) {
+    return this.#atLeaders(partitions, async (own, leaderId) => {
+      const topics = byTopic(own, (name, some) => ({
+        name,
+        partitions: some.map(({ index }) => ({ partitionIndex: index, timestamp }))
+      }))
+      return (await this.call("ListOffsets", { replicaId: -1, topics }, leaderId)).topics.flatMap((topic) => topic.partitions)
+    })
+  }
+
+  fetch(partitions, fetchOffset, maxWaitMs = 0) {
+    return this.#atLeaders(partitions, async (own, leaderId) => {
+      const entryOf = ({ index }) => ({ partition: index, fetchOffset, partitionMaxBytes: 2 ** 20 })
+      const topics = byTopic(own, (topic, some) => ({ topic, partitions: some.map(entryOf) }))
+      const { responses } = await this.call("Fetch", { maxWaitMs, minBytes: 1, isolationLevel: 0, topics }, leaderId)
+      return responses.flatMap((topic) => topic.partitions)
+    })
+  }
+
+  async commit(groupId, partitions, committedOffset) {
+    const [{ nodeId }] = checked([await this.call("FindCoordinator", { key: groupId })])
+    const entryOf = ({ index }) => ({ partitionIndex: index, committedOffset, committedMetadata: "" })
+    const topics = byTopic(partitions, (name, some) => ({ name, partitions: some.map(entryOf) }))
+    checked(
+      (await this.call("OffsetCommit", { groupId, memberId: "", topics }, nodeId)).topics.flatMap((topic) => topic.partitions)
+    )
+  }
+
+  async newProducerId() {
+    return checked([await this.call("InitProducerId", { transactionalId: null, transactionTimeoutMs: 60_000 })])[0].producerId
+  }
+}

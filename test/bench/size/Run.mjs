@@ -1,0 +1,149 @@
+/**
+ * One case on new brokers. Each step prints a row with what it has cost every node.
+ */
+import assert from "node:assert/strict"
+import { keys } from "@effectmq/schemas/config/Keys"
+import { sleep } from "../processes.mjs"
+import { Cluster } from "../scale/Cluster.mjs"
+
+const stallMsMax = 100
+const mebibyte = 2 ** 20
+
+/** The benchmark `scale` raises these. A failover must take as long as it does for users. */
+const usualTimeouts = Object.fromEntries(
+  ["cluster.nodeTimeoutSeconds", "cluster.electionTimeoutMs"].map((name) => [name, keys[name].fallback])
+)
+
+const liveBytesOf = ({ arrayBuffers, heapUsed }) => heapUsed + arrayBuffers
+const each = (values, digits = 0) => values.map((value) => value.toFixed(digits)).join(" / ")
+
+/** Repeats `attempt` until it no longer throws, and returns its result. */
+export const retried = async (attempt, secondsMax = 300) => {
+  for (const endMs = performance.now() + secondsMax * 1000; ; await sleep(200)) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (performance.now() > endMs) throw error
+    }
+  }
+}
+
+/** The numbers below `count`, in lists of at most `length`. */
+export const slices = (count, length) =>
+  Array.from({ length: Math.ceil(count / length) }, (_, slice) =>
+    Array.from({ length: Math.min(length, count - slice * length) }, (_, at) => slice * length + at)
+  )
+
+export class Run {
+  /** Clients, which are closed when the case ends. */
+  closers = []
+  #emptyBytes = []
+
+  static async start({ nodeCount, say, seconds, settings }) {
+    const all = {
+      ...usualTimeouts,
+      "amqp.http.enabled": true,
+      "amqp.http.port": 0,
+      "kafka.groups.initialDelayMs": 0,
+      ...settings
+    }
+    const run = new Run(await Cluster.start({ size: nodeCount, settings: all, watchesStalls: true }), say, seconds)
+    say(`| step | seconds | processor ms | longest turn, ms (goal ${stallMsMax}) | result |\n| --- | --- | --- | --- | --- |`)
+    await run.#online()
+    run.#emptyBytes = (await run.cluster.probe("memory")).map(liveBytesOf)
+    await run.idle("idle, empty")
+    return run
+  }
+
+  constructor(cluster, say, seconds) {
+    Object.assign(this, { cluster, say, seconds })
+  }
+
+  /** The nodes that run now. */
+  get nodes() {
+    return this.cluster.nodes.filter(({ pid }) => this.cluster.pids.includes(pid))
+  }
+
+  async #fetch(url, options) {
+    const response = await fetch(url, options)
+    const text = await response.text()
+    assert(response.ok, `${url}: ${response.status} ${text.slice(0, 200)}`)
+    return text
+  }
+
+  async api(method, path, body) {
+    const url = `http://127.0.0.1:${this.nodes[0].adminPort}/api/v1${path}`
+    const text = await this.#fetch(url, { method, body: JSON.stringify(body), headers: { "content-type": "application/json" } })
+    return text === "" ? undefined : JSON.parse(text)
+  }
+
+  async #online() {
+    if (this.cluster.size === 1) return
+    await retried(async () => assert((await this.api("GET", "/cluster")).groups.every(({ state }) => state === "online")))
+  }
+
+  /** A text that `work` returns is the result. `tickMs` is the resolution of the longest turn. */
+  async step(name, work, tickMs = 10) {
+    const { cluster } = this
+    const usedMs = () => new Map(cluster.counters().map(({ cpu }, at) => [cluster.pids[at], cpu / 1000]))
+    await cluster.probe("longestTurn", tickMs)
+    const [before, fromMs] = [usedMs(), performance.now()]
+    const result = await work()
+    const seconds = (performance.now() - fromMs) / 1000
+    const used = Array.from(usedMs(), ([pid, ms]) => ms - (before.get(pid) ?? 0))
+    const turns = await cluster.probe("longestTurn", 10)
+    const verdict = Math.max(...turns) > stallMsMax ? ", missed" : ""
+    this.say(
+      `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${typeof result === "string" ? result : ""} |`
+    )
+  }
+
+  /** The timer that looks for stalls fires rarely, because it would otherwise be most of the load. */
+  idle(name = "idle") {
+    return this.step(name, () => sleep(this.seconds * 1000), 250)
+  }
+
+  /** The heap and the buffers after a collection, and their growth for each of so many objects. */
+  async memory(name, count) {
+    const live = (await this.cluster.probe("memory")).map(liveBytesOf)
+    const perObject = live.map((bytes, at) => (bytes - this.#emptyBytes[at]) / count)
+    this.say(`| memory, ${name} | | | | ${each(live.map((bytes) => bytes / mebibyte))} MiB, ${each(perObject)} bytes each |`)
+  }
+
+  /** Paths that begin with `/api/` are those of RabbitMQ's HTTP API. */
+  async read(...paths) {
+    const { listeners } = await this.api("GET", "/status")
+    const rabbitPort = listeners.find(({ name }) => name === "amqp.http")?.port
+    const headers = { authorization: `Basic ${btoa("guest:guest")}` }
+    const admin = `http://127.0.0.1:${this.nodes[0].adminPort}`
+    for (const path of paths) {
+      const get = () =>
+        path.startsWith("/api/")
+          ? this.#fetch(`http://127.0.0.1:${rabbitPort}${path}`, { headers })
+          : this.#fetch(path === "/metrics" ? admin + path : `${admin}/api/v1${path}`)
+      await this.step(`GET ${path}`, async () => `${Math.ceil((await get()).length / 1024)} KiB`)
+    }
+  }
+
+  /** Kills the first node and starts it again. `check` throws until the data is served. In a cluster, the survivors must serve it first. */
+  async crash(check) {
+    const [victim] = this.nodes
+    if (this.cluster.size > 1) {
+      await this.step("failover after kill -9", async () => {
+        await this.cluster.kill(victim)
+        return retried(check)
+      })
+    }
+    await this.step("restart after kill -9", async () => {
+      await this.cluster.kill(victim)
+      await this.cluster.restart(victim)
+      await this.#online()
+      return retried(check)
+    })
+  }
+
+  async stop() {
+    for (const close of this.closers) close()
+    await this.cluster.stop()
+  }
+}

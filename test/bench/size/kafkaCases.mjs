@@ -1,0 +1,126 @@
+/**
+ * The cases of the benchmark `size` that use Kafka.
+ */
+import assert from "node:assert/strict"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { pooled, range } from "../scale/tasks.mjs"
+import { batchOf, KafkaClient } from "./KafkaClient.mjs"
+import { retried, slices } from "./Run.mjs"
+
+const partitions = async (run, count) => {
+  const kafka = new KafkaClient(run)
+  const names = slices(Math.ceil(count / 10), 10).map((slice) => slice.map((at) => `topic-${at}`))
+  await run.step("create topics of 10 partitions", () => pooled(names.length, 1, (at) => kafka.create(names[at], 10)))
+  let all = await kafka.partitions()
+  const records = batchOf(range(5), 40)
+  const writeToEach = () =>
+    pooled(Math.ceil(all.length / 500), 1, (at) => kafka.produce(all.slice(at * 500, at * 500 + 500), records))
+  await run.step("first write to each", writeToEach)
+  await run.step("second write to each", writeToEach)
+  await run.memory("filled", count)
+  await run.idle()
+  await run.step("metadata of all", () => kafka.partitions())
+  await run.step("metadata of one topic, 200 times", () => pooled(200, 1, () => kafka.partitions(["topic-0"])))
+  await run.step("end offsets of all", () => kafka.offsets(all))
+  await run.step("offsets by time of all", () => kafka.offsets(all, 1))
+  await run.step("fetch from all", () => kafka.fetch(all, 0))
+  await run.step("empty fetch from all", () => kafka.fetch(all, 10, 100))
+  await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))
+  await run.read("/metrics", "/topics", "/groups", "/groups/group", "/backlog", "/status")
+  await run.crash(async () => {
+    all = await kafka.partitions()
+    assert((await kafka.offsets(all)).every(({ offset }) => offset === 10))
+  })
+  await run.step("write to each after the restart", () =>
+    retried(async () => {
+      all = await kafka.partitions()
+      await writeToEach()
+    })
+  )
+  await run.step("create one more topic, 10 times", () => pooled(10, 1, (at) => kafka.create([`more-${at}`], 1)))
+}
+
+/** Every partition gets 80 KB in batches of 4 KB. At the full size, the write-ahead log is checkpointed several times. */
+const spread = async (run, count) => {
+  const kafka = new KafkaClient(run)
+  for (const [at, slice] of slices(count, 1000).entries()) await kafka.create([`topic-${at}`], slice.length)
+  const all = await kafka.partitions()
+  const requests = slices(count, 100).map((slice) => slice.map((at) => all[at]))
+  const records = batchOf(range(72), 45)
+  await run.step("20 writes to each", () =>
+    pooled(20 * requests.length, 5, (at) => kafka.produce(requests[at % requests.length], records))
+  )
+  await run.memory("filled", count)
+  await run.crash(async () => kafka.offsets(await kafka.partitions()))
+}
+
+const groups = async (run, count) => {
+  const kafka = new KafkaClient(run)
+  await kafka.create(["orders"], 12)
+  const all = await kafka.partitions()
+  const commit = (at) => kafka.commit(`group-${at}`, all, 0)
+  await run.step("each commits 12 partitions", () => pooled(count, 50, (at) => retried(() => commit(at), 30)))
+  await run.memory("filled", count)
+  await run.idle()
+  await run.step("ListGroups", () => kafka.call("ListGroups"))
+  await run.step("DescribeGroups of all", () => kafka.call("DescribeGroups", { groups: range(count).map((at) => `group-${at}`) }))
+  await run.read("/metrics", "/groups?limit=50")
+  await run.crash(() => pooled(Math.min(count, 20), 1, commit))
+}
+
+const producers = async (run, count) => {
+  const kafka = new KafkaClient(run)
+  await kafka.create(["orders"], 1)
+  let only = await kafka.partitions()
+  const send = async (producerId) => (await kafka.produce(only, batchOf(["key"], 1, producerId)))[0].baseOffset
+  let sent = []
+  await run.step("each gets an id and writes a record", async () => {
+    sent = await pooled(count, 50, async () => {
+      const producerId = await kafka.newProducerId()
+      return { producerId, offset: await send(producerId) }
+    })
+  })
+  await run.memory("filled", count)
+  await run.idle()
+  const records = batchOf(range(300), 45)
+  await run.step("100 MB from another producer", () => pooled(6000, 5, () => kafka.produce(only, records)))
+  await run.crash(async () => {
+    only = await kafka.partitions()
+    await kafka.offsets(only)
+  })
+  await run.step("the oldest and the newest retry", async () => {
+    only = await kafka.partitions()
+    for (const { offset, producerId } of [sent[0], sent.at(-1)]) assert.equal(await retried(() => send(producerId)), offset)
+    return "both are recognised"
+  })
+}
+
+const compacted = async (run, count) => {
+  const kafka = new KafkaClient(run)
+  const config = { "cleanup.policy": "compact", "segment.bytes": 16 * 2 ** 20, "min.cleanable.dirty.ratio": 0.1 }
+  await kafka.create(["customers"], 1, { ...config, "max.compaction.lag.ms": 10_000 })
+  const only = await kafka.partitions()
+  const keysOf = (at) => range(Math.min(5000, count - at * 5000)).map((key) => `customer-${at * 5000 + key}`)
+  const writeAll = () => pooled(Math.ceil(count / 5000), 3, (at) => kafka.produce(only, batchOf(keysOf(at), 30)))
+  await run.step("write each key twice", () => writeAll().then(writeAll))
+  await run.step("compaction", () =>
+    retried(async () => {
+      const [{ records }] = await kafka.fetch(only, 0)
+      const offsets = []
+      for (let at = 0; at < records.length && offsets.length === 0; at += 12 + records.readInt32BE(at + 8)) {
+        forEachRecord(records.subarray(at, at + 12 + records.readInt32BE(at + 8)), ({ offset }) => offsets.push(offset))
+      }
+      assert(offsets[0] >= count, "the first values are still there")
+    })
+  )
+  await run.memory("compacted", count)
+  await run.crash(async () => assert.equal((await kafka.offsets(await kafka.partitions()))[0].offset, 2 * count))
+}
+
+export const kafkaCases = {
+  partitions: { size: 100_000, objects: "partitions", run: partitions },
+  spread: { size: 5000, objects: "partitions that are written evenly", run: spread },
+  groups: { size: 20_000, objects: "consumer groups", run: groups },
+  producers: { size: 200_000, objects: "idempotent producers of one partition", run: producers },
+  compacted: { size: 10_000_000, objects: "keys of a compacted topic", run: compacted }
+}
