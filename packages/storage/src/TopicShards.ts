@@ -1,6 +1,7 @@
 /**
  * The shards of a topic: in its engine, and in those that it is being moved from.
  */
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ShardEngineService } from "./ShardEngine.js"
@@ -45,5 +46,5 @@ export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect
       engines.all.filter(({ isShared }) => isShared !== true),
       topic
     ),
-    (shards) => Effect.forEach(shards, ({ engine, id }) => engine.remove(id), { discard: true })
+    (shards) => forEachInSteps(shards, ({ engine, id }) => engine.remove(id))
   )

@@ -7,6 +7,7 @@
  * - Shards are removed only if the metadata prove that their topic was deleted. Shards without a record, or with one of other metadata, go to the
  *   topic that has their name.
  */
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -153,10 +154,13 @@ export class TopicGuard {
     return Effect.gen(this, function* () {
       for (const engine of keys.size === 0 ? [] : this.engines.all) {
         const ids = engine.isShared === true ? [] : yield* engine.list
-        for (const id of ids.filter(({ tenant, topic }) => keys.has(nameKey(tenant, topic)))) {
-          yield* engine.remove(id)
-          yield* Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { ...id })
-        }
+        const deleted = ids.filter(({ tenant, topic }) => keys.has(nameKey(tenant, topic)))
+        yield* forEachInSteps(deleted, (id) =>
+          Effect.zipRight(
+            engine.remove(id),
+            Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { ...id })
+          )
+        )
       }
     })
   }

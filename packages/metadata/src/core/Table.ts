@@ -6,6 +6,23 @@
 import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
 
+const runLength = 4096
+
+/** Merges one or more sorted lists. */
+function* merged(runs: ReadonlyArray<ReadonlyArray<string>>): Generator<string, undefined> {
+  if (runs.length === 1) {
+    yield* runs[0] as ReadonlyArray<string>
+    return
+  }
+  const [lefts, rights] = [merged(runs.slice(0, runs.length >> 1)), merged(runs.slice(runs.length >> 1))]
+  let right = rights.next().value
+  for (const left of lefts) {
+    for (; right !== undefined && right < left; right = rights.next().value) yield right
+    yield left
+  }
+  for (; right !== undefined; right = rights.next().value) yield right
+}
+
 export class Table<V> implements Iterable<readonly [string, V]> {
   private constructor(
     private readonly entriesByKey: HashMap.HashMap<string, V>,
@@ -81,6 +98,19 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   /** In the order of the keys' code units: the same for equal tables. Keys are sorted at once, values looked up as they are asked for. */
   *inOrder(): Generator<readonly [key: string, value: V]> {
     for (const key of Array.from(this.keys()).sort()) yield [key, this.get(key) as V]
+  }
+
+  /** The same order, but the keys are sorted a few thousand at a time and merged. It yields undefined where the caller may pause. */
+  *inOrderInSteps(): Generator<readonly [key: string, value: V] | undefined> {
+    const runs: Array<Array<string>> = []
+    let run: Array<string> = []
+    for (const key of this.keys()) {
+      if (run.push(key) < runLength) continue
+      runs.push(run.sort())
+      run = []
+      yield undefined
+    }
+    for (const key of merged([...runs, run.sort()])) yield [key, this.get(key) as V]
   }
 
   sorted(): ReadonlyArray<readonly [key: string, value: V]> {

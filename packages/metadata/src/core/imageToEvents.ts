@@ -14,8 +14,12 @@ function* remembered(commands: Table<RecentCommand>): Generator<MetadataEvent> {
   for (const [commandId, { command, reply }] of commands.inOrder()) yield { _tag: "CommandApplied", commandId, command, reply }
 }
 
-/** One after another, so that whoever has more to do can pause in between. */
-export function* imageEvents(image: Image): Generator<MetadataEvent> {
+function* inSteps<V>(table: Table<V>, eventOf: (value: V, key: string) => MetadataEvent): Generator<MetadataEvent | undefined> {
+  for (const entry of table.inOrderInSteps()) yield entry && eventOf(entry[1], entry[0])
+}
+
+/** One event after another. While it sorts a large table, it yields undefined where the caller may pause. */
+export function* imageEventsInSteps(image: Image): Generator<MetadataEvent | undefined> {
   if (image.cluster !== undefined) yield { _tag: "ClusterCreated", ...image.cluster }
   for (const { fencedAtMs, ...node } of values(image.nodesById)) {
     yield { _tag: "NodeRegistered", ...node }
@@ -27,18 +31,21 @@ export function* imageEvents(image: Image): Generator<MetadataEvent> {
     yield { _tag: "TenantCreated", ...tenant }
     if (aclDefault !== undefined) yield { _tag: "AclDefaultSet", tenant: tenant.tenant, effect: aclDefault }
   }
-  for (const topic of values(image.topicsByName)) yield { _tag: "TopicCreated", ...topic }
-  for (const user of values(image.usersByName)) yield { _tag: "UserPut", ...user }
+  yield* inSteps(image.topicsByName, (topic) => ({ _tag: "TopicCreated", ...topic }))
+  yield* inSteps(image.usersByName, (user) => ({ _tag: "UserPut", ...user }))
   for (const rules of values(image.aclRulesByTenant)) for (const rule of rules) yield { _tag: "AclPut", ...rule }
   for (const ban of values(image.bansByKey)) yield { _tag: "BanPut", ...ban }
-  for (const [key, definition] of image.amqpByKey.inOrder())
-    yield { _tag: "AmqpPut", tenant: key.slice(0, key.indexOf("/")), definition }
+  yield* inSteps(image.amqpByKey, (definition, key) => ({ _tag: "AmqpPut", tenant: key.slice(0, key.indexOf("/")), definition }))
   for (const configs of values(image.configsByKey)) yield { _tag: "ConfigsPut", ...configs }
   for (const definition of image.definitions.inOrder()) yield { _tag: "DefinitionPut", ...definition }
   for (const [key, value] of image.configByKey.inOrder()) yield { _tag: "ConfigSet", key, value }
   // The older generation is full whenever it is not empty, so that remembering the newer one makes it the older again.
   yield* remembered(image.recentCommands.older)
   yield* remembered(image.recentCommands.newer)
+}
+
+export function* imageEvents(image: Image): Generator<MetadataEvent> {
+  for (const event of imageEventsInSteps(image)) if (event !== undefined) yield event
 }
 
 export const imageToEvents = (image: Image): ReadonlyArray<MetadataEvent> => Array.from(imageEvents(image))

@@ -2,6 +2,7 @@
  * What a follower is sent: the entries behind where it stands, a snapshot where they are gone, and now and then where this node
  * stands itself. One item at a time, so that a slow follower costs no memory but the image it is being sent.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
@@ -10,7 +11,6 @@ import { hashOfHex, hashToHex, sameHash } from "../core/EntryChain.js"
 import type { Replica } from "../core/Replica.js"
 import { writeSnapshot } from "../core/SnapshotFormat.js"
 import type { ImageView } from "./ImageView.js"
-import { breathe } from "./snapshots.js"
 
 export interface FollowSourceParts {
   readonly replica: Replica
@@ -58,7 +58,7 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
     const chunk = (writing: Generator<Uint8Array | undefined>): Effect.Effect<Followed> =>
       Effect.suspend(() => {
         const { value, done } = writing.next()
-        if (done !== true && value === undefined) return Effect.zipRight(breathe, chunk(writing))
+        if (done !== true && value === undefined) return Effect.zipRight(nextTurn, chunk(writing))
         const data = pending
         pending = done === true ? undefined : (value as Uint8Array)
         if (data === undefined) return chunk(writing)

@@ -6,6 +6,7 @@
  * - Only what is committed is sent by members, so that whoever is followed, the replica is a prefix of the same log.
  * - An entry that cannot be applied, or a chain that is another than the one followed, stops the replica for good, loudly.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
@@ -17,7 +18,6 @@ import type { Replica } from "../core/Replica.js"
 import { SnapshotReader } from "../core/SnapshotFormat.js"
 import type { ImageView } from "./ImageView.js"
 import type { Leaders } from "./Leaders.js"
-import { breathe } from "./snapshots.js"
 
 export interface FollowingParts {
   readonly nodeId: number
@@ -100,7 +100,7 @@ export class Following {
       if (item._tag !== "SnapshotChunk")
         return Effect.zipRight(
           Effect.suspend(() => this.take(item, source)),
-          breathe
+          nextTurn
         )
       reader ??= new SnapshotReader()
       const reading = reader
@@ -134,7 +134,7 @@ export class Following {
   ): Effect.Effect<void, FollowRefused> {
     const { replica } = this.parts
     return Effect.gen(this, function* () {
-      for (const _ of reader.read(data)) yield* breathe
+      for (const _ of reader.read(data)) yield* nextTurn
       if (!last && reader.problem === undefined) return
       if (this.failed) return yield* Effect.fail(over)
       const content = reader.end()

@@ -1,22 +1,17 @@
 /**
  * Writing and reading the image as chunks in slices, so that everything else goes on meanwhile.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../core/SnapshotFormat.js"
-
-/** The event loop turns once. */
-export const breathe: Effect.Effect<void> = Effect.async((resume) => {
-  const immediate = setImmediate(() => resume(Effect.void))
-  return Effect.sync(() => clearImmediate(immediate))
-})
 
 /** Of the image as it is when this is called. */
 export const writeContent = (content: SnapshotContent, bytesMax: number): Effect.Effect<ReadonlyArray<Uint8Array>> =>
   Effect.gen(function* () {
     const chunks: Array<Uint8Array> = []
     for (const chunk of writeSnapshot(content, bytesMax)) {
-      if (chunk === undefined) yield* breathe
+      if (chunk === undefined) yield* nextTurn
       else chunks.push(chunk)
     }
     return chunks
@@ -26,7 +21,7 @@ export const readContent = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Ei
   Effect.gen(function* () {
     const reader = new SnapshotReader()
     for (const chunk of chunks) {
-      for (const _ of reader.read(chunk)) yield* breathe
+      for (const _ of reader.read(chunk)) yield* nextTurn
     }
     return reader.end()
   })
