@@ -34,7 +34,7 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
   process.exit(1)
 }
-if (process.argv[2] === "__heap-flag") {
+if (process.argv[2] === "--internal-heap-flag") {
   process.stdout.write((await import("./heapFlag.js")).heapFlag(process.argv[3] ?? ""))
 } else {
   // Node 22 and later keep compiled code between runs.

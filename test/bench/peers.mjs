@@ -159,7 +159,7 @@ export const startEffectmq = async ({
     await stop(child, signal)
     if (dataDir === undefined) remove(folder)
   }
-  return { port, adminPort, pid: child.pid, stop: end, hasEnded, restart: begin }
+  return { port, adminPort, pid: child.pid, stop: end, hasEnded, restart: begin, log: () => child.errors }
 }
 
 const effectmq = {

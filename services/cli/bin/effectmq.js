@@ -1,5 +1,5 @@
 #!/bin/sh
-":" //; exec node $([ "$1" = start ] && NODE_OPTIONS= node "$0" __heap-flag "$NODE_OPTIONS" 2>/dev/null) "$0" "$@"
+":" //; exec node $([ "$1" = start ] && NODE_OPTIONS= node "$0" --internal-heap-flag "$NODE_OPTIONS" 2>/dev/null) "$0" "$@"
 /**
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  *
@@ -33,7 +33,7 @@ if (!existsSync(from("../dist/main.js"))) {
   process.exit(1)
 }
 
-if (process.argv[2] === "__heap-flag") {
+if (process.argv[2] === "--internal-heap-flag") {
   process.stdout.write((await import("../dist/internal/heapFlag.js")).heapFlag(process.argv[3] ?? ""))
 } else {
   // Node 22 and later keep compiled code between runs.

@@ -35,6 +35,8 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
       } catch (error) {
         failures++
         say(`\nFAILED: ${error.stack}`)
+        for (const [at, node] of run.cluster.nodes.entries())
+          say(`The log of node ${at + 1} ends with:\n${node.log().slice(-2000)}`)
       } finally {
         await run.stop()
       }

@@ -76,6 +76,6 @@ export class RuleList {
   /** The rules of the chunks that the other list does not share. They include all rules that the other list lacks. */
   unsharedWith(other: RuleList): ReadonlyArray<AclRule> {
     const shared = new Set(other.chunks)
-    return this.chunks.filter((chunk) => !shared.has(chunk)).flat()
+    return ([] as Chunk).concat(...this.chunks.filter((chunk) => !shared.has(chunk)))
   }
 }

@@ -69,7 +69,8 @@ export class TenantAcl {
 
   /** The rules that the other does not have, or has in another version. */
   notIn(other: TenantAcl): ReadonlyArray<AclRule> {
-    return this.rules.unsharedWith(other.rules).filter((rule) => other.get(rule.id) !== rule)
+    const others = new Set(other.rules.unsharedWith(this.rules))
+    return this.rules.unsharedWith(other.rules).filter((rule) => !others.has(rule))
   }
 
   /** Replaces the rule of the same id. */
