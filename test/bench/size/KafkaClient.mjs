@@ -71,7 +71,12 @@ class Link {
     writer.uint32(0)
     writer.uint16(0)
     table.request.write(writer, request)
-    const bytes = Buffer.from(writer.buffer.subarray(0, writer.position))
+    // The writer does not copy large batches. It lists them with the positions at which they belong.
+    const parts = writer.shared.flatMap(({ at, bytes }, index) => [
+      writer.buffer.subarray(writer.shared[index - 1]?.at ?? 0, at),
+      bytes
+    ])
+    const bytes = Buffer.concat([...parts, writer.buffer.subarray(writer.shared.at(-1)?.at ?? 0, writer.position)])
     bytes.writeInt32BE(bytes.length - 4)
     this.socket.write(bytes)
     const frame = await new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
