@@ -1,12 +1,12 @@
 /** Merges of the object engine through crashes, pauses, takeovers, outages and deletions, on simulated time. */
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it } from "vitest"
-import { sized } from "../../../test/support/Full.js"
 import { ObjectCluster } from "./ObjectCluster.js"
 import { storeFaults } from "./ObjectSupport.js"
 import { ObjectWorld } from "./ObjectWorld.js"
 
-const timeout = sized({ test: 120_000, full: 3_600_000 })
+const isFull = process.env.EFFECTMQ_TEST_FULL === "1"
+const timeout = isFull ? 3_600_000 : 120_000
 
 const labelled = (label: string) => (error: Error) => {
   error.message = `${label}: ${error.message}`
@@ -52,7 +52,7 @@ const chaos = (seed: number): Promise<void> => {
 }
 
 it("loses no record and leaks no object under random faults", { timeout }, async () => {
-  for (let seed = 1; seed <= sized({ test: 3, full: 300 }); seed++) await chaos(seed).catch(labelled(`seed ${seed}`))
+  for (let seed = 1; seed <= (isFull ? 300 : 3); seed++) await chaos(seed).catch(labelled(`seed ${seed}`))
 })
 
 const sweepFaults = ["kill", "pause", "takeover", "delete", ...storeFaults] as const
@@ -91,7 +91,7 @@ it("loses no record and leaks no object, whichever request of a merge meets whic
   for (const kind of [/put .*\/s1-/, /put .*\/s2-/, /put segments/, /put manifests/, /put .*checkpoint/, /get /, /deleteMany/])
     expect(requests).toContainEqual(expect.stringMatching(kind))
   const cases = requests.flatMap((_, index) => sweepFaults.map((fault) => [index + 1, fault] as const))
-  for (let at = 0; at < cases.length; at += sized({ test: 71, full: 1 })) {
+  for (let at = 0; at < cases.length; at += isFull ? 1 : 71) {
     const [nth, fault] = cases[at]
     await withFault(nth, fault).catch(labelled(`${fault} at request ${nth}, ${requests[nth - 1]}`))
   }
