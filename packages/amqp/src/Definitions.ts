@@ -11,7 +11,11 @@ import type { Definition, DefinitionChange, Policy } from "./exchanges/Definitio
 import { bindingKey } from "./exchanges/Binding.js"
 
 /** They cannot be kept: there is no leader, a limit is reached, or something else that `message` says. */
-export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{ readonly message: string }> {}
+export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{
+  readonly message: string
+  /** Present if the changes may still take effect. It succeeds when they no longer can, and `onChange` has reported them if they did. */
+  readonly withdraw?: Effect.Effect<void> | undefined
+}> {}
 
 export interface DefinitionsService {
   /** In an order in which each can be made: exchanges and queues before their bindings. undefined: there is no such tenant. */

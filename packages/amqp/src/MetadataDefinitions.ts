@@ -3,13 +3,14 @@
  */
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
+import { submitChange } from "./internal/submitChange.js"
 import { warnOfReplicas } from "./internal/warnOfReplicas.js"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { isCutOff } from "@effectmq/metadata/catchUp"
-import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { Controller } from "@effectmq/metadata/Controller"
 import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
@@ -17,7 +18,7 @@ import { bindersSince } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { emptyTable, type FieldTable, isInteger, readTable, writeTable } from "./codec/FieldTable.js"
-import { Definitions, DefinitionsError, definitionKey, policyKind } from "./Definitions.js"
+import { Definitions, definitionKey, policyKind } from "./Definitions.js"
 import type { Definition, DefinitionChange } from "./exchanges/Definitions.js"
 
 const tableText = (table: FieldTable): string => {
@@ -187,9 +188,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         const put = puts.map(({ definition }) => toStored(definition, withBinders))
         const portions = portionsOf(deletedKeysOf(changes, equalBindings(metadata.image(), tenant, changes)))
         const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>) =>
-          Effect.flatMap(stamp, (stamped) =>
-            controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put: putNow, deleted: deletedNow, expected })
-          )
+          submitChange(controller, { tenant, put: putNow, deleted: deletedNow, expected })
         const [last = [], second] = [portions.next().value, portions.next().value]
         for (let latch = deleting.get(tenant); latch !== undefined; latch = deleting.get(tenant)) yield* latch.await
         if (second === undefined) yield* change(put, last)
@@ -204,7 +203,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           yield* Effect.ensuring(all, Effect.sync(() => deleting.delete(tenant)).pipe(Effect.zipRight(latch.open)))
         }
         for (const change of puts) yield* warnOfReplicas(metadata.image(), tenant, change)
-      }).pipe(Effect.mapError((error) => new DefinitionsError({ message: error.message }))),
+      }),
     onChange: (listener) =>
       metadata.onChange(({ amqp, tenants }) => {
         const changesByTenant = new Map<string, Array<DefinitionChange>>()

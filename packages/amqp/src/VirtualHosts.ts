@@ -8,9 +8,10 @@ import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { AmqpError } from "./codec/ReplyCode.js"
-import type { DefinitionsService } from "./Definitions.js"
+import type { DefinitionsError, DefinitionsService } from "./Definitions.js"
 import type { Binder, Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
+import { UnknownOutcome } from "./exchanges/HostPorts.js"
 import type { HostedQueue } from "./exchanges/Topology.js"
 import { type HostPorts, type TopicsLoad, VirtualHost } from "./exchanges/VirtualHost.js"
 import { nameRights, unknownPublisher } from "./NameRights.js"
@@ -90,6 +91,12 @@ const resume = (host: VirtualHost): Effect.Effect<void> =>
     let count = 0
     for (const _ of host.resumeQueues()) if (++count % wokenPerTurn === 0) yield* nextTurn
   })
+
+const failureToKeep = (error: Pick<DefinitionsError, "message" | "withdraw">, run: VirtualHostsParts["run"]): AmqpError => {
+  const { message, withdraw } = error
+  if (withdraw === undefined) return new AmqpError("resourceError", message)
+  return new UnknownOutcome(message, (done) => run(Effect.map(withdraw, done)))
+}
 
 export class VirtualHosts {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
@@ -290,7 +297,7 @@ export class VirtualHosts {
         run(
           Effect.match(actingAs(callingActor(), submit), {
             onSuccess: () => done(undefined),
-            onFailure: (error) => done(new AmqpError("resourceError", error.message))
+            onFailure: (error) => done(failureToKeep(error, run))
           })
         )
       },

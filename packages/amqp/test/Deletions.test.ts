@@ -1,13 +1,15 @@
 /**
  * Deletions that race with declarations and bindings of the same name. The test decides when each write reaches the metadata.
  */
+import { Controller } from "@effectmq/metadata/Controller"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
+import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { FromHome, FromMirror, MirrorCall } from "@effectmq/schemas/rpc/HostLink"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
 import { definitionKey, Definitions, DefinitionsError, type DefinitionsService } from "../src/Definitions.js"
 import type { QueueDefinition } from "../src/exchanges/Definitions.js"
@@ -39,7 +41,20 @@ const outcomeOf = <A>(begin: (done: Done<A>) => void) =>
   new Promise<A>((resolve, reject) => begin((error, value) => (error === undefined ? resolve(value as A) : reject(error))))
 
 const start = async () => {
-  const runtime = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory()))
+  /** While it is defined, commands time out and are collected here. */
+  let undelivered: Array<() => Promise<unknown>> | undefined
+  const unreliable = Effect.map(Controller, (controller) =>
+    Controller.of({
+      submit: (command) => {
+        if (undelivered === undefined) return controller.submit(command)
+        undelivered.push(() => Effect.runPromise(controller.submit(command)))
+        return Effect.fail(new MetadataUnavailable({ reason: "unknown", message: "the leader was lost" }))
+      }
+    })
+  )
+  const runtime = ManagedRuntime.make(
+    MetadataDefinitions.layer.pipe(Layer.provide(Layer.effect(Controller, unreliable)), Layer.provide(MetadataStore.layerMemory()))
+  )
   onTestFinished(() => runtime.dispose())
   const definitions = await runtime.runPromise(Definitions)
   const { time, turns } = new QueueWorld()
@@ -75,6 +90,8 @@ const start = async () => {
       }),
     bind: () => outcomeOf<void>((done) => host.bind(binding, done)),
     stored: () => definitions.of("default")?.map((definition) => definitionKey(definition).split("/")[0]),
+    cutOff: () => (undelivered = [] as NonNullable<typeof undelivered>),
+    reconnect: () => void (undelivered = undefined),
     /** Holds the next write back. With `timesOut` its caller gets an error at once, and the write can still arrive. */
     holdNextWrite: (timesOut = false) =>
       new Promise<() => Promise<void>>((held) => {
@@ -219,6 +236,30 @@ it.each([
   hosted.queue.publish(messageOf(2), publisher, 2)
   time.endTick()
   expect([publisher.accepted.sort(), publisher.refused.sort(), hosted.isDeleted]).toEqual([accepted, refused, !fails])
+})
+
+it.each([
+  ["if-empty", "before", { ifEmpty: true }],
+  ["if-unused", "after", { ifUnused: true }],
+  ["no condition", "before", {}]
+])("a deletion with %s that timed out drops no confirmed message if it arrives %s its withdrawal", async (_, order, conditions) => {
+  const { cutOff, declare, host, reconnect, stored, time } = await start()
+  const hosted = await declare({ ...jobs, autoDelete: false })
+  const publisher = new QueueWorld()
+  const undelivered = cutOff()
+  const failed = outcomeOf<number>((done) => host.deleteQueue(hosted, done, conditions))
+  time.endTick()
+  await expect(failed).rejects.toThrow("the leader was lost")
+  hosted.queue.publish(messageOf(1), publisher, 1)
+  time.endTick()
+  if (order === "before") await undelivered[0]()
+  reconnect()
+  await vi.waitFor(() => {
+    time.endTick()
+    expect([...publisher.accepted, ...publisher.refused]).toEqual([1])
+  })
+  await undelivered[0]()
+  expect([publisher.accepted, stored()]).toEqual(order === "before" ? [[], []] : [[1], ["queue"]])
 })
 
 it("the home refuses a conditional deletion if a message has arrived since the caller's check", async () => {

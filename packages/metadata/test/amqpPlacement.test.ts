@@ -4,6 +4,8 @@ import { streamSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
+import { decide } from "../src/core/decide.js"
+import { implicitGroup } from "../src/core/Groups.js"
 import { Metadata } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"
 import { command, tenant } from "./commands.js"
@@ -24,6 +26,17 @@ it("a queue stays where it was first put, until it is deleted", () =>
     const unplaced = { ...queue, id: metadata.image().version + 2 }
     expect(yield* after(queue, ["queue/jobs"])).toEqual(unplaced)
     expect(yield* after(placed(3))).toEqual(unplaced)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
+
+it("a deletion that a former owner of the virtual host has decided is refused", () =>
+  Effect.gen(function* () {
+    const [metadata, controller] = [yield* Metadata, yield* Controller]
+    yield* controller.submit(command("ChangeAmqp", { tenant, put: [queue], deleted: [] }))
+    const image = metadata.image()
+    const moved = { ...image, groupsById: image.groupsById.set("7", { ...implicitGroup(7), epoch: 5 }) }
+    const outcomeAt = (epoch: number) =>
+      decide(moved, command("ChangeAmqp", { tenant, put: [], deleted: ["queue/jobs"], decidedBy: { groupId: 7, epoch } }))._tag
+    expect([outcomeAt(4), outcomeAt(5)]).toEqual(["Left", "Right"])
   }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
 
 it("only a placed queue is written in a form that 0.5 does not know", () => {

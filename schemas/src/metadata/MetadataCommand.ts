@@ -201,7 +201,9 @@ export const ChangeAmqp = command("ChangeAmqp", {
    * The exchanges and queues that the change is meant for, each with its `amqpIdOf`. If one of them has been deleted or replaced, the command
    * changes nothing. Leaders before 0.7.1 ignore this field.
    */
-  expected: Schema.optional(Schema.Array(Schema.Struct({ key: Schema.String, id: Schema.String })))
+  expected: Schema.optional(Schema.Array(Schema.Struct({ key: Schema.String, id: Schema.String }))),
+  /** The shard group that decided on the change. The command is refused once that group has a later epoch. Leaders before 0.7.1 ignore this field. */
+  decidedBy: Schema.optional(Schema.Struct({ groupId: Schema.Int, epoch: Schema.Int }))
 })
 
 /** Sets `values` and removes the keys `removed`; the others stay. */

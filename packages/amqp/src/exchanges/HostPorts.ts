@@ -1,7 +1,7 @@
 /**
  * The services that a virtual host needs from its node.
  */
-import type { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { BinderCatchUp } from "../internal/BinderCatchUp.js"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
 import type { Binder, Binding } from "./Binding.js"
@@ -9,6 +9,17 @@ import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./De
 import type { RouterPorts } from "./Router.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
+
+/** The failure of a change that may still take effect. */
+export class UnknownOutcome extends AmqpError {
+  constructor(
+    explanation: string,
+    /** Calls back when the change has been applied to the virtual host, or can no longer take effect. */
+    readonly withdraw: (done: () => void) => void
+  ) {
+    super("resourceError", explanation)
+  }
+}
 
 /** Of the tenant's log, bound topics and delayed messages. */
 export interface TopicsLoad {

@@ -21,7 +21,7 @@ import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { type Route, sharedExchange } from "./Route.js"
 import { Router } from "./Router.js"
 import { type HostedQueue, isKept, mayEnd, Topology } from "./Topology.js"
-import type { Done, HostPorts, TopicsLoad } from "./HostPorts.js"
+import { type Done, type HostPorts, type TopicsLoad, UnknownOutcome } from "./HostPorts.js"
 import type { HostPeers } from "./HostPeers.js"
 
 export type { Done, HostPorts, TopicsLoad }
@@ -150,6 +150,7 @@ export class VirtualHost implements QueueHost {
       throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
     }
     const stored: Done = (error) => {
+      if (error instanceof UnknownOutcome && ifUnused) error.withdraw(() => {})
       if (error === undefined && !exchange.isDeleted) this.leave(this.topology.removeExchange(name))
       done(error)
     }
@@ -298,8 +299,9 @@ export class VirtualHost implements QueueHost {
       this.endedByQueue.delete(hosted)
       // Usually `apply` has ended the queue by now, and has answered.
       if (hosted.isDeleted) return
-      if (error === undefined) this.endQueue(hosted, done)
-      else done(error)
+      if (error === undefined) return this.endQueue(hosted, done)
+      if (error instanceof UnknownOutcome) this.conditionalDeletions.withdraw(hosted, error)
+      done(error)
     })
   }
 

@@ -1,11 +1,11 @@
 /**
  * Deletes a queue with `if-empty` or `if-unused`. Time passes between the check and the deletion, because the deletion has to be stored and the queue
  * may be on another node. From before the check until the outcome, the queue therefore takes messages but confirms none.
- * It confirms them if it stays, and refuses them if it is deleted.
+ * It confirms them if it stays, and refuses them if it is deleted. The same holds after any deletion that has failed but may still take effect.
  */
 import type { QueueSettings } from "@effectmq/queues/QueueSettings"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { Done } from "../exchanges/HostPorts.js"
+import type { Done, UnknownOutcome } from "../exchanges/HostPorts.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 
 export interface DeleteConditions {
@@ -46,6 +46,12 @@ export class ConditionalDeletions {
     this.count(hosted, 1)
     if (hosted.queue.whenCurrent === undefined) check()
     else hosted.queue.whenCurrent(check)
+  }
+
+  /** Keeps the queue from confirming until a failed deletion has taken effect, or no longer can. */
+  withdraw(hosted: HostedQueue, failure: UnknownOutcome): void {
+    this.count(hosted, 1)
+    failure.withdraw(() => this.count(hosted, -1))
   }
 
   /** Gives the queue new settings, and keeps it from confirming if a deletion is under way. */

@@ -148,14 +148,21 @@ export class Activation implements ActiveGroup, LinkOwner {
     for (const listener of this.leaveListeners.splice(0).reverse()) listener()
   }
 
-  /** An owner that was paused may find a queue expired that clients use elsewhere. So it asks the leader before it deletes anything. */
+  /**
+   * An owner that was paused may find a queue expired that clients use elsewhere. So it asks the leader before it deletes anything.
+   * Its deletion of a queue also names the epoch, because the command may reach the leader after a successor has reopened the queue.
+   */
   private provideMetadata(): void {
     const { controller, metadata } = this.host
     const whileOwned = Effect.suspend(() => (this.isOver ? Effect.fail(lost) : Effect.void))
     const sync = Effect.zipLeft(metadata.sync, whileOwned)
     this.provide(Metadata, { ...metadata, sync, isStale: () => this.isOver || metadata.isStale() })
+    const decidedBy = { groupId: this.groupId, epoch: this.epoch }
     this.provide(Controller, {
-      submit: (command) => Effect.zipRight(deletes(command) ? sync : whileOwned, controller.submit(command))
+      submit: (command) =>
+        deletes(command)
+          ? Effect.zipRight(sync, controller.submit(command._tag === "ChangeAmqp" ? { ...command, decidedBy } : command))
+          : Effect.zipRight(whileOwned, controller.submit(command))
     })
   }
 }

@@ -6,11 +6,12 @@ import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/sche
 import { amqpIdsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { limitInForce } from "./ConfiguredLimits.js"
+import { groupOf } from "./Groups.js"
 import { isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { shareReached } from "./TenantShare.js"
-import { invalid } from "./validate.js"
+import { invalid, invalidBecause } from "./validate.js"
 import { topicMadeFor } from "./withStreams.js"
 
 /** Names are short strings on the wire; arguments fit into a frame. */
@@ -30,8 +31,10 @@ const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefine
   return defined({ ...definition, id: definition.placement === undefined ? newId : undefined })
 }
 
-export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { deleted, expected = [], put, tenant }, _passedMs, configured) => {
+export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { decidedBy, deleted, expected = [], put, tenant }, _passedMs, configured) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
+  if (decidedBy !== undefined && (groupOf(image, decidedBy.groupId)?.epoch ?? 0) > decidedBy.epoch)
+    return refuse(invalidBecause("decidedBy", decidedBy.groupId, "the shard group has moved to another node"))
   if (expected.some(({ id, key }) => amqpIdOf(image.amqpByKey.get(nameKey(tenant, key))) !== id)) return done()
   const hasIds = isEveryNodeAtLeast(image, amqpIdsSince)
   const events: Array<MetadataEvent> = []
