@@ -132,6 +132,34 @@ it.each([
   expect([(await declared).isDeleted, stored()]).toEqual([false, ["queue"]])
 })
 
+it("a broken connection that is noticed after the next declaration does not end the queue before its client subscribes", async () => {
+  const { declare, time } = await start()
+  const pass = (durationMs: number) => {
+    time.endTick()
+    time.advance(durationMs)
+    time.endTick()
+  }
+  const loseConsumerAfterDeclaration = async () => {
+    const hosted = await declare()
+    const lost = hosted.queue.consume(new TestConsumer(), plainConsume)
+    await declare()
+    lost?.cancel(true)
+    pass(4000)
+    return hosted
+  }
+  const resumed = await loseConsumerAfterDeclaration()
+  expect(await declare()).toBe(resumed)
+  pass(4000)
+  expect(resumed.isDeleted).toBe(false)
+  resumed.queue.consume(new TestConsumer(), plainConsume)?.cancel(true)
+  time.endTick()
+  expect(resumed.isDeleted).toBe(true)
+
+  const abandoned = await loseConsumerAfterDeclaration()
+  pass(1000)
+  expect(abandoned.isDeleted).toBe(true)
+})
+
 it("a deletion that timed out is repeated by the next declaration, and does nothing when it arrives late", async () => {
   const { declare, holdNextWrite, host, stored, time } = await start()
   const bind = (routingKey: string) =>

@@ -1,6 +1,10 @@
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { expect, it } from "vitest"
 import { afterCancels } from "../src/internal/afterCancels.js"
+import { composite, compositeOf } from "../src/internal/amqp10/codec/Composite.js"
+import type { Value } from "../src/internal/amqp10/codec/Value.js"
+import { ConsumerLink } from "../src/internal/amqp10/links/ConsumerLink.js"
+import { Session } from "../src/internal/amqp10/Session.js"
 import { QueueWorld } from "./QueueWorld.js"
 
 const closing = () => {
@@ -11,7 +15,7 @@ const closing = () => {
     Object.assign(Object.create(RemoteQueue.prototype), { turns, whenCurrent: (answer: () => void) => answers.push(answer) })
   const connection = { isClosed: false, hold: () => events.push("hold"), release: () => events.push("release") }
   afterCancels(connection, new Set([queue(), queue()]), () => events.push("close-ok"))
-  return { answers, events, time }
+  return { answers, events, queue, time }
 }
 
 it("a close is answered when every auto-delete queue has seen its cancel", () => {
@@ -30,4 +34,23 @@ it("a queue that does not answer delays a close by only a second", () => {
   expect(events).toEqual(["hold", "close-ok", "release"])
   for (const answer of answers) answer()
   expect(events).toHaveLength(3)
+})
+
+it("a detach of AMQP 1.0 is answered when its auto-delete queue has seen the cancel", () => {
+  const { answers, queue } = closing()
+  const sent: Array<string | undefined> = []
+  const peer = {
+    budget: { memory: { give: () => {} } },
+    stalled: new Set(),
+    send: (_: number, performative: Value) => sent.push(compositeOf(performative)?.kind),
+    ...{ hold: () => {}, release: () => {}, resumeStalled: () => {} }
+  }
+  const host = { topology: { handleOf: () => ({ definition: { autoDelete: true } }) } }
+  const begin = compositeOf(composite("begin", { nextOutgoingId: 0, incomingWindow: 1, outgoingWindow: 1 }))
+  const session = new Session(peer as never, { host } as never, 0, begin as never)
+  session.linksByHandle.set(0, Object.assign(Object.create(ConsumerLink.prototype), { queue: queue(), end: () => {} }))
+  session.onDetach({ handle: 0, closed: true } as never)
+  expect(sent).toEqual(["begin"])
+  answers.at(-1)?.()
+  expect(sent).toEqual(["begin", "detach"])
 })

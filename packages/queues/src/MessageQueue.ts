@@ -75,7 +75,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private heldBytes = 0
   private isMarked = false
   private isRemoved = false
-  private hadConsumer = false
   private enteredCount = 0
   private deliveredCount = 0
   private redeliveredCount = 0
@@ -325,7 +324,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (this.claims.dueMs <= nowMs) cancelOverdue(this, this.claims, nowMs)
     this.timer.at(this.claims.dueMs, nowMs)
     if (this.consumers.count > 0) return
-    const idleMsMax = this.declaration.autoDelete && this.hadConsumer ? Number.NEGATIVE_INFINITY : this.settings.expiresMs
+    const idleMsMax = this.declaration.autoDelete && this.timer.hadConsumer ? Number.NEGATIVE_INFINITY : this.settings.expiresMs
     if (idleMsMax !== undefined && this.timer.hasIdled(idleMsMax, nowMs)) this.host.ended(this)
   }
 
@@ -336,15 +335,15 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (consumers.isExclusive || (options.exclusive && consumers.count > 0)) return undefined
     const subscription = new QueueSubscription(consumer, options, this)
     consumers.add(subscription)
-    this.hadConsumer = true
+    this.timer.consumerCame()
     if (this.isRemoved) this.turns.add({ takeTurn: () => subscription.isActive && consumer.cancelled("deleted") })
     this.wake()
     return subscription
   }
 
-  left(subscription: QueueSubscription): void {
+  left(subscription: QueueSubscription, isLost = false): void {
     if (!this.consumers.remove(subscription)) return
-    this.timer.used(this.turns.now())
+    this.timer.consumerLeft(this.turns.now(), isLost)
     this.wake()
   }
 
@@ -459,8 +458,8 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     return count
   }
 
-  touch(): void {
-    this.timer.used(this.turns.now())
+  touch(expectsConsumer?: boolean): void {
+    this.timer.used(this.turns.now(), expectsConsumer)
   }
 
   spare(durationMs: number): void {

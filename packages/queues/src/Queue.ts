@@ -78,8 +78,8 @@ export interface Subscription {
   readonly position?: number | undefined
   /** The consumer has room again. */
   resume(): void
-  /** Nothing is delivered from now on. */
-  cancel(): void
+  /** Nothing is delivered from now on. `isLost`: the consumer's connection has broken, perhaps some time ago. */
+  cancel(isLost?: boolean): void
 }
 
 /** What basic.get found. `left` is what is ready behind it. */
@@ -153,8 +153,11 @@ export interface Queue {
   purge(): number
   /** Of a queue elsewhere: as `purgeQueue`. */
   purgeThen?(callback: (count: number | undefined) => void): void
-  /** Declared again, or looked at: its time without use begins anew. */
-  touch(): void
+  /**
+   * Declared again, or looked at: its time without use begins anew. With `expectsConsumer`, the loss of its last consumer does not end it
+   * for a few seconds, because the declaring client may be that consumer on a new connection.
+   */
+  touch(expectsConsumer?: boolean): void
   /** A policy has changed. */
   configure(settings: QueueSettings): void
   /**

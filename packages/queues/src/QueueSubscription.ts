@@ -7,7 +7,7 @@ import type { Consumer, ConsumeOptions, Subscription } from "./Queue.js"
 export interface SubscriptionOwner {
   wake(): void
   whenCurrent(callback: () => void): void
-  left(subscription: QueueSubscription): void
+  left(subscription: QueueSubscription, isLost?: boolean): void
 }
 
 export class QueueSubscription implements Subscription {
@@ -40,9 +40,9 @@ export class QueueSubscription implements Subscription {
     this.owner.whenCurrent(callback)
   }
 
-  cancel(): void {
+  cancel(isLost?: boolean): void {
     if (!this.isActive) return
     this.isActive = false
-    this.owner.left(this)
+    this.owner.left(this, isLost)
   }
 }

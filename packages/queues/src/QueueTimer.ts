@@ -8,7 +8,11 @@ import type { Entry } from "./Entry.js"
 import { deadlineOf, hasExpired } from "./internal/messageExpiry.js"
 import type { Time } from "./Time.js"
 
+/** How long a client may take between its declaration of a queue and its subscription. */
+const subscribeMsMax = 5000
+
 export class QueueTimer {
+  hadConsumer = false
   /** When the queue was last used. */
   usedAtMs = 0
   /** Until then it is not idle. */
@@ -16,6 +20,10 @@ export class QueueTimer {
   /** When the queue first read the clock, or last saw it go back. */
   private clockSinceMs = 0
   private highestReadingMs = Number.POSITIVE_INFINITY
+  /** A client that has declared the queue is expected to subscribe by then. */
+  private expectedUntilMs = 0
+  /** The same time, if a consumer was lost, so that the queue has to wait for that client. */
+  private awaitedUntilMs = 0
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
 
@@ -39,8 +47,21 @@ export class QueueTimer {
     this.expiresAt(deadlineOf(entry, nowMs, this.clockSinceMs), nowMs)
   }
 
-  used(nowMs: number): void {
+  used(nowMs: number, expectsConsumer = false): void {
     this.usedAtMs = nowMs
+    if (!expectsConsumer) return
+    this.expectedUntilMs = nowMs + subscribeMsMax
+    if (nowMs < Math.max(this.awaitedUntilMs, this.sparedUntilMs)) this.awaitedUntilMs = this.expectedUntilMs
+  }
+
+  consumerCame(): void {
+    this.hadConsumer = true
+    this.expectedUntilMs = this.awaitedUntilMs = 0
+  }
+
+  consumerLeft(nowMs: number, isLost: boolean): void {
+    this.usedAtMs = nowMs
+    if (isLost) this.awaitedUntilMs = this.expectedUntilMs
   }
 
   at(dueMs: number, nowMs: number): void {
@@ -61,7 +82,7 @@ export class QueueTimer {
 
   /** Whether the queue has been unused for so long. If not, it looks again when it will have been. */
   hasIdled(durationMs: number, nowMs: number): boolean {
-    const dueMs = Math.max(this.usedAtMs + durationMs, this.sparedUntilMs)
+    const dueMs = Math.max(this.usedAtMs + durationMs, this.sparedUntilMs, this.awaitedUntilMs)
     const hasIdled = dueMs + postponedMs(this.usedAtMs) <= nowMs
     if (!hasIdled) this.expiresAt(dueMs, nowMs)
     return hasIdled

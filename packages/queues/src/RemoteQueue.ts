@@ -219,9 +219,10 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.ask("purge", false, (answer) => callback(this.end === "deleted" ? 0 : answer?.count))
   }
 
-  touch(): void {
-    if (this.settings.expiresMs === undefined) return
-    this.whenAttached({ send: ({ wire }) => wire.control({ is: "touch", handle: this.handle }), refuse: () => {} })
+  touch(expectsConsumer?: boolean): void {
+    if (this.settings.expiresMs === undefined && expectsConsumer !== true) return
+    const request = { is: "touch", handle: this.handle, expectsConsumer } as const
+    this.whenAttached({ send: ({ wire }) => wire.control(request), refuse: () => {} })
   }
 
   configure(settings: QueueSettings): void {

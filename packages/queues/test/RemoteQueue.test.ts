@@ -7,7 +7,7 @@ import { packedMessage } from "../src/QueueMessage.js"
 import { QueueServer } from "../src/QueueServer.js"
 import { RemoteQueue } from "../src/RemoteQueue.js"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { MemoryBudget } from "../src/MemoryBudget.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { QueueDeclaration } from "../src/Queue.js"
@@ -455,4 +455,19 @@ it("does not overwrite a large message that the link has not carried yet", async
     queue.publish(messageOf(id, { bodySize }), undefined, 0)
   await world.settle()
   expect(consumer.ids).toEqual([0, 1, 2, 3, 4])
+})
+
+it("an auto-delete queue whose last consumer is lost waits for a client that has just declared it", async () => {
+  const world = new LinkedWorld()
+  const ended = vi.spyOn(world, "ended")
+  const queue = world.remote({}, { autoDelete: true })
+  const subscription = queue.consume(new TestConsumer(), plainConsume)
+  await world.settle()
+  queue.touch(true)
+  subscription.cancel(true)
+  await world.settle()
+  await world.settle(4000)
+  expect(ended).not.toHaveBeenCalled()
+  await world.settle(1000)
+  expect(ended).toHaveBeenCalled()
 })

@@ -143,14 +143,16 @@ export const QueueRequest = orLaterKinds(
       id: Schema.String,
       open: Schema.optional(Schema.Struct({ tenant: Schema.String, declaration: Declaration }))
     }),
-    kind(["detach", "touch"], { handle }),
+    kind("detach", { handle }),
+    /** Releases before 0.7.1 ignore `expectsConsumer`, and `isLost` of a cancel. */
+    kind("touch", { handle, expectsConsumer: OptionalFlag }),
     /** Answered once with each message and `hasMore`, then once without. */
     kind("peek", { call, handle, countMax: SentNumber }),
     kind("configure", { handle, settings: Settings }),
     kind("consume", { call, handle, consumer, options: ConsumeOptions }),
     kind("drain", { call, consumer }),
     /** Deliveries after the first `taken` go back as if they had not been made. */
-    kind("cancel", { consumer, taken: Schema.Number }),
+    kind("cancel", { consumer, taken: Schema.Number, isLost: OptionalFlag }),
     kind("prepare", { call, tenant: Schema.String, name: Schema.String }),
     kind("remove", { call, id: Schema.String }),
     /** Asks for the states that have changed. */

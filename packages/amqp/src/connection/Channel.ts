@@ -257,7 +257,7 @@ export class Channel {
   end(failed: boolean): void {
     for (const consumer of this.consumersByTag.values()) {
       this.removeConsumer(consumer)
-      consumer.subscription?.cancel()
+      consumer.subscription?.cancel(failed)
     }
     this.publishing.drop()
     this.stopReplies()

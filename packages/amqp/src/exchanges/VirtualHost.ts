@@ -249,7 +249,7 @@ export class VirtualHost implements QueueHost {
     if (this.openingByName.get(name)?.push(() => guarded(done, again)) !== undefined) return
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) {
-      if (known.owner === undefined || known.owner === connection) known.queue.touch()
+      if (known.owner === undefined || known.owner === connection) known.queue.touch(known.definition.autoDelete)
       return this.unlessEnding(known, done, again, () => {
         if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
           throw this.locked(name)

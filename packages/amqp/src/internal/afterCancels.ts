@@ -1,5 +1,5 @@
 /**
- * Delays the answer to a close until the auto-delete queues in other shard groups have seen the cancels that it causes. Otherwise the client's next
+ * Delays the answer to a close or a detach until the auto-delete queues in other shard groups have seen the cancels that it causes. Otherwise the client's next
  * declaration, through another node, could get a queue that is about to end.
  */
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
@@ -14,25 +14,27 @@ interface ClosingChannel {
 /** A shard group that does not answer must not keep a client from closing. */
 const waitMsMax = 1000
 
-/** Must be called before the channels end. */
-export const remoteAutoDeleteQueuesOf = (channels: Iterable<ClosingChannel>): ReadonlySet<RemoteQueue> => {
-  const queues = new Set<RemoteQueue>()
-  for (const { consumersByTag, host } of channels) {
-    for (const { queue } of consumersByTag.values())
-      if (queue instanceof RemoteQueue && host.topology.handleOf(queue)?.definition.autoDelete === true) queues.add(queue)
-  }
-  return queues
-}
+/** Must be called before the consumers end. */
+export const remoteAutoDeleteQueues = (
+  { topology }: ClosingChannel["host"],
+  consumers: Iterable<{ readonly queue: Queue }>
+): ReadonlyArray<RemoteQueue> =>
+  [...consumers].flatMap(({ queue }) =>
+    queue instanceof RemoteQueue && topology.handleOf(queue)?.definition.autoDelete === true ? [queue] : []
+  )
+
+export const remoteAutoDeleteQueuesOf = (channels: Iterable<ClosingChannel>): ReadonlyArray<RemoteQueue> =>
+  [...channels].flatMap(({ consumersByTag, host }) => remoteAutoDeleteQueues(host, consumersByTag.values()))
 
 /** The connection's frames wait until `answer` has been called. */
 export const afterCancels = (
   connection: { readonly isClosed: boolean; hold(): void; release(): void },
-  queues: ReadonlySet<RemoteQueue>,
+  queues: Iterable<RemoteQueue>,
   answer: () => void
 ): void => {
-  const [first] = queues
-  if (first === undefined) return answer()
   const waiting = new Set(queues)
+  const [first] = waiting
+  if (first === undefined) return answer()
   const finish = (): void => {
     waiting.clear()
     stop()
@@ -41,5 +43,5 @@ export const afterCancels = (
   }
   const stop = first.turns.time.after(waitMsMax, finish)
   connection.hold()
-  for (const queue of queues) queue.whenCurrent(() => waiting.delete(queue) && waiting.size === 0 && finish())
+  for (const queue of [...waiting]) queue.whenCurrent(() => waiting.delete(queue) && waiting.size === 0 && finish())
 }

@@ -142,9 +142,9 @@ export class OpeningQueue implements Queue {
     return {
       resume: () => one.subscription?.resume(),
       whenDrained: (callback) => (one.subscription?.whenDrained ? one.subscription.whenDrained(callback) : callback()),
-      cancel: () => {
+      cancel: (isLost) => {
         this.waiting.delete(one)
-        one.subscription?.cancel()
+        one.subscription?.cancel(isLost)
       }
     }
   }
@@ -183,8 +183,8 @@ export class OpeningQueue implements Queue {
     return this.queue?.purge() ?? 0
   }
 
-  touch(): void {
-    this.queue?.touch()
+  touch(expectsConsumer?: boolean): void {
+    this.queue?.touch(expectsConsumer)
   }
 
   configure(settings: QueueSettings): void {

@@ -120,12 +120,12 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.giveCredit()
   }
 
-  cancel(): void {
+  cancel(isLost?: boolean): void {
     if (!this.isActive) return
     this.isActive = false
     this.session?.consumers.delete(this.number)
     if (this.heldCount > 0) this.session?.formerConsumers.set(this.number, this)
-    this.session?.wire.control({ is: "cancel", consumer: this.number, taken: this.takenCount })
+    this.session?.wire.control({ is: "cancel", consumer: this.number, taken: this.takenCount, isLost })
     this.lost()
     this.owner.left(this)
   }

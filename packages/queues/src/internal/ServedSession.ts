@@ -156,13 +156,13 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
         this.statesByHandle.delete(request.handle)
         return void this.queuesByHandle.delete(request.handle)
       case "touch":
-        return this.queueOf(request.handle).touch()
+        return this.queueOf(request.handle).touch(request.expectsConsumer)
       case "configure":
         return this.queueOf(request.handle).configure(request.settings)
       case "consume":
         return this.consume(request)
       case "cancel":
-        return this.cancel(request.consumer, request.taken)
+        return this.cancel(request.consumer, request.taken, request.isLost)
       case "drain": {
         const subscription = this.consumers.get(request.consumer)?.subscription
         const answer = () => this.answer(request.call, { isDone: true })
@@ -264,13 +264,13 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     this.answer(call, { isDone: subscription !== undefined, count: subscription?.position })
   }
 
-  private cancel(number: number, takenCount: number): void {
+  private cancel(number: number, takenCount: number, isLost: boolean | undefined): void {
     const consumer = this.consumers.get(number)
     if (consumer === undefined) return
     const { queue, subscription, untaken } = consumer
     this.consumers.delete(number)
     this.stalled.delete(consumer)
-    subscription?.cancel()
+    subscription?.cancel(isLost)
     consumer.taken(takenCount)
     for (const one of Array.from({ length: untaken.length }, () => untaken.shift() as number | Delivery).reverse()) {
       const delivery = typeof one === "object" ? one : this.held.get(one)?.delivery

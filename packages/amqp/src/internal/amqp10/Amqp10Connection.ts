@@ -12,6 +12,7 @@ import { PacketTap } from "@effectmq/network/PacketTap"
 import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { OpenedHost } from "../../connection/ConnectionContext.js"
+import { afterCancels } from "../afterCancels.js"
 import { accessRefused } from "../HostClient.js"
 import { Intake, waitsFor } from "../Intake.js"
 import type { ServedConnection } from "../ServedConnection.js"
@@ -161,10 +162,13 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   ): void {
     if (frame.kind === "close") {
       // What the client had is gone before it hears of it, so that it may come back at once.
+      const ending = [...this.sessionsByChannel.values()].flatMap((one) => one.remoteAutoDeleteQueues())
       this.end(false)
-      this.send(0, composite("close", {}))
-      this.closesAtMs = this.receivedAtMs
-      this.output.close("peer-closed")
+      afterCancels(this, ending, () => {
+        this.send(0, composite("close", {}))
+        this.closesAtMs = this.receivedAtMs
+        this.output.close("peer-closed")
+      })
     } else if (frame.kind === "begin") {
       if (channel > this.context.options.channelMax)
         throw connectionError("amqp:connection:framing-error", `channel ${channel} is above channel-max`)
@@ -177,8 +181,9 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     else if (frame.kind === "end") {
       this.sessionsByChannel.delete(channel)
       if (session.isEnded) return
+      const ending = session.remoteAutoDeleteQueues()
       session.end(false)
-      this.send(channel, composite("end", {}))
+      afterCancels(this, ending, () => this.send(channel, composite("end", {})))
       this.resumeStalled()
     } else if (session.isEnded) return
     else if (frame.kind === "attach") session.onAttach(frame, sizeBytes)

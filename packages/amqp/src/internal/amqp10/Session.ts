@@ -5,7 +5,9 @@
  * has ended it too, and frames for it are passed over meanwhile.
  */
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import type { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { Delivery } from "../../queue/Queue.js"
+import { afterCancels, remoteAutoDeleteQueues } from "../afterCancels.js"
 import type { HostClient } from "../HostClient.js"
 import { channelClosed } from "../events/clientLifecycle.js"
 import { Amqp10Error, asAmqp10Error } from "./codec/Amqp10Error.js"
@@ -14,6 +16,7 @@ import { type DispositionFields, type TransferFields, writeAccepted } from "./co
 import type { Value } from "./codec/Value.js"
 import { limits } from "./limits.js"
 import { attachLink, refusalOf } from "./links/attachLink.js"
+import { ConsumerLink } from "./links/ConsumerLink.js"
 import { IncomingLink } from "./links/IncomingLink.js"
 import type { ReplyLink } from "./links/ReplyLink.js"
 import { failTransactionOf, type Sender, type Sent } from "./OpenTransaction.js"
@@ -70,6 +73,12 @@ export class Session implements LinkSession {
     return [...this.linksByHandle.values()].filter((link) => link !== undefined)
   }
 
+  /** The queues that `afterCancels` waits for when these links end. */
+  remoteAutoDeleteQueues(links = this.links): ReadonlyArray<RemoteQueue> {
+    const consumers = links.filter((link) => link instanceof ConsumerLink)
+    return remoteAutoDeleteQueues(this.client.host, consumers)
+  }
+
   onAttach(attach: Composite<"attach">, sizeBytes: number): void {
     const { handle } = attach
     const { linksByHandle, peer } = this
@@ -107,8 +116,9 @@ export class Session implements LinkSession {
     this.peer.linkCount--
     this.giveMemory(handle)
     if (link === undefined) return
+    const ending = this.remoteAutoDeleteQueues([link])
     this.endLink(link, false)
-    this.send(composite("detach", { handle, closed }))
+    afterCancels(this.peer, ending, () => this.send(composite("detach", { handle, closed })))
     this.resumeStalled()
   }
 

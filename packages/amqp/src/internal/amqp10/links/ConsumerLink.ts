@@ -86,7 +86,7 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
 
   override end(failed: boolean): void {
     super.end(failed)
-    this.subscription.cancel()
+    this.subscription.cancel(failed)
     this.announce("deleted")
     if (this.queue.kind === "stream") this.session.peer.streamLinkCount--
     const { sent, unsent } = this.takeHeld()
