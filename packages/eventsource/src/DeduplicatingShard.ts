@@ -59,7 +59,7 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
   }
 
   static open(shard: Shard, engineName: string, sources: DestinationSources): Effect.Effect<DeduplicatingShard, StorageError> {
-    return Effect.map(sources.recover(shard), () => new DeduplicatingShard(shard, engineName, sources))
+    return Effect.map(sources.recover(shard, true), () => new DeduplicatingShard(shard, engineName, sources))
   }
 
   /** Succeeds when every batch that is waiting now has reached the shard or has failed. */

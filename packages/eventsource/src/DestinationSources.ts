@@ -9,7 +9,7 @@
  * - An id counts as stored only if the append has succeeded, or `recover` has found the batch in the shard. So a failed write never
  *   makes its retry look like a repeat.
  */
-import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -60,6 +60,20 @@ const findBatch = (shard: Shard, fromOffset: number, crc: number): Effect.Effect
     }
     return undefined
   }).pipe(Effect.catchTag("OffsetOutOfRange", () => Effect.succeed(undefined)))
+
+/** Whether other records have taken the offsets of a batch that was stored. Retention, compaction and damage leave no such evidence. */
+const isOverwritten = (shard: Shard, { crc, offset }: SourceBatch): Effect.Effect<boolean, StorageError> =>
+  Effect.gen(function* () {
+    if (offset <= Math.max(shard.startOffset(), shard.localStartOffset?.() ?? 0)) return false
+    const [found] = (yield* shard.read(offset - 1, { bytesMax: 1 })).batches
+    if (found === undefined) return false
+    const header = readBatchHeader(found)
+    if (batchEndOffset(found) !== offset) return header.baseOffset < offset
+    const isCompacted = header.recordCount <= header.lastOffsetDelta || batchDeleteHorizonMs(found) !== undefined
+    return header.crc !== crc && !isCompacted
+  }).pipe(
+    Effect.catchAll((error) => (error._tag === "OffsetOutOfRange" || error.reason === "corrupt" ? Effect.succeed(false) : error))
+  )
 
 export class DestinationSources {
   /** Oldest first. */
@@ -159,15 +173,16 @@ export class DestinationSources {
 
   /**
    * Decides the appends whose outcome is unknown, and forgets the batches that the shard has lost. To be run when the shard has been opened,
-   * before the next message is claimed.
+   * before the next message is claimed. `hasOtherWriters`: writers without source ids may have appended since the shard was opened.
    */
-  recover(shard: Shard): Effect.Effect<void, StorageError> {
+  recover(shard: Shard, hasOtherWriters = false): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       // A shard in another engine, or with a weaker durability, can lose its end although the ids are durable.
       const committedOffset = shard.committedOffset()
       for (const [number, { offset, state }] of this.batchesByNumber) {
         if (state === "stored" && offset > committedOffset) this.remove(number)
       }
+      if (hasOtherWriters) yield* this.removeOverwritten(shard)
       // Two batches can have the same bytes, so each search begins after the batch before. A compacted table is replayed in another order.
       let endOffset = 0
       for (const [number, batch] of this.hasDoubts ? [...this.batchesByNumber].sort(([left], [right]) => left - right) : []) {
@@ -180,6 +195,17 @@ export class DestinationSources {
         if (batch.state === "stored") endOffset = batch.offset
       }
       this.flush()
+    })
+  }
+
+  /** A shard loses only its end, so the search goes backwards and stops at the first batch that is still there. */
+  private removeOverwritten(shard: Shard): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const stored = [...this.batchesByNumber].filter(([, { state }]) => state === "stored")
+      for (const [number, batch] of stored.sort(([left], [right]) => right - left)) {
+        if (!(yield* isOverwritten(shard, batch))) return
+        this.remove(number)
+      }
     })
   }
 

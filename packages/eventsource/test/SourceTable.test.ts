@@ -113,6 +113,24 @@ it("a retry is stored if the destination has lost the first copy but not its id"
   expect(after.values()).toBe("ab")
 })
 
+it.each([
+  ["one batch", ["XYZ"]],
+  ["batches of the same sizes", ["X", "Y", "Z"]]
+])("a retry is stored if another writer has filled the lost end of the destination with %s", async (_, refills) => {
+  const before = await open(undefined, undefined, "rocksdb")
+  before.append("a")
+  await before.settle()
+  const other = await open(undefined, before.data.afterCrash(0), "rocksdb")
+  for (const value of "bc") before.append(value)
+  await before.settle()
+  for (const values of refills) other.append(values)
+  await other.settle()
+  const after = await open(before.ids.afterCrash(0), other.data, "rocksdb")
+  after.append("abc")
+  await after.settle()
+  expect(after.values()).toBe("aXYZbc")
+})
+
 it("a lost batch does not pass for an earlier one with the same bytes after the ids were compacted", async () => {
   const before = await open(undefined, undefined, "s3")
   before.append("a", true)

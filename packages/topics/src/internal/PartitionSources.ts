@@ -58,7 +58,9 @@ export const activateSources = (group: ActiveGroup) =>
         return first
       })
 
-    /** Removes the ids of deleted topics, and decides unknown outcomes before retention or compaction removes the evidence. */
+    const mayLoseEnd = ({ durability, engine }: Topic) => durability !== "fsync" || engine !== engineNameOf(engines)
+
+    /** Removes the ids of deleted topics, and decides unknown outcomes and lost batches before retention or compaction removes the evidence. */
     const review = (sources: SourceTable, image: Image, recovers: boolean) =>
       Effect.gen(function* () {
         const destinations = sources.destinations()
@@ -70,8 +72,9 @@ export const activateSources = (group: ActiveGroup) =>
           // A topic's id is the version of the metadata that created it, so an older image proves no deletion.
           if (topic === undefined || nameOf(topic, partition) !== destination.name) {
             if (topicId <= image.version) sources.remove(destination.name)
-          } else if (recovers && destination.hasDoubts && has(image, group.groupId, topic, partition)) {
-            yield* Effect.ignore(Effect.flatMap(openPartition(engines, topic, partition), (shard) => destination.recover(shard)))
+          } else if (recovers && (destination.hasDoubts || mayLoseEnd(topic)) && has(image, group.groupId, topic, partition)) {
+            const recover = (shard: Shard) => destination.recover(shard, true)
+            yield* Effect.ignore(Effect.flatMap(openPartition(engines, topic, partition), recover))
           }
         }
       })
