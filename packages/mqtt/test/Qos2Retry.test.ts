@@ -158,6 +158,23 @@ it("a retry after a crash has the source id of the first attempt, and the next u
   expect(sourceIds.map((sourceId) => sourceIds.indexOf(sourceId))).toEqual([0, 0, 2, 3])
 })
 
+it.each([
+  ["without DUP long after connecting", { waitMs: 61_000, ids: [7], dup: false, clean: false }, false],
+  ["without DUP after a new message", { waitMs: 0, ids: [1, 7], dup: false, clean: false }, false],
+  ["after a clean start", { waitMs: 0, ids: [7], dup: true, clean: true }, false],
+  ["with DUP, however late", { waitMs: 61_000, ids: [7], dup: true, clean: false }, true]
+])("a PUBLISH with the identifier and content of an interrupted one, %s", async (_, { clean, dup, ids, waitMs }, isRetry) => {
+  const sourceIds: Array<string | undefined> = []
+  bindQueue(world, sourceIds, false)
+  world.connect("p", persistent).publish("queued", "x", { qos: 2, messageId: 7 })
+  const again = await world.crash()
+  bindQueue(again, sourceIds, true)
+  const client = again.connect("p", { ...persistent, clean })
+  again.time.advance(waitMs)
+  for (const messageId of ids) client.publish("queued", "x", { qos: 2, messageId, dup })
+  expect([sourceIds.length, sourceIds.at(-1) === sourceIds[0]]).toEqual([ids.length + 1, isRetry])
+})
+
 it("no queue gets a message before its origin is durable, or a later message of its publisher before it", () => {
   const sourceIds: Array<string | undefined> = []
   bindQueue(world, sourceIds, true)

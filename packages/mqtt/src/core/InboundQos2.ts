@@ -45,7 +45,7 @@ export interface InboundUse extends StoredUse {
 
 /** Only the last answers can be lost with a connection. */
 const failedUsesMax = 1024
-/** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. Later messages are new ones. */
+/** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. After such a pause, its messages are new ones. */
 const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
 const usesPerMs = 1000
@@ -61,7 +61,10 @@ export class InboundQos2 {
   private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
   /** The uses that were pending at a restart. They do not count towards the receive maximum. */
   private interruptedByPacketId: Map<number, InboundUse> | undefined
-  private interruptedUntilMs: number | undefined
+  /** When the client last continued one of them. */
+  private continuedAtMs = 0
+  /** The client has published a new message since the restart. It sends retries before new messages [MQTT-4.6.0-1]. */
+  private hasMovedOn = false
   /** Writes that wait until their use is durable, in order. */
   private readonly waitingWrites = new Fifo<() => void>()
   /** Messages that live subscribers are to get, in the order in which they came. */
@@ -84,8 +87,8 @@ export class InboundQos2 {
    * A PUBLISH with an identifier that is not in use. A duplicate with the same payload continues the identifier's failed use, whose PUBREC the
    * client has missed. So the places that stored the first attempt do not store it again.
    */
-  begin(packetId: number, checksum = 0, isDuplicate = false, nowMs = 0): InboundUse {
-    const interrupted = this.takeInterrupted(packetId, nowMs)
+  begin(packetId: number, checksum = 0, isDuplicate = false, nowMs = 0, connectedAtMs = nowMs): InboundUse {
+    const interrupted = this.takeInterrupted(packetId, isDuplicate, nowMs, connectedAtMs)
     this.next = Math.max(this.next, Math.floor(nowMs) * usesPerMs)
     const failed = isDuplicate ? this.failedUsesByPacketId?.get(packetId) : undefined
     this.failedUsesByPacketId?.delete(packetId)
@@ -102,13 +105,19 @@ export class InboundQos2 {
     return use
   }
 
-  /** Some clients do not set DUP on a retry, so the flag is not required. */
-  private takeInterrupted(packetId: number, nowMs: number): InboundUse | undefined {
+  /**
+   * Some clients do not set DUP on a retry. But a client that has lost its own state can also use the identifier for a new message with the
+   * same content. So a PUBLISH without DUP is a retry only if it comes right after the connection, and before any new message.
+   */
+  private takeInterrupted(packetId: number, isDuplicate: boolean, nowMs: number, connectedAtMs: number): InboundUse | undefined {
     if (this.interruptedByPacketId === undefined) return undefined
-    this.interruptedUntilMs ??= nowMs + retryWindowMs
-    if (nowMs > this.interruptedUntilMs) this.interruptedByPacketId = undefined
-    const use = this.interruptedByPacketId?.get(packetId)
+    const isLate = nowMs > Math.max(connectedAtMs, this.continuedAtMs) + retryWindowMs
+    const use = isDuplicate || !(isLate || this.hasMovedOn) ? this.interruptedByPacketId.get(packetId) : undefined
     this.releaseInterrupted(packetId)
+    if (use !== undefined) this.continuedAtMs = nowMs
+    else if (isDuplicate) return undefined
+    else if (isLate) this.interruptedByPacketId = undefined
+    else this.hasMovedOn = true
     return use
   }
 

@@ -91,7 +91,8 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
   // A retry has the origin of the first attempt, so the places that have stored that one are skipped.
   if (known !== undefined) known.awaitsRetry = false
   const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
-  const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup, session.durable ? machine.context.nowMs() : 0)
+  const nowMs = session.durable ? machine.context.nowMs() : 0
+  const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup, nowMs, session.connectedAtMs)
   attempt.retriesBefore = session.inbound.retryCount
   let origin: string | undefined
   if (session.durable) {
@@ -247,7 +248,7 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
   const source = { tenant, protocol: "mqtt", cause, destination, clientId, user } as const
   const { refusal, trace } = pipeline.pass(source, draft, { "messaging.message.body.size": size })
   machine.charge(8 + (size >> 7))
-  if (refusal?.divert !== undefined) return divert(machine, qos, token, refusal.divert)
+  if (refusal?.divert !== undefined) return divert(machine, given, token, refusal.divert)
   if (refusal !== undefined) {
     explain(machine, qos, token, refusal.reason)
     return refuseLater(machine, qos, token, codeByRefusal[refusal.code])
@@ -267,12 +268,16 @@ const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, to
 
 const notStored = definiteError({ reason: "io", message: "a diverted message was not stored" })
 
-const divert = ({ answers }: ConnectionMachine, qos: number, token: number, store: () => Promise<unknown>): void => {
+const divert = ({ answers }: ConnectionMachine, { origin, qos }: Message, token: number, store: () => Promise<unknown>): void => {
   const answer = (error: StorageError | undefined) => qos > 0 && answers.acknowledged(token, error, 1, -1)
-  store().then(
-    () => answer(undefined),
-    () => answer(notStored)
-  )
+  const write = () =>
+    void store().then(
+      () => answer(undefined),
+      () => answer(notStored)
+    )
+  // A retry after a crash must have the same source id.
+  if (origin === undefined) write()
+  else answers.whenOriginDurable(token, write)
 }
 
 /** What failed by a fault of the broker's is not acknowledged, in any version. */
