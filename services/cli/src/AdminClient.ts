@@ -73,7 +73,7 @@ const refusal = (status: number, text: string): CliFailure => {
   try {
     const body = Schema.decodeUnknownSync(AdminErrorBody)(parseWithBigInts(text))
     if (body.error === "PreconditionFailed") return new Outdated({ kind: "failed", message: body.message })
-    return status === 400 ? usage(body.message) : failed(body.message)
+    return status === 400 ? usage(body.message) : new CliFailure({ kind: "failed", message: body.message, status })
   } catch {
     return failed(`the admin API responded with HTTP status ${status}`)
   }

@@ -17,6 +17,8 @@ export type FailureKind = keyof typeof exitCodes
 export class CliFailure extends Data.TaggedError("CliFailure")<{
   readonly kind: FailureKind
   readonly message: string
+  /** The HTTP status, if the admin API has refused. */
+  readonly status?: number | undefined
 }> {}
 
 export const failed = (message: string) => new CliFailure({ kind: "failed", message })

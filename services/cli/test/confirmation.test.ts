@@ -5,17 +5,17 @@ import process from "node:process"
 import { Readable } from "node:stream"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { confirmLoss } from "../src/internal/confirmation.js"
+import { confirmLoss, confirmSideEffect } from "../src/internal/confirmation.js"
 import { lossByChange } from "../src/internal/topicLoss.js"
 
 afterEach(() => void vi.restoreAllMocks())
 
-const outcome = async (typed: string, { isTTY = true, yes = false } = {}) => {
+const outcome = async (typed: string, { confirm = confirmLoss, isTTY = true, yes = false } = {}) => {
   let asked = ""
   const stderr = { isTTY, write: (text: string) => void (asked += text) }
   vi.spyOn(process, "stdin", "get").mockReturnValue(Object.assign(Readable.from([typed]), { isTTY }) as never)
   vi.spyOn(process, "stderr", "get").mockReturnValue(stderr as never)
-  const confirmed = await Effect.runPromise(Effect.isSuccess(confirmLoss({ yes }, "This deletes t.")))
+  const confirmed = await Effect.runPromise(Effect.isSuccess(confirm({ yes }, "This deletes t.")))
   return { asked, confirmed }
 }
 
@@ -27,6 +27,13 @@ it("says what is lost on a terminal, and continues only after a yes", async () =
 it("asks nothing in a script, or with --yes", async () => {
   expect(await outcome("", { isTTY: false })).toEqual({ asked: "", confirmed: true })
   expect(await outcome("", { yes: true })).toEqual({ asked: "", confirmed: true })
+})
+
+it("warns a script of a loss that the command's name does not state", async () => {
+  const confirm = confirmSideEffect
+  expect(await outcome("", { confirm, isTTY: false })).toEqual({ asked: "Warning: This deletes t.\n", confirmed: true })
+  expect(await outcome("", { confirm, isTTY: false, yes: true })).toEqual({ asked: "", confirmed: true })
+  expect(await outcome("n\n", { confirm })).toMatchObject({ confirmed: false })
 })
 
 it("asks for the changes of a topic that delete records or replicas, and for no others", () => {

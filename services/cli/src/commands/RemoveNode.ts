@@ -6,9 +6,10 @@ import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
-import { confirmLoss, yes } from "../internal/confirmation.js"
+import { confirmSideEffect, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { done, line } from "../Output.js"
 import { dryRun, follow, lossText } from "./ShardGroups.js"
@@ -23,6 +24,7 @@ interface Removal {
 
 /** The broker answers after four minutes at the latest, even if data is still moving. */
 const removalMsMax = 290_000
+const whileElecting = Schedule.upTo(Schedule.spaced(250), 10_000)
 const nothingLost = { lostGroups: [], partitions: [], virtualHosts: [], reducedGroups: [] }
 
 const sayLoss = (target: Target, nodeId: number) =>
@@ -38,13 +40,15 @@ const sayLoss = (target: Target, nodeId: number) =>
 /** Says what the cluster would lose, and asks if it is anything. */
 export const confirmRemoval = (target: Target, nodeId: number) =>
   Effect.gen(function* () {
-    const loss = Option.getOrUndefined(yield* Effect.option(sayLoss(target, nodeId)))
+    // The node that is removed may have been the leader. Its removal waits for the election, so the report must wait too.
+    const said = Effect.retry(sayLoss(target, nodeId), { schedule: whileElecting, while: ({ status }) => status === 503 })
+    const loss = Option.getOrUndefined(yield* Effect.option(said))
     if (loss === undefined)
-      yield* confirmLoss(target, `The broker cannot say which data only node ${nodeId} has. That data may be lost.`)
+      yield* confirmSideEffect(target, `The broker cannot say which data only node ${nodeId} has. That data may be lost.`)
     else if (losesData(loss) && loss.movesFirst !== true)
-      yield* confirmLoss(
+      yield* confirmSideEffect(
         target,
-        target.json ? `Node ${nodeId}: ${lossText(loss)}` : `Removing node ${nodeId} gives this data up.`
+        target.json ? `Node ${nodeId}: ${lossText(loss)}` : `Removing node ${nodeId} gives up the data that only it has.`
       )
     const removal: Removal = { nodeId, loss }
     return removal

@@ -23,13 +23,22 @@ export const answerTo = (question: string): Effect.Effect<string> =>
     return Effect.sync(() => input.close())
   })
 
-/** `loss` is a sentence that says what the command loses, or undefined if it loses nothing. It is computed only if there is a user to ask. */
-export const confirmLoss = (
-  options: { readonly yes: boolean },
-  loss: string | Effect.Effect<string | undefined, CliFailure>
-): Effect.Effect<void, CliFailure> =>
+type Loss = string | Effect.Effect<string | undefined, CliFailure>
+
+const isInteractive = (): boolean => process.stdin.isTTY === true && process.stderr.isTTY === true
+
+/** As `confirmLoss`, for a command whose name does not say that it loses data. A script is not asked, but gets the sentence as a warning. */
+export const confirmSideEffect = (options: { readonly yes: boolean }, loss: Loss): Effect.Effect<void, CliFailure> =>
   Effect.gen(function* () {
-    if (options.yes || process.stdin.isTTY !== true || process.stderr.isTTY !== true) return
+    if (options.yes || isInteractive()) return yield* confirmLoss(options, loss)
+    const sentence = typeof loss === "string" ? loss : yield* loss
+    if (sentence !== undefined) process.stderr.write(`Warning: ${sentence}\n`)
+  })
+
+/** `loss` is a sentence that says what the command loses, or undefined if it loses nothing. It is computed only if there is a user to ask. */
+export const confirmLoss = (options: { readonly yes: boolean }, loss: Loss): Effect.Effect<void, CliFailure> =>
+  Effect.gen(function* () {
+    if (options.yes || !isInteractive()) return
     const sentence = typeof loss === "string" ? loss : yield* loss
     if (sentence === undefined) return
     const answer = yield* answerTo(`${sentence}\nThis cannot be undone. Continue? [y/N] `)
