@@ -31,6 +31,7 @@ import { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
 import * as Queries from "./Queries.js"
 
 export interface RouteWords {
@@ -50,6 +51,13 @@ export interface RouteWords {
   readonly answer?: Schema.Schema.Any
   /** Where the answer is no JSON. */
   readonly contentType?: string
+}
+
+/** The route's `scope`, or the default for its query. */
+export const scopeOf = ({ query, scope }: Partial<RouteWords>): NonNullable<RouteWords["scope"]> => {
+  if (scope !== undefined) return scope
+  const parameters = query === undefined ? [] : SchemaAST.getPropertySignatures(SchemaAST.typeAST(query.ast))
+  return parameters.some(({ name }) => name === "tenant") ? "tenant" : "cluster"
 }
 
 /** By method and path below `/api/v1`. */

@@ -62,6 +62,15 @@ export const tenantRoutes = expand(`
   DELETE /schemas/:subject /schemas/:subject/versions/:version
   PATCH /schema-config`)
 
+/** They concern one tenant too, and also need rights to its messages. `waysIn.ts` has a way in for each of them. */
+export const messageRoutes = expand(`
+  GET /rules /rules/:name /schema-checks /topics/:name/export /topics/:name/records /amqp/queues/:name/messages
+  GET|DELETE /retained/:topic /delayed/:id
+  GET|POST /records/:name
+  PUT|PATCH|DELETE /topics/:name
+  PUT|DELETE /amqp/queues/:name /amqp/exchanges/:name /schema-bindings/:target/:name
+  POST /amqp/bindings /amqp/bindings/delete /amqp/publish /amqp/queues/:name/get /amqp/queues/:name/purge /amqp/queues/:name/send-back`)
+
 const withoutLeader = "/health/checks/quorum-queues-without-elected-leaders"
 
 /** Those of RabbitMQ's HTTP API that answer a user with the tag `policymaker` who has no permissions. They show it nothing of any tenant. */

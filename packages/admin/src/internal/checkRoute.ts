@@ -4,16 +4,9 @@
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import * as SchemaAST from "effect/SchemaAST"
 import { AdminCaller, mayAs } from "../AdminCaller.js"
 import { forbidden } from "../CallerRights.js"
-import type { RouteWords } from "../Routes.js"
-
-const scopeOf = ({ query, scope }: Partial<RouteWords>): NonNullable<RouteWords["scope"]> => {
-  if (scope !== undefined) return scope
-  const parameters = query === undefined ? [] : SchemaAST.getPropertySignatures(SchemaAST.typeAST(query.ast))
-  return parameters.some(({ name }) => name === "tenant") ? "tenant" : "cluster"
-}
+import { type RouteWords, scopeOf } from "../Routes.js"
 
 /** A route that is not described is for the administrators of the cluster. */
 export const checkRoute = (words: Partial<RouteWords> = {}) =>
