@@ -2,7 +2,7 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
-import type { Ownership } from "@effectmq/cluster/Ownership"
+import { type Ownership, untilConfirmed, type WhenOwned } from "@effectmq/cluster/Ownership"
 import { areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { scopedTime } from "@effectmq/messaging/groupTime"
 import type { Scope } from "effect/Scope"
@@ -31,6 +31,8 @@ import { StreamTopics } from "./StreamTopics.js"
 export interface QueuesService {
   /** Bytes on their way to the disk: publishers wait while there are too many. */
   readonly pressure: WritePressure
+  /** Confirms that this node owns these queues. Absent where no other node can take them over. */
+  readonly whenOwned?: WhenOwned | undefined
   /** @throws AmqpError where an argument makes no sense */
   declaration(definition: QueueDefinition, policy: Policy | undefined): QueueDeclaration
   /** @throws AmqpError where something else has the name, so that there can be no such queue */
@@ -106,6 +108,7 @@ const ofGroup = (
     yield* Effect.addFinalizer(() => queues.close)
     return {
       pressure: queues.pressure,
+      whenOwned: untilConfirmed(ownership, time),
       prepare: (tenant, queue) => queues.prepare(tenant, queue),
       discard: (tenant, queue) => queues.discard(tenant, queue),
       declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),

@@ -302,6 +302,7 @@ export class VirtualHosts {
         )
       },
       find: definitions.find && ((definition) => definitions.find?.(tenant, definition)),
+      whenOwned: queues.whenOwned,
       endQueue: (queue, done) => {
         const { done: ended, ready } = queue.remove()
         const told = Effect.catchAllCause(ended, (cause) => Effect.logError(`queue ${queue.name} cannot be removed`, cause))

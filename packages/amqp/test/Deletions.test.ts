@@ -53,7 +53,10 @@ const start = async () => {
     })
   )
   const runtime = ManagedRuntime.make(
-    MetadataDefinitions.layer.pipe(Layer.provide(Layer.effect(Controller, unreliable)), Layer.provide(MetadataStore.layerMemory()))
+    MetadataDefinitions.layer.pipe(
+      Layer.provide(Layer.effect(Controller, unreliable)),
+      Layer.provide(MetadataStore.layerMemory())
+    )
   )
   onTestFinished(() => runtime.dispose())
   const definitions = await runtime.runPromise(Definitions)
@@ -270,25 +273,28 @@ it.each([
   ["if-empty", "before", { ifEmpty: true }],
   ["if-unused", "after", { ifUnused: true }],
   ["no condition", "before", {}]
-])("a deletion with %s that timed out drops no confirmed message if it arrives %s its withdrawal", async (_, order, conditions) => {
-  const { cutOff, declare, host, reconnect, stored, time } = await start()
-  const hosted = await declare({ ...jobs, autoDelete: false })
-  const publisher = new QueueWorld()
-  const undelivered = cutOff()
-  const failed = outcomeOf<number>((done) => host.deleteQueue(hosted, done, conditions))
-  time.endTick()
-  await expect(failed).rejects.toThrow("the leader was lost")
-  hosted.queue.publish(messageOf(1), publisher, 1)
-  time.endTick()
-  if (order === "before") await undelivered[0]()
-  reconnect()
-  await vi.waitFor(() => {
+])(
+  "a deletion with %s that timed out drops no confirmed message if it arrives %s its withdrawal",
+  async (_, order, conditions) => {
+    const { cutOff, declare, host, reconnect, stored, time } = await start()
+    const hosted = await declare({ ...jobs, autoDelete: false })
+    const publisher = new QueueWorld()
+    const undelivered = cutOff()
+    const failed = outcomeOf<number>((done) => host.deleteQueue(hosted, done, conditions))
     time.endTick()
-    expect([...publisher.accepted, ...publisher.refused]).toEqual([1])
-  })
-  await undelivered[0]()
-  expect([publisher.accepted, stored()]).toEqual(order === "before" ? [[], []] : [[1], ["queue"]])
-})
+    await expect(failed).rejects.toThrow("the leader was lost")
+    hosted.queue.publish(messageOf(1), publisher, 1)
+    time.endTick()
+    if (order === "before") await undelivered[0]()
+    reconnect()
+    await vi.waitFor(() => {
+      time.endTick()
+      expect([...publisher.accepted, ...publisher.refused]).toEqual([1])
+    })
+    await undelivered[0]()
+    expect([publisher.accepted, stored()]).toEqual(order === "before" ? [[], []] : [[1], ["queue"]])
+  }
+)
 
 it("the home refuses a conditional deletion if a message has arrived since the caller's check", async () => {
   const { declare, host, stored, time } = await start()

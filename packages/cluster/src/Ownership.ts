@@ -59,6 +59,21 @@ export type Consistency = "confirmed" | "written" | "leased" | "outdated"
 export const needsProof = (ownership: Ownership, consistency: Consistency): boolean =>
   ownership !== soleOwnership && (consistency === "confirmed" || (consistency !== "outdated" && ownership.isInDoubt()))
 
+/** Calls back once ownership is confirmed, which on a single node is at once. */
+export type WhenOwned = (callback: () => void) => void
+
+const confirmAgainMs = 250
+
+/**
+ * For answers that have no retriable error, and so wait for as long as the proof fails. The timers of `time` must end with the shard group.
+ * The callback is then never called, and the client is disconnected.
+ */
+export const untilConfirmed = (ownership: Ownership, time: { after(delayMs: number, task: () => void): unknown }): WhenOwned => {
+  const attempt: WhenOwned = (callback) =>
+    ownership.confirm((error) => (error === undefined ? callback() : time.after(confirmAgainMs, () => attempt(callback))))
+  return attempt
+}
+
 /** Waits for the proof that an answer of this consistency needs. `isShared`: the answer is about a partition in a shared store. */
 export const requireOwnership = (
   ownership: Ownership,

@@ -169,3 +169,16 @@ it("QoS 0 writes beyond the limit for an owner are counted, and logged once a mi
   cluster.tick()
   expect(warn).toHaveBeenLastCalledWith(expect.any(String), { count: 1, tenant: "default", topic: "removed" })
 })
+
+it("the first page of a read waits for a proof of ownership, and later pages do not", () => {
+  const { retained, time } = groupWithFleet()
+  const proofs: Array<() => void> = []
+  const pages = new RetainedPages("start", time, undefined, (callback) => void proofs.push(callback))
+  const request = { tenant: "default", filter: "a/b/c/d/e/1", position: 0, version: "" }
+  const versions: Array<string> = []
+  pages.read(retained, request, false, ({ version }) => versions.push(version))
+  expect(versions).toEqual([])
+  proofs.shift()?.()
+  pages.read(retained, { ...request, version: versions[0] }, false, ({ version }) => versions.push(version))
+  expect([versions.length, proofs]).toEqual([2, []])
+})

@@ -120,6 +120,8 @@ export interface Queue {
   totals?(): QueueTotals
   /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
   whenCurrent?(callback: () => void): void
+  /** Of a queue elsewhere: as the function `whenConfirmed`, with a proof by the queue's own shard group. */
+  whenConfirmed?(callback: () => void): void
   /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */
   mqttFilter?(): string | undefined
   /** Puts a message at its end. `publisher` undefined: nobody wants to know. */
@@ -170,6 +172,21 @@ export interface Queue {
 /** Drops what is ready, and answers how many there were; undefined: the queue is out of reach. */
 export const purgeQueue = (queue: Queue, callback: (count: number | undefined) => void): void =>
   queue.purgeThen === undefined ? callback(queue.purge()) : queue.purgeThen(callback)
+
+/**
+ * As `Queue.whenCurrent`, after a proof that the queue has no newer owner. `whenOwned` gives that proof for the queues of the caller's
+ * shard group, and is absent where no other node can take them over.
+ */
+export const whenConfirmed = (
+  queue: Queue,
+  whenOwned: ((callback: () => void) => void) | undefined,
+  callback: () => void
+): void => {
+  const whenCurrent = () => (queue.whenCurrent === undefined ? callback() : queue.whenCurrent(callback))
+  if (queue.whenConfirmed !== undefined) queue.whenConfirmed(callback)
+  else if (whenOwned === undefined) whenCurrent()
+  else whenOwned(whenCurrent)
+}
 
 /** How far a message has come that is tried again until all have it. */
 export interface Progress {

@@ -17,6 +17,8 @@ const orphanMs = 60_000
 
 export interface QueueServerPorts {
   readonly time: Time
+  /** Calls back once it is confirmed that this node owns the shard group. */
+  readonly whenOwned?: ((callback: () => void) => void) | undefined
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost, done: (queue: Queue | undefined) => void): void
   /** Sets aside what an earlier queue of the name has left. */
   prepare(tenant: string, name: string, done: (isDone: boolean) => void): void
@@ -77,6 +79,10 @@ export class QueueServer implements SessionServer {
   private isStopped = false
 
   constructor(private readonly ports: QueueServerPorts) {}
+
+  get whenOwned(): QueueServerPorts["whenOwned"] {
+    return this.ports.whenOwned
+  }
 
   accept(stream: NodeLink): NodeLinkHandler {
     return new ServedSession(stream, this.ports.time, this).wire

@@ -206,6 +206,10 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.ask("current", true, () => callback())
   }
 
+  whenConfirmed(callback: () => void): void {
+    this.ask("current", true, () => callback(), true)
+  }
+
   whenSettled(callback: (isDurable: boolean) => void): void {
     this.ask("settled", false, (answer) => callback(answer?.isDone === true || this.end === "deleted"))
   }
@@ -335,13 +339,16 @@ export class RemoteQueue implements Queue, LinkedQueue {
   }
 
   /** `isRepeatable`: it is asked again if the link ends first. */
-  private ask(is: "current" | "settled" | "purge" | "get", isRepeatable: boolean, answered: Answered): void {
+  private ask(is: "current" | "settled" | "purge" | "get", isRepeatable: boolean, answered: Answered, needsProof?: true): void {
     const heard: Answered = (answer, message) => {
-      if (answer === undefined && isRepeatable) return this.ask(is, isRepeatable, answered)
+      if (answer === undefined && isRepeatable) return this.ask(is, isRepeatable, answered, needsProof)
       this.state = answer?.state ?? this.state
       answered(answer, message)
     }
-    this.whenAttached({ send: (session) => session.call({ is, handle: this.handle }, heard), refuse: () => answered(undefined) })
+    this.whenAttached({
+      send: (session) => session.call({ is, handle: this.handle, needsProof }, heard),
+      refuse: () => answered(undefined)
+    })
   }
 
   private whenAttached(waiting: Waiting): void {

@@ -24,8 +24,10 @@ class LinkedWorld extends QueueWorld {
   readonly pressure = new WritePressure(10_000)
   private frames: Array<() => void> = []
   private ends: Array<NodeLinkHandler> = []
+  readonly proofs: Array<() => void> = []
   readonly server = new QueueServer({
     time: this.time,
+    whenOwned: (callback) => void this.proofs.push(callback),
     open: (_, declaration, host, done) => {
       const queue = new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage, plainFormats)
       done(this.canOpen ? Object.assign(queue, { foreignTopic: this.foreignTopic }) : undefined)
@@ -470,4 +472,15 @@ it("an auto-delete queue whose last consumer is lost waits for a client that has
   expect(ended).not.toHaveBeenCalled()
   await world.settle(1000)
   expect(ended).toHaveBeenCalled()
+})
+
+it("confirmed counts wait for a proof by the queue's own shard group", async () => {
+  const world = new LinkedWorld()
+  const [queue, confirmed] = [world.remote(), vi.fn()]
+  queue.whenConfirmed(confirmed)
+  await world.settle()
+  expect(confirmed).not.toHaveBeenCalled()
+  world.proofs.shift()?.()
+  await world.settle()
+  expect(confirmed).toHaveBeenCalledOnce()
 })

@@ -133,7 +133,8 @@ export type LinkedConsumeOptions = typeof ConsumeOptions.Type
 /** Each with a `call` gets one `answer`. */
 export const QueueRequest = orLaterKinds(
   Schema.Union(
-    kind(["current", "settled", "purge", "get"], { call, handle }),
+    /** With `needsProof`, `current` is answered after the group has confirmed its ownership. Releases before 0.7.1 ignore that field. */
+    kind(["current", "settled", "purge", "get"], { call, handle, needsProof: OptionalFlag }),
     /** First. It ends an older link of that name and group. */
     kind("hello", { name: Schema.Number, epoch: Schema.Number }),
     /** With `open`, which only the queue's virtual host sends, the queue is opened if it is not. No `state` in the answer: it is not open. */

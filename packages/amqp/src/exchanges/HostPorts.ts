@@ -52,6 +52,8 @@ export interface HostPorts extends RouterPorts {
   readonly find?: ((definition: Definition) => Definition | undefined) | undefined
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
+  /** As `QueuesService.whenOwned`. */
+  readonly whenOwned?: ((callback: () => void) => void) | undefined
   readonly topicsLoad?: TopicsLoad | undefined
   /** Takes dead letters through the pipeline to the router. */
   readonly deadLetter?: QueueHost["deadLetter"] | undefined

@@ -5,6 +5,7 @@
  * Whoever asks is answered by a callback, perhaps before the call returns. Callers have checked rights.
  */
 import { randomUUID } from "node:crypto"
+import { whenConfirmed } from "@effectmq/queues/Queue"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -50,7 +51,7 @@ export class VirtualHost implements QueueHost {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended))
     this.router = new Router(this.topology, ports)
     this.deletions = new Deletions(this.topology, ports.keep)
-    this.conditionalDeletions = new ConditionalDeletions(name)
+    this.conditionalDeletions = new ConditionalDeletions(this)
   }
 
   get topicsLoad(): TopicsLoad | undefined {
@@ -97,6 +98,11 @@ export class VirtualHost implements QueueHost {
     if (hosted === undefined) throw new AmqpError("notFound", `no queue '${name}' in vhost '${this.name}'`)
     if (hosted.owner !== undefined && hosted.owner !== connection) throw this.locked(name)
     return hosted
+  }
+
+  /** Calls back when the queue's counts are current, and confirmed to be those of its owner. */
+  whenConfirmed(queue: Queue, callback: () => void): void {
+    whenConfirmed(queue, this.ports.whenOwned, callback)
   }
 
   /** As `Router.route`. */

@@ -3,6 +3,7 @@
  * may be on another node. From before the check until the outcome, the queue therefore takes messages but confirms none.
  * It confirms them if it stays, and refuses them if it is deleted. The same holds after any deletion that has failed but may still take effect.
  */
+import type { Queue } from "@effectmq/queues/Queue"
 import type { QueueSettings } from "@effectmq/queues/QueueSettings"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { Done, UnknownOutcome } from "../exchanges/HostPorts.js"
@@ -30,7 +31,7 @@ export const unmetCondition = (
 export class ConditionalDeletions {
   private readonly countsByQueue = new WeakMap<HostedQueue, number>()
 
-  constructor(private readonly hostName: string) {}
+  constructor(private readonly host: { readonly name: string; whenConfirmed(queue: Queue, callback: () => void): void }) {}
 
   /** Calls `remove` if the conditions hold. */
   run(hosted: HostedQueue, conditions: DeleteConditions, remove: (done: Done<number>) => void, done: Done<number>): void {
@@ -39,13 +40,12 @@ export class ConditionalDeletions {
       done(error, ready)
     }
     const check = (): void => {
-      const refusal = hosted.isDeleted ? undefined : unmetCondition(this.hostName, hosted, conditions)
+      const refusal = hosted.isDeleted ? undefined : unmetCondition(this.host.name, hosted, conditions)
       if (refusal === undefined) remove(finish)
       else finish(refusal)
     }
     this.count(hosted, 1)
-    if (hosted.queue.whenCurrent === undefined) check()
-    else hosted.queue.whenCurrent(check)
+    this.host.whenConfirmed(hosted.queue, check)
   }
 
   /** Keeps the queue from confirming until a failed deletion has taken effect, or no longer can. */

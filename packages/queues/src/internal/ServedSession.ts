@@ -16,7 +16,15 @@ import {
   QueueSettlement
 } from "@effectmq/schemas/rpc/QueueLink"
 import { Fifo } from "../core/Fifo.js"
-import type { Consumer, DeadLetter, Delivery, Publisher, Queue, Subscription } from "../Queue.js"
+import {
+  type Consumer,
+  type DeadLetter,
+  type Delivery,
+  type Publisher,
+  type Queue,
+  type Subscription,
+  whenConfirmed
+} from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Time } from "../Time.js"
 import { Wire, type WireHandler } from "../Wire.js"
@@ -28,6 +36,7 @@ export const spareMs = 15_000
 export type ServerRequest = Extract<QueueRequest, { readonly is: "hello" | "attach" | "prepare" | "remove" }>
 
 export interface SessionServer {
+  readonly whenOwned?: ((callback: () => void) => void) | undefined
   request(session: ServedSession, request: ServerRequest): void
   closed(session: ServedSession): void
 }
@@ -176,7 +185,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
         this.letters.get(request.letter)?.(request)
         return void this.letters.delete(request.letter)
       default:
-        return this.ask(request.is, request.call, request.handle)
+        return this.ask(request)
     }
   }
 
@@ -279,12 +288,18 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     }
   }
 
-  private ask(is: "current" | "settled" | "purge" | "get", call: number, handle: number): void {
+  private ask({
+    call,
+    handle,
+    is,
+    needsProof
+  }: Extract<QueueRequest, { readonly is: "current" | "settled" | "purge" | "get" }>): void {
     const queue = this.queueOf(handle)
     const answer = (more: Partial<QueueAnswer> = {}, message?: QueueMessage) => {
       this.statesByHandle.delete(handle)
       this.answer(call, { isDone: true, state: stateOf(queue), ...more }, message)
     }
+    if (is === "current" && needsProof === true) return whenConfirmed(queue, this.server.whenOwned, answer)
     if (is === "current") return queue.whenCurrent === undefined ? answer() : queue.whenCurrent(answer)
     if (is === "settled") return queue.whenSettled((isDone) => answer({ isDone }))
     if (is === "purge") return answer({ count: queue.fault === undefined ? queue.purge() : undefined })

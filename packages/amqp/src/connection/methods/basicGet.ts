@@ -22,11 +22,13 @@ export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given })
   channel.whenCurrent(queue, "basic.get", () => get(channel, queue, noAck))
 }
 
-const get = (channel: Channel, queue: Queue, noAck: boolean): void => {
+/** A client may conclude from get-empty that all work is done. So a queue that seems empty is asked again after a proof of ownership. */
+const get = (channel: Channel, queue: Queue, noAck: boolean, isConfirmed = false): void => {
   const { connection } = channel
   channel.checkAvailable(queue)
   channel.wait((done) => {
     queue.get(noAck, (message, redelivered, delivery, left) => {
+      if (message === undefined && !isConfirmed) return done(undefined, () => getConfirmed(channel, queue, noAck))
       // The channel has gone meanwhile: the message goes back.
       if (delivery !== undefined && (connection.isClosed || channel.isClosing)) queue.release(delivery, false)
       done(undefined, () => {
@@ -47,3 +49,9 @@ const get = (channel: Channel, queue: Queue, noAck: boolean): void => {
     })
   }, "basic.get")
 }
+
+const getConfirmed = (channel: Channel, queue: Queue, noAck: boolean): void =>
+  channel.wait((done) => {
+    const again = () => get(channel, queue, noAck, true)
+    channel.host.whenConfirmed(queue, () => done(queue.fault === undefined ? undefined : channel.unavailable(queue), again))
+  }, "basic.get")

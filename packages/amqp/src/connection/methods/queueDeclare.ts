@@ -15,10 +15,11 @@ import { queueToDeclare, visibleQueue } from "../../internal/hostRights.js"
 const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
   channel.lastQueue = queue.name
   if (nowait) return
-  channel.whenCurrent(queue, "queue.declare", () => {
+  const send = (): void => {
     const { consumers, ready } = queue.counts()
     channel.send("queue.declare-ok", { queue: queue.name, messageCount: ready, consumerCount: consumers })
-  })
+  }
+  channel.wait((done) => channel.host.whenConfirmed(queue, () => done(undefined, send)), "queue.declare")
 }
 
 export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {

@@ -34,6 +34,7 @@ export interface SessionPeer extends Peer {
   /** Links that were told that there is no room. */
   readonly stalled: Set<Link>
   readonly isFull: boolean
+  readonly isClosed: boolean
   resumeStalled(): void
   failConnection(error: Amqp10Error): void
 }

@@ -30,6 +30,7 @@ const reopenMs = 1000
 
 const serverPorts = (queues: QueuesService, time: Time, run: Run): QueueServerPorts => ({
   time,
+  whenOwned: queues.whenOwned,
   open: (tenant, declaration, host, done) =>
     run(
       Effect.matchCauseEffect(queues.open(tenant, declaration, host), {

@@ -1,7 +1,7 @@
 /**
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
-import type { Ownership } from "@effectmq/cluster/Ownership"
+import { type Ownership, untilConfirmed } from "@effectmq/cluster/Ownership"
 import { groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -78,7 +78,7 @@ export const make = (
       fault: () => metadata.fault(),
       warn
     })
-    const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn)
+    const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn, untilConfirmed(parts.ownership, time))
     peers.retained = retained
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {

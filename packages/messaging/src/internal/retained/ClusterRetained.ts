@@ -5,6 +5,7 @@
  * - A write is answered once every holder of its topic has stored it. Until then this process confirms no subscription.
  * - A read asks only the owners if every online group has handed over in this layout. Otherwise it asks all groups.
  */
+import type { WhenOwned } from "@effectmq/cluster/Ownership"
 import type { NodeStream } from "@effectmq/network/NodeStream"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -78,10 +79,11 @@ export class ClusterRetained {
     private readonly peers: PeerGroups,
     readonly time: Time,
     private readonly storedTenants: ReadonlyArray<string>,
-    private readonly warn: PeerGroupsParts["warn"]
+    private readonly warn: PeerGroupsParts["warn"],
+    whenOwned?: WhenOwned
   ) {
     this.groupId = peers.groupId
-    this.pages = new RetainedPages(peers.start, time)
+    this.pages = new RetainedPages(peers.start, time, undefined, whenOwned)
     this.order = new WriteOrder(time)
     this.order.watch()
   }

@@ -6,6 +6,7 @@
  * Invariant: few reads wait here for a long search, and only until the next tick. The others are postponed: they get an empty page and ask again.
  * Small reads therefore never wait behind large ones, here or in the window of `RetainedCaller`, and a reader that has gone leaves no state.
  */
+import type { WhenOwned } from "@effectmq/cluster/Ownership"
 import { Slices } from "../../core/Slices.js"
 import { hasWildcard, isNodeFigure } from "../../core/TopicFilter.js"
 import type { Message } from "../../Message.js"
@@ -61,16 +62,20 @@ export class RetainedPages {
   constructor(
     private readonly start: string,
     time: Time,
-    resultBytesMax?: number
+    resultBytesMax?: number,
+    private readonly whenOwned: WhenOwned = (callback) => callback()
   ) {
     this.searches = new RetainedSearches(time, (name) => this.serveWaiting(name), resultBytesMax)
     this.shortSearches = new Slices((task) => time.afterTick(task), shortSearchesPerTurn)
   }
 
   /** `isLocal`: the reader is a client of this group, and gets this node's figures below `$SYS/` too. */
-  read(retained: Retained, request: PageRequest, isLocal: boolean, done: (page: Page) => void): void {
+  read(retained: Retained, request: PageRequest, isLocal: boolean, answer: (page: Page) => void): void {
     const { filter, position, tenant, version } = request
-    const upTo = version.startsWith(`${this.start}:`) ? Number(version.slice(this.start.length + 1)) : retained.sequence
+    const isFirst = !version.startsWith(`${this.start}:`)
+    const upTo = isFirst ? retained.sequence : Number(version.slice(this.start.length + 1))
+    // A former owner would answer with messages that its successor has replaced. Later pages are of the same version, and need no proof.
+    const done = isFirst ? (page: Page) => this.whenOwned(() => answer(page)) : answer
     const read: Read = { name: `${tenant}\0${filter}`, retained, request, upTo, isLocal, done }
     if (!hasWildcard(filter) || !retained.matchesAny(filter))
       return done(this.pageOf(read, orderKeyOf(filter) >= position ? [filter] : []))

@@ -182,10 +182,11 @@ class Managing {
   }
 
   private answerQueue(status: number, { definition, owner, queue }: HostedQueue): void {
-    this.whenCurrent(queue, () => {
+    const answer = (): void => {
       const { consumers, ready } = queue.counts()
       this.done({ status, body: this.queueValue(definition, owner !== undefined, ready, consumers) })
-    })
+    }
+    this.session.client.host.whenConfirmed(queue, () => this.step(answer))
   }
 
   private getQueue(name: string): void {
