@@ -50,3 +50,16 @@ it("a dead letter that is diverted and not stored counts as failed, so that its 
   const isAccepted = await new Promise((resolve) => route(letter, { settled: (_, is) => resolve(is) }, 0))
   expect([isAccepted, letter.progress.hasFailed]).toEqual([false, true])
 })
+
+it("a dead letter that an interceptor changes keeps its source id", () => {
+  const changing: Interceptor = { name: "changing", intercept: ({ messages }) => void messages[0].change({ payload: "y" }) }
+  const facts = { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: 0 }
+  const message = Object.assign(framedMessage("", "key", writeProperties({}), Buffer.from("x"), facts), { sourceId: "id" })
+  const routed: Array<unknown> = []
+  const pipeline = new Pipeline([changing], { isOn: false } as SpansService, () => {})
+  const route = passDeadLetter(pipeline, "t", String, (letter) =>
+    routed.push(String(letter.message.body), letter.message.sourceId)
+  )
+  route({ message, routingKeys: ["key"], mayEnter: () => true }, undefined, 0)
+  expect(routed).toEqual(["y", "id"])
+})

@@ -61,6 +61,11 @@ export interface MessageView {
   readonly headers: ReadonlyArray<RecordHeader>
   /** Whether the message deletes its key, as a record without a value or an empty retained message does. */
   readonly isTombstone: boolean
+  /**
+   * Present if the same message can be passed again, as a dead letter or a retry at QoS 2 can. It is the same in every attempt, so a `store`
+   * of `divert` can recognise a repeat by it.
+   */
+  readonly sourceId?: string | undefined
   /** Returns undefined unless this is an AMQP message. */
   reach(): MessageReach | undefined
   /** The value of the first header with that name, as text. */

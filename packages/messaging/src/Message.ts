@@ -65,7 +65,7 @@ export class Message {
   shared: Readonly<Record<string, number>> | undefined = undefined
   /** Only in a message that was read from the log of a cluster. */
   destinations: Destinations | undefined = undefined
-  /** See `sourceIdOfMessage`. It is neither stored in the log nor forwarded to other shard groups. */
+  /** See `sourceIdOfMessage`. Below QoS 2, it is stored in the log and forwarded to other shard groups. */
   sourceId: SourceId | undefined = undefined
 
   constructor(
@@ -118,7 +118,7 @@ export class Message {
       origin
     )
     changed.shared = this.shared
-    if (origin === this.origin) changed.sourceId = this.sourceId
+    if (origin === this.origin || this.qos < 2) changed.sourceId = this.sourceId
     return changed
   }
 

@@ -2,6 +2,7 @@
  * A message as a record and back: key = topic (or a key of the caller's), value = payload, the rest as headers of the
  * vocabulary in `@effectmq/schemas/record/Headers`.
  */
+import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import { headerName, originalPrefix, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -75,6 +76,14 @@ export const appendForClients = (builder: RecordBatchBuilder, message: Message):
   builder.appendRange(message.publishedAtMs, message.topic, message.bytes, message.payloadStart, message.payloadEnd, headers)
 }
 
+/** Whether the message's record holds its source id. A QoS 2 message gets its id from its origin instead. */
+export const storesSourceId = ({ qos, sourceId }: Message): boolean => sourceId !== undefined && qos < 2
+
+const sourceHeaderOf = ({ sourceId = "" }: Message): RecordHeader => ({
+  name: headerName.source,
+  value: Buffer.from(sourceId, "latin1")
+})
+
 /** Adds the message as a record. With a `key` of the caller's the topic goes into a header; `more` are headers of the caller's. */
 export const appendMessage = (
   builder: RecordBatchBuilder,
@@ -83,13 +92,16 @@ export const appendMessage = (
   timestampMs?: number,
   more: ReadonlyArray<RecordHeader> = noMore
 ): void => {
+  const further = storesSourceId(message) ? [...more, sourceHeaderOf(message)] : more
   builder.appendRange(
     timestampMs ?? message.publishedAtMs,
     key ?? message.topic,
     message.bytes,
     message.payloadStart,
     message.payloadEnd,
-    key === undefined && isPlain(message) ? plainHeaders(message, more) : [...headersOf(message, key !== undefined), ...more]
+    key === undefined && isPlain(message)
+      ? plainHeaders(message, further)
+      : [...headersOf(message, key !== undefined), ...further]
   )
 }
 
@@ -181,6 +193,7 @@ export const messageAt = (cursor: RecordCursor, key: string): Message => {
   let expiresAtMs = 0
   let publisher = ""
   let origin: string | undefined
+  let sourceId: string | undefined
   let shared: Message["shared"]
   let destinations: Destinations | undefined
   const properties: Mutable<MessageProperties> = {}
@@ -203,6 +216,9 @@ export const messageAt = (cursor: RecordCursor, key: string): Message => {
         continue
       case headerName.origin:
         origin = value?.toString("utf8")
+        continue
+      case headerName.source:
+        sourceId = value?.length === sourceIdBytes ? value.toString("latin1") : undefined
         continue
       case headerName.shared:
         shared = parseChoices(value?.toString("utf8") ?? "{}")
@@ -254,6 +270,7 @@ export const messageAt = (cursor: RecordCursor, key: string): Message => {
     publisher,
     origin
   )
+  message.sourceId = sourceId
   message.shared = shared
   message.destinations = destinations
   return message

@@ -21,3 +21,7 @@ export const sourceIdOfMessage = (message: Message): SourceId | undefined => {
   const timeMs = origin.startsWith("n:") ? message.publishedAtMs : 0
   return (message.sourceId = sourceIdOf("origin", origin, message.topic, checksum, timeMs))
 }
+
+/** The id of a new message that is made from the message with the given id. */
+export const derivedSourceId = (sourceId: SourceId, ...parts: ReadonlyArray<string>): SourceId =>
+  sourceIdOf("derived", sourceId, ...parts)

@@ -1,5 +1,6 @@
-/** Delayed messages that were received while the clock was ahead. */
+/** Delayed messages that were received while the clock was ahead, or that came with a source id. */
 import { expect, it } from "@effect/vitest"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
@@ -34,4 +35,19 @@ it.each([
   expect(published).toEqual([])
   time.advance(2 * minuteMs)
   expect(published).toEqual(["alarm"])
+})
+
+it("a message that is scheduled twice keeps its source id, also across a restart", () => {
+  const [shard, time, limits] = [new ManualShard(), new ManualTime(), { countMax: 10, bytesMax: 10_000 }]
+  const before = Effect.runSync(Delayed.open(shard, time, limits))
+  const message = new Message("alarm", Buffer.from("x"), 0, 1, 1, false, undefined, time.nowMs(), 0, "rule", undefined)
+  message.sourceId = sourceIdOf("output")
+  for (let count = 0; count < 2; count++) before.schedule(message, time.nowMs() + minuteMs, undefined, 0)
+  before.flush()
+  shard.commit()
+  const after = Object.assign(Effect.runSync(Delayed.open(shard, time, limits)), { groupId: 1 })
+  const sourceIds: Array<string | undefined> = []
+  after.start(({ sourceId }) => sourceIds.push(sourceId), new Set())
+  time.advance(minuteMs)
+  expect(sourceIds).toEqual([message.sourceId, message.sourceId])
 })

@@ -1,3 +1,4 @@
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import * as FastCheck from "effect/FastCheck"
 import { expect, it } from "vitest"
 import { parseChoices } from "../src/core/SharedChoices.js"
@@ -16,17 +17,30 @@ const messages = FastCheck.record({
   atMs: oneOf(1_800_000_000_000, 1_800_000_000_007, 5),
   expiresAtMs: oneOf(0, 0, 1_900_000_000_000),
   publisher: oneOf("", "one", "änder"),
-  shared: oneOf(undefined, parseChoices('{"g/a":1}'), { "g/a": 2 })
-}).map(({ atMs, expiresAtMs, payload, properties, publisher, qos, retain, shared, topic }) =>
+  shared: oneOf(undefined, parseChoices('{"g/a":1}'), { "g/a": 2 }),
+  sourceId: oneOf(undefined, undefined, sourceIdOf("one"), sourceIdOf("other"))
+}).map(({ atMs, expiresAtMs, payload, properties, publisher, qos, retain, shared, sourceId, topic }) =>
   Object.assign(
     new Message(topic, Buffer.from(payload), 0, payload.length, qos, retain, properties, atMs, expiresAtMs, publisher, undefined),
-    { shared }
+    { shared, sourceId: qos < 2 ? sourceId : undefined }
   )
 )
 
 const fieldsOf = (message: Message, number: number) => {
-  const { expiresAtMs, payload, properties, publishedAtMs, publisher, qos, retain, shared, topic } = message
-  return { expiresAtMs, number, payload: [...payload], properties, publishedAtMs, publisher, qos, retain, shared, topic }
+  const { expiresAtMs, payload, properties, publishedAtMs, publisher, qos, retain, shared, sourceId, topic } = message
+  return {
+    expiresAtMs,
+    number,
+    payload: [...payload],
+    properties,
+    publishedAtMs,
+    publisher,
+    qos,
+    retain,
+    shared,
+    sourceId,
+    topic
+  }
 }
 
 it("keeps all fields and numbers of its messages, also as a record batch for release 0.6.0", () => {

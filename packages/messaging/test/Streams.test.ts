@@ -5,7 +5,7 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { StreamPositions } from "../src/bound/StreamPositions.js"
 import { Streams } from "../src/bound/Streams.js"
 import { RouteTable } from "../src/core/RouteTable.js"
@@ -57,4 +57,29 @@ it("an added partition is followed from its start, also in a group that does not
   added.commit()
   await follow(2)
   expect([added.committedOffset(), positions.get(topic.topicId, 1)]).toEqual([1, 0])
+})
+
+it("a record that is passed to a queue again has the same source id, and an equal record has another", async () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const engine = { open: () => Effect.succeed(shard) } as unknown as ShardEngineService
+  const builder = new RecordBatchBuilder()
+  for (let count = 0; count < 2; count++) builder.append(0, "t/a", Buffer.from("x"))
+  shard.append(builder.finish(), () => {})
+  shard.commit()
+  const sourceIds: Array<string | undefined> = []
+  for (const count of [2, 4]) {
+    const routes = new RouteTable(1)
+    routes.bindStream({ topic: "queue", filter: "t/#", taker: { take: ({ sourceId }) => void sourceIds.push(sourceId) } })
+    const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
+    positions.set(topic.topicId, 0, 0)
+    const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+    const streams = new Streams("default", engines, routes, time, { positions, run: Effect.runFork })
+    await Effect.runPromise(streams.follow({ topicsByName: new Map([["t", topic]]) } as unknown as Image))
+    streams.start({ wants: () => false, relay: () => false })
+    await vi.waitFor(() => {
+      time.endTick()
+      expect(sourceIds).toHaveLength(count)
+    })
+  }
+  expect(sourceIds.map((sourceId) => sourceId && sourceIds.indexOf(sourceId))).toEqual([0, 1, 0, 1])
 })

@@ -14,6 +14,7 @@
  * | emq-retain     | `1`: published with the retain flag               | RETAIN                   |                |
  * | emq-publisher  | client id of the publisher                        |                          | app-id         |
  * | emq-origin     | idempotency tag of the publish                    |                          |                |
+ * | emq-source     | in the broker's own logs: the source id of a message that the broker passes on, 16 bytes | | |
  * | emq-topic      | MQTT topic, where the key is something else       | Topic Name               | routing key    |
  * | emq-user       | of a message that waits: who published it, empty: nobody in particular |     |                |
  * | emq-received   | of a message that waits: decimal ms since 1970 at which it came        |     |                |
@@ -34,6 +35,7 @@ export const headerName = {
   retain: "emq-retain",
   publisher: "emq-publisher",
   origin: "emq-origin",
+  source: "emq-source",
   topic: "emq-topic",
   user: "emq-user",
   received: "emq-received",

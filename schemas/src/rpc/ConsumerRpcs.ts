@@ -126,7 +126,8 @@ export const Describe = call(
   group,
   Schema.Struct({
     members: Schema.Array(Member),
-    cursors: Schema.Array(Schema.Struct({ ...place, offset: Int, pending: Int }))
+    /** `pass` is as in `CursorState`. Releases before 0.7.1 do not send it. */
+    cursors: Schema.Array(Schema.Struct({ ...place, offset: Int, pending: Int, pass: Schema.optional(Int) }))
   })
 )
 

@@ -10,5 +10,7 @@ export const CursorState = Schema.Struct({
   end: Schema.Number,
   runs: Schema.Array(Schema.Struct({ from: Schema.Number, to: Schema.Number, deliveryCount: Schema.Number })),
   /** The id of the client that has locked the partition. */
-  lockedBy: Schema.optional(Schema.String)
+  lockedBy: Schema.optional(Schema.String),
+  /** Changes when the group begins, and when its position moves back. Releases before 0.7.1 do not write it. */
+  pass: Schema.optional(Schema.Number)
 })

@@ -80,6 +80,10 @@ export class AmqpDraft extends Draft {
     return toHeaders(readProperties(this.message.properties))
   }
 
+  get sourceId(): string | undefined {
+    return this.published.sourceId
+  }
+
   private get routingKey(): string {
     return this.newKey?.toString() ?? this.published.routingKey
   }
@@ -123,6 +127,7 @@ export class AmqpDraft extends Draft {
     const view = framedMessage(message.exchange, this.routingKey, this.properties(), this.newPayload ?? message.body, message)
     const changed = changedLike(this.published, view)
     changed.hasDied = message.hasDied
+    changed.sourceId = this.sourceId
     return changed
   }
 
@@ -158,6 +163,10 @@ export class CopyDraft extends Draft {
 
   get topic(): string {
     return this.guard.rewritten(topicOfKey(this.newKey?.toString() ?? this.copyKey))
+  }
+
+  get sourceId(): string | undefined {
+    return this.original.sourceId
   }
 
   override reach(): MessageReach {

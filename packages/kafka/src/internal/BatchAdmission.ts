@@ -213,9 +213,8 @@ export class BatchAdmission {
     const verdict = walk(batch, records, topic, check, call)
     const { pipeline } = call.client
     if (pipeline?.isActive !== true) return verdict
-    const pass = (checked: Verdict) =>
-      checked ??
-      (target.isStored() ? passBatch(pipeline, { batch, records, topic, bytesMax: this.bytesMax(topic) }, call) : undefined)
+    const given = { batch, records, topic, partition: target.partition, bytesMax: this.bytesMax(topic) }
+    const pass = (checked: Verdict) => checked ?? (target.isStored() ? passBatch(pipeline, given, call) : undefined)
     return verdict instanceof Promise ? verdict.then(pass) : pass(verdict)
   }
 

@@ -10,6 +10,8 @@ import { encodeHeaders, type RecordHeader } from "@effectmq/schemas/record/Recor
 export interface RecordGuard {
   topicOf(key: Buffer | undefined): string
   mayUseKey(key: Buffer): boolean
+  /** For the record that begins at this byte of the batch's records. */
+  sourceIdAt?(start: number): string | undefined
 }
 
 interface Fields {
@@ -53,6 +55,10 @@ export class RecordDraft extends Draft {
       const body = reader.skip(reader.varint())
       yield new RecordDraft(records, start, body, reader.position, guard)
     }
+  }
+
+  get sourceId(): string | undefined {
+    return this.guard.sourceIdAt?.(this.start)
   }
 
   private get fields(): Fields {

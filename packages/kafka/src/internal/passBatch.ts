@@ -4,6 +4,7 @@
  * A batch is refused whole. One that was changed is written anew, with its own header and compression. Diverted records leave gaps, as
  * after compaction: the batch keeps its range of offsets, because producers count on their sequence numbers.
  */
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -12,7 +13,7 @@ import { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
 import { traceparentName } from "@effectmq/metrics/core/Traceparent"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { batchRecordCount, sealBatch, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import { batchRecordCount, readBatchHeader, sealBatch, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import { repackBatch, unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -58,6 +59,7 @@ export interface CheckedBatch {
   /** Unpacked. */
   readonly records: Buffer
   readonly topic: Topic
+  readonly partition: number
   readonly bytesMax: number
 }
 
@@ -180,10 +182,18 @@ class Passing {
   }
 }
 
-const walk = async (passing: Passing, { records, topic }: CheckedBatch, { client, session }: Call, runLengthMax: number) => {
+/** Only the retry of an idempotent producer can be told from a new batch with the same records. */
+const sourceIdOfRecord = ({ batch, partition, topic }: CheckedBatch, start: number): string | undefined => {
+  const { baseSequence, crc, producerEpoch, producerId } = readBatchHeader(batch)
+  if (producerId < 0) return undefined
+  return sourceIdOf("produced", topic.topicId, topic.createdAtMs, partition, producerId, producerEpoch, baseSequence, crc, start)
+}
+
+const walk = async (passing: Passing, checked: CheckedBatch, { client, session }: Call, runLengthMax: number) => {
   const { budget } = session
+  const guard = { ...guardOf(client, checked.topic), sourceIdAt: (start: number) => sourceIdOfRecord(checked, start) }
   let index = 0
-  for (const run of runsOf(RecordDraft.of(records, guardOf(client, topic)), runLengthMax)) {
+  for (const run of runsOf(RecordDraft.of(checked.records, guard), runLengthMax)) {
     const problem = passing.pass(run, index)
     if (problem !== undefined) return problem
     index += run.length

@@ -9,6 +9,8 @@
  * - One read is relayed in slices, with other work between them: a small compressed batch can hold millions of records.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
+import { crc32c } from "@effectmq/bytes/Crc32c"
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { batchIsRouted, routedAttribute } from "@effectmq/schemas/record/RecordBatch"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -104,6 +106,8 @@ export class StreamPartition implements Acknowledger {
   unreadableCount = 0
   /** QoS 2 messages that are on their way through `target`. A successor with the same target shares the count. */
   exactlyOnce = { count: 0 }
+  /** Distinguishes its records from those of every other partition, and of an earlier topic of the same name. */
+  sourceName = ""
 
   constructor(
     readonly shard: Shard,
@@ -256,6 +260,11 @@ export class StreamPartition implements Acknowledger {
     if (!hasSubscribers && !hasQueues) return
     const message = streamMessage(record, topic, nowMs)
     if (message.isExpired(nowMs)) return
+    if (this.takers?.mayWant(topic) === true) {
+      // A restore, or a shard that has lost its end, gives the offset to another record.
+      const checksum = crc32c(message.bytes, message.payloadStart, message.payloadEnd)
+      message.sourceId = sourceIdOf("record", this.sourceName, offset, record.timestampMs, topic, checksum)
+    }
     if (hasQueues) {
       this.untakenCount++
       this.takers?.giveAll(message, this.taken)

@@ -376,6 +376,7 @@ export class Streams {
       // An append that is still on its way to the owner must not be overtaken or given up, so its appender stays through all later moves.
       const forwarding = known?.isForwarding === true ? known : undefined
       const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers, forwarding?.target)
+      partition.sourceName = `${topicId}/${topic.createdAtMs}/${index}`
       if (forwarding !== undefined) partition.exactlyOnce = forwarding.exactlyOnce
       partitions[index] = partition
       // The node that has it gives subscribers what others append.

@@ -239,6 +239,7 @@ export class Delayed {
       message.publisher,
       id
     )
+    if (message.origin === undefined) kept.sourceId = message.sourceId
     const entry = { id, dueMs, message: kept, scheduling: { user, external, receivedAtMs: message.publishedAtMs } }
     if (!this.entriesById.has(id)) this.queue.push(dueMs, id)
     const done = (error: StorageError | undefined) => {

@@ -47,6 +47,11 @@ export class Takers {
     return this.routes.route(topic).streams.some(hasTaker)
   }
 
+  /** Whether a queue may get the topic's messages, here or in another shard group. */
+  mayWant(topic: string): boolean {
+    return this.routes.route(topic).peers !== undefined || this.wants(topic)
+  }
+
   give(taker: MessageTaker, message: Message, pending: PendingTake | undefined): void {
     const isHeld = this.holder !== undefined && taker !== this.holder && !message.topic.startsWith("$")
     if (isHeld && taker.isOnEveryNode !== true) pending?.done(undefined)

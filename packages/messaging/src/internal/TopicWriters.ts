@@ -49,14 +49,14 @@ export class TopicWriters {
     const mayPublish = (mqttTopic: string) => recordRules().judge(mqttTopic, { permissions }).refusal === undefined
     const { headers, payload: value, timestampMs = time.nowMs() } = content
     const given = { timestampMs, key: key === undefined ? undefined : headerBytes(key), value, headers }
-    const record = new RecordDraft(topic, given, mayPublish)
+    const sourceId = isSourceId(content.sourceId) ? content.sourceId : undefined
+    const record = new RecordDraft(topic, given, mayPublish, sourceId)
     let refusal = record.check()
     if (refusal === undefined && pipeline.isActive && sender.skipsInterceptors !== true) {
       const source = { tenant, protocol: "kafka", cause, destination: name, clientId, user, isFromBroker: true } as const
       refusal = pipeline.intercept(source, [record])
     }
     if (refusal !== undefined) return settleRefusal(refusal, done)
-    const sourceId = isSourceId(content.sourceId) ? content.sourceId : undefined
     // A repeat must reach the partition that has the first copy.
     const turn = sourceId === undefined ? this.turn : sourceId.charCodeAt(0) * 256 + sourceId.charCodeAt(1)
     const usual = record.key === undefined ? turn % topic.partitions : keyPartition(record.key, topic.partitions)

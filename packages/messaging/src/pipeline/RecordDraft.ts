@@ -15,7 +15,8 @@ export class RecordDraft extends Draft {
     private readonly stored: Topic,
     private readonly given: LogRecord,
     /** Asked for a bound topic. */
-    private readonly mayPublish: (mqttTopic: string) => boolean
+    private readonly mayPublish: (mqttTopic: string) => boolean,
+    readonly sourceId?: string | undefined
   ) {
     super()
   }

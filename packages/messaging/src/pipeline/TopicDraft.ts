@@ -8,6 +8,7 @@ import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { PublishVerdict } from "../core/PublishRules.js"
 import { Message, type MessageProperties } from "../Message.js"
 import { headersOfProperties, headerText, propertiesOfHeaders } from "../MessageHeaders.js"
+import { sourceIdOfMessage } from "../sourceIdOfMessage.js"
 import { changedHeaders, Draft, type HeaderChanges, type Refusal } from "./Draft.js"
 import { traceParentOf } from "./MessageTrace.js"
 
@@ -69,6 +70,10 @@ export class TopicDraft extends Draft {
 
   get topic(): string {
     return this.newKey?.toString() ?? this.message.topic
+  }
+
+  get sourceId(): string | undefined {
+    return sourceIdOfMessage(this.message)
   }
 
   override get isTombstone(): boolean {

@@ -67,14 +67,16 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
     clientId,
     undefined
   )
+  const sourceId = isSourceId(content.sourceId) ? content.sourceId : undefined
+  message.sourceId = sourceId
   if (pipeline.isActive && sender.skipsInterceptors !== true) {
     const draft = new TopicDraft(message, { judge, sizeBytesMax: payloadBytesMax })
     const source = { tenant, protocol: "mqtt", cause: "publish", destination: topic, clientId, user, isFromBroker: true } as const
     const refused = pipeline.intercept(source, [draft])
     if (refused !== undefined) return settleRefusal(refused, done)
     message = draft.result()
+    message.sourceId = sourceId
   }
-  if (isSourceId(content.sourceId)) message.sourceId = content.sourceId
   const acknowledged = (_: number, error: StorageError | undefined) => done(error && writeFailed(error.message, outcomeOf(error)))
   space.publish(message, isDurable ? { acknowledged } : undefined)
   if (!isDurable) done(undefined)

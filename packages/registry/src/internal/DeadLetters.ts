@@ -3,6 +3,7 @@
  */
 import type { BrokerPublisherService } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { MessageSource, MessageView } from "@effectmq/messaging/Interceptor"
+import { derivedSourceId } from "@effectmq/messaging/sourceIdOfMessage"
 import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
 
 /** Past it, publishers are told that their message was not stored. */
@@ -10,6 +11,10 @@ const waitingBytesMax = 64 * 1024 * 1024
 const letterBytes = 512
 
 export const deadLetterClientId = "$schemas"
+
+/** Several destinations may divert the same message, and each has a dead letter of its own. */
+const deadLetterIdOf = ({ destination }: MessageSource, { sourceId }: MessageView, { name, target }: SchemaBinding) =>
+  sourceId && derivedSourceId(sourceId, "schema", destination, target, name)
 
 export class DeadLetters {
   /** Set while the node can publish. */
@@ -38,12 +43,13 @@ export class DeadLetters {
     )
     const sender = { tenant: source.tenant, clientId: deadLetterClientId, cause: "dead-letter" } as const
     const destination = { to: "topic", topic: binding.deadLetterTopic ?? "", key } as const
+    const sourceId = deadLetterIdOf(source, message, binding)
     return () =>
       new Promise((resolve, reject) => {
         if (this.publisher === undefined) return reject(new Error("the node is starting or stopping"))
         if (this.waitingBytes + size > waitingBytesMax) return reject(new Error("too many dead letters wait for storage"))
         this.waitingBytes += size
-        this.publisher.publish(sender, destination, { payload, headers, isDurable: true }, (failure) => {
+        this.publisher.publish(sender, destination, { payload, headers, isDurable: true, sourceId }, (failure) => {
           this.waitingBytes -= size
           if (failure === undefined) resolve()
           else reject(new Error(failure.reason))

@@ -29,8 +29,8 @@ export interface ConsumerRules extends HeldRules {
   filterOf(text: string): (record: LogRecord) => boolean
   /** Where a group begins that has no position in a partition. */
   firstOffset(partition: AnswerOf<"Read">): number
-  /** Stores a record that a group gives up. */
-  deadLetter(topic: Topic, group: string, record: LogRecord): Effect.Effect<void, { readonly message: string }>
+  /** Stores a record that a group gives up, and only once if it has a source id. */
+  deadLetter(topic: Topic, group: string, record: LogRecord, sourceId?: string): Effect.Effect<void, { readonly message: string }>
 }
 
 export interface ConsumerPorts extends Calls<"Read"> {

@@ -7,7 +7,7 @@ import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
 import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
-import { type Cursor, type CursorPlace, type Cursors, stateOf } from "./Cursors.js"
+import { type Cursor, type CursorPlace, type Cursors, moveCursor, stateOf } from "./Cursors.js"
 import { SharedReader } from "./SharedReader.js"
 
 interface NodeReport {
@@ -85,10 +85,10 @@ export class Coordinator implements Calls<GroupCall> {
 
   Describe({ group }: CallOf<"Describe">) {
     const cursors = this.cursors.of(group).flatMap((cursor) => {
-      const { partition, topic, topicId } = cursor
+      const { partition, pass = 0, topic, topicId } = cursor
       const { end, runs } = stateOf(cursor)
       const pending = runs.reduce((sum, { from, to }) => sum + to - from, 0)
-      return end < 0 ? [] : [{ topic, topicId, partition, offset: end, pending }]
+      return end < 0 ? [] : [{ topic, topicId, partition, offset: end, pending, pass }]
     })
     return Effect.succeed({ members: this.membersOf(group), cursors })
   }
@@ -135,7 +135,7 @@ export class Coordinator implements Calls<GroupCall> {
 
   private moved(place: CursorPlace & { readonly offset: number }): Cursor | undefined {
     const cursor = this.cursors.findOrAdd(place)
-    return cursor && Object.assign(cursor, { state: { end: place.offset, runs: [] }, leases: undefined })
+    return cursor && moveCursor(cursor, place.offset)
   }
 
   private readerOf({ group, topic: name, topicId }: CallOf<"Receive">): Effect.Effect<SharedReader, ConsumerRefused> {

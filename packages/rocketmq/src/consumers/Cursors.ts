@@ -31,6 +31,8 @@ export interface Cursor extends CursorPlace {
   lockedBy: string | undefined
   /** Uptime of the lock's last renewal. */
   lockedAtMs: number
+  /** Part of the source ids of its dead letters, so that a record which the group reads again can become a dead letter again. */
+  pass?: number | undefined
 }
 
 type Done = (error: StorageError | undefined) => void
@@ -42,6 +44,13 @@ const keyOf = ({ group, partition, topicId }: CursorPlace) => `${topicId}/${part
 
 export const stateOf = (cursor: Cursor): LeasesState => cursor.leases?.state() ?? cursor.state
 
+/** Sets the position, and drops what was leased. */
+export const moveCursor = (cursor: Cursor, offset: number): Cursor => {
+  const { end } = stateOf(cursor)
+  if (end < 0 || offset < end) cursor.pass = 1 + Math.floor(Math.random() * 2 ** 48)
+  return Object.assign(cursor, { state: { end: offset, runs: [] }, leases: undefined })
+}
+
 const newCursor = ({ group, partition, topic, topicId }: CursorPlace): Cursor => {
   const place = { group, topic, topicId, partition }
   return { ...place, key: keyOf(place), state: noPosition, leases: undefined, lockedBy: undefined, lockedAtMs: 0 }
@@ -49,15 +58,16 @@ const newCursor = ({ group, partition, topic, topicId }: CursorPlace): Cursor =>
 
 const codec: StateCodec<Cursor> = {
   append: (builder, key, cursor, nowMs) => {
-    const value: typeof CursorState.Type = { topic: cursor.topic, ...stateOf(cursor), lockedBy: cursor.lockedBy }
+    const { lockedBy, pass, topic } = cursor
+    const value: typeof CursorState.Type = { topic, ...stateOf(cursor), lockedBy, pass }
     builder.append(nowMs, key, Buffer.from(JSON.stringify(value)))
   },
   read: ({ value }, key) => {
-    const { end, lockedBy, runs, topic } = parseChecked(CursorState, value as Buffer)
+    const { end, lockedBy, pass, runs, topic } = parseChecked(CursorState, value as Buffer)
     const colon = key.indexOf(":")
     const [topicId, partition] = key.slice(0, colon).split("/").map(Number) as [number, number]
     const cursor = newCursor({ group: key.slice(colon + 1), topic, topicId, partition })
-    return Object.assign(cursor, { state: { end, runs }, lockedBy, lockedAtMs: performance.now() })
+    return Object.assign(cursor, { state: { end, runs }, lockedBy, lockedAtMs: performance.now(), pass })
   }
 }
 

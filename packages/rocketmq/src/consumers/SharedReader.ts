@@ -12,7 +12,8 @@ import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/Con
 import * as Effect from "effect/Effect"
 import { systemTime } from "@effectmq/messaging/Time"
 import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
-import type { Cursor, Cursors } from "./Cursors.js"
+import { deadLetterIdOf } from "../internal/deadLetterIdOf.js"
+import { type Cursor, type Cursors, moveCursor } from "./Cursors.js"
 import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "@effectmq/topics/LogRecord"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 
@@ -155,9 +156,9 @@ export class SharedReader {
       if (cursor === undefined) return yield* Effect.fail(refused("full", "the tenant has too many consumer positions"))
       if (cursor.leases !== undefined) return [cursor, cursor.leases] as const
       const ends = yield* this.ports.Read({ ...placeOf(this.topic, partition), ...endsOnly })
-      if (cursor.state.end < 0) cursor.state = { end: this.ports.rules.firstOffset(ends), runs: [] }
+      if (cursor.state.end < 0) moveCursor(cursor, this.ports.rules.firstOffset(ends))
       // The log has lost its end, or, in memory, all of it.
-      if (cursor.state.end > ends.endOffset) cursor.state = { end: ends.startOffset, runs: [] }
+      if (cursor.state.end > ends.endOffset) moveCursor(cursor, ends.startOffset)
       yield* this.cursors.save([cursor])
       cursor.leases = new Leases(cursor.state, limits)
       return [cursor, cursor.leases] as const
@@ -222,7 +223,10 @@ export class SharedReader {
   private bury(cursor: Cursor, leases: Leases, offset: number, record: LogRecord | undefined) {
     return Effect.gen(this, function* () {
       leases.replace(offset, { holder: "", dueMs: uptimeMs() + deadLetterMsMax })
-      if (record !== undefined) yield* Effect.mapError(this.ports.rules.deadLetter(this.topic, this.group, record), unavailable)
+      if (record !== undefined) {
+        const sourceId = deadLetterIdOf(this.topic, { ...cursor, offset }, record)
+        yield* Effect.mapError(this.ports.rules.deadLetter(this.topic, this.group, record, sourceId), unavailable)
+      }
       leases.replace(offset, undefined)
       this.cursors.saveLazily(cursor)
       this.wake()

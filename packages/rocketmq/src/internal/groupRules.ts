@@ -50,14 +50,14 @@ export const groupRules = ({
     return filter === undefined ? () => true : (record) => filter(fromRecord(record).properties)
   },
   firstOffset: ({ endOffset, sizeBytes, startOffset }) => (startOffset === 0 && sizeBytes <= youngBytesMax ? 0 : endOffset),
-  deadLetter: (topic, group, record) =>
+  deadLetter: (topic, group, record, sourceId) =>
     Effect.gen(function* () {
       const message = fromRecord(record)
       const { properties } = message
       properties.set("DLQ_ORIGIN_TOPIC", properties.get("RETRY_TOPIC") ?? clientName(topic.name))
       properties.set("DLQ_ORIGIN_MESSAGE_ID", properties.get("UNIQ_KEY") ?? "")
       const target = yield* topics.ensure(topic.tenant, deadLetterTopicOf(group))
-      yield* writers.appendOne(target, 0, toRecord(message, agreedNowMs()))
+      yield* writers.appendOne(target, 0, toRecord(message, agreedNowMs()), sourceId)
       deadLetters.value++
     }),
   mayWrite: mayWriteHeld(rights, recordRules),

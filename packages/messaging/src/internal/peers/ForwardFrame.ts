@@ -4,7 +4,7 @@
  *     frame:    0x02, the tenant's index (4 bytes), the number of the first message (6 bytes), entries
  *     entry:    flags, the fields that differ from those of the previous entry, payload length (unsigned varint), payload
  *     flags:    bits 0 and 1 QoS, 2 retain; a field follows: 3 topic, 4 publisher, 5 time (difference, varlong), 6 shared choices (JSON)
- *     or entry: 0x80, length (unsigned varint), a record batch of messages with properties or an expiry
+ *     or entry: 0x80, length (unsigned varint), a record batch of messages with properties, an expiry or a source id
  *
  * Texts are UTF-8 after their length as an unsigned varint.
  */
@@ -14,7 +14,7 @@ import { utf8SizeBytes } from "@effectmq/bytes/Utf8"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { parseChoices, type SharedChoices, textOfChoices } from "../../core/SharedChoices.js"
 import { Message, type QoS } from "../../Message.js"
-import { appendMessage, readMessages } from "../../MessageRecord.js"
+import { appendMessage, readMessages, storesSourceId } from "../../MessageRecord.js"
 
 const mark = 2
 const headBytes = 11
@@ -41,7 +41,8 @@ export class ForwardFrameBuilder {
   append(message: Message): void {
     const { writer } = this
     if (this.count++ === 0) writer.zeros(headBytes)
-    if (message.properties !== undefined || message.expiresAtMs !== 0) return appendMessage(this.records, message)
+    if (message.properties !== undefined || message.expiresAtMs !== 0 || storesSourceId(message))
+      return appendMessage(this.records, message)
     if (this.records.count > 0) this.endRecords()
     const { topic, publisher, publishedAtMs, shared } = message
     let flags = message.qos | (message.retain ? flag.retain : 0)

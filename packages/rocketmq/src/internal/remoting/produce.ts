@@ -15,6 +15,7 @@ import { unpackBody } from "../codec/unpackBody.js"
 import { decodeBatch, locatorId, locatorOf, locatorOfId, parseLocator } from "../codec/WireMessage.js"
 import { delayMsOfLevel, fromRecord, identified, type Message, propertiesBytesMax, toRecord } from "../core/Message.js"
 import { brokerName, clientName, deadLetterTopicOf, groupOfRetryTopic, regionName, retryTopicOf } from "../core/names.js"
+import { deadLetterIdOf } from "../deadLetterIdOf.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { recallHandleOf, type Sent } from "../Sender.js"
 import { checkPartition } from "../Topics.js"
@@ -141,8 +142,13 @@ export const sendBack: Handler = (request) =>
     message.retries++
     const nowMs = agreedNowMs()
     const again = toRecord(message, nowMs)
-    if (isGivenUp) yield* broker.rules.deadLetter(topic, group, again)
-    else {
+    if (isGivenUp) {
+      // Without the group's pass, a repeat cannot be told from a record that the group reads again after a reset.
+      const { cursors } = yield* broker.consumers.Describe({ tenant: client.tenant, group })
+      const pass = cursors.find((one) => one.topicId === topic.topicId && one.partition === partition)?.pass
+      const sourceId = pass === undefined ? undefined : deadLetterIdOf(topic, { partition, offset, pass }, record)
+      yield* broker.rules.deadLetter(topic, group, again, sourceId)
+    } else {
       const target = yield* broker.topics.ensure(client.tenant, retryTopicOf(group))
       yield* broker.sender.hold(client, target, 0, again, nowMs + delayMsOfLevel(level))
     }
