@@ -31,7 +31,12 @@ const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefine
   return defined({ ...definition, id: definition.placement === undefined ? newId : undefined })
 }
 
-export const changeAmqp: DecideOne<"ChangeAmqp"> = (image, { decidedBy, deleted, expected = [], put, tenant }, _passedMs, configured) => {
+export const changeAmqp: DecideOne<"ChangeAmqp"> = (
+  image,
+  { decidedBy, deleted, expected = [], put, tenant },
+  _passedMs,
+  configured
+) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (decidedBy !== undefined && (groupOf(image, decidedBy.groupId)?.epoch ?? 0) > decidedBy.epoch)
     return refuse(invalidBecause("decidedBy", decidedBy.groupId, "the shard group has moved to another node"))
