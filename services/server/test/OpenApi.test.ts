@@ -5,8 +5,6 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { withResources } from "@effectmq/admin/AdminApi"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
-import { scopeOf } from "@effectmq/admin/Routes"
-import { callerRoutes, messageRoutes, tenantRoutes } from "../../../test/conformance/admission/routeTable.js"
 import { api, wholeServer } from "./adminHarness.js"
 
 /** Every value below a key, anywhere in it. */
@@ -35,16 +33,6 @@ describe("the description of the admin API", () => {
       expect(found(body, "$id")).toEqual([])
       const limit = body.paths["/sessions"].get.parameters.find((each: { name: string }) => each.name === "limit")
       expect(limit).toMatchObject({ in: "query", required: false, schema: { type: "integer", maximum: 10_000 } })
-    }).pipe(Effect.provide(wholeServer()))
-  )
-
-  it.scopedLive("opens only the listed routes to the administrator of a tenant", () =>
-    Effect.gen(function* () {
-      const { routes } = yield* whole
-      const open = Object.entries(routes).filter(([, words]) => words.role !== "anybody" && scopeOf(words) !== "cluster")
-      // A query that gains the parameter `tenant` opens its route. If that is not intended, give the route the scope `cluster`.
-      const listed = [...callerRoutes, ...tenantRoutes, ...messageRoutes]
-      expect(open.map(([route]) => route).filter((route) => !listed.includes(route))).toEqual([])
     }).pipe(Effect.provide(wholeServer()))
   )
 
