@@ -13,7 +13,7 @@
  *     dist/prebuilds/    binaries of the fallback SQLite driver for all machines
  */
 import { spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { installPackages, root } from "./dependencies.mjs"
@@ -21,12 +21,8 @@ import { installPackages, root } from "./dependencies.mjs"
 const made = join(root, "services", "cli", "dist")
 const target = join(root, "dist")
 
-/** The lines for the shell, which start Node with the limit of the heap. */
-const launcher = readFileSync(join(root, "services", "cli", "bin", "effectmq.js"), "utf8")
-  .split("\n", 2)
-  .join("\n")
-
-const entry = `${launcher}
+/** Unlike the command of a clone, this one needs no shell, because npm also links it on Windows. */
+const entry = `#!/usr/bin/env node
 import module from "node:module"
 import process from "node:process"
 
@@ -34,13 +30,15 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
   process.exit(1)
 }
-if (process.argv[2] === "--internal-heap-flag") {
-  process.stdout.write((await import("./heapFlag.js")).heapFlag(process.argv[3] ?? ""))
-} else {
-  // Node 22 and later keep compiled code between runs.
-  module.enableCompileCache?.()
-  await import("./bundle/main.js")
+// Node reads the limit of its heap only as it starts. From 22.15 on, it can start again under the same process id.
+if (process.argv[2] === "start" && process.execve !== undefined && process.platform !== "win32" && process.send === undefined) {
+  const { heapFlag } = await import("./heapFlag.js")
+  const flag = heapFlag([process.env.NODE_OPTIONS, ...process.execArgv].join(" "))
+  if (flag !== "") process.execve(process.execPath, [process.execPath, ...process.execArgv, flag, ...process.argv.slice(1)], process.env)
 }
+// Node 22 and later keep compiled code between runs.
+module.enableCompileCache?.()
+await import("./bundle/main.js")
 `
 
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
