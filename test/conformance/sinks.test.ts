@@ -1,11 +1,14 @@
 /**
  * Runs the suite for sinks against each one that needs no other software. PostgreSQL and RabbitMQ are in test/peers.
  */
+import { once } from "node:events"
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { type AddressInfo, createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { parquetReadObjects } from "hyparquet"
+import { generate, parser } from "mqtt-packet"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { isFull } from "../support/Full.js"
 import { adminOf, amqpAt, reaches, webhookServer } from "../support/Pipelines.js"
@@ -102,7 +105,75 @@ if (isFull) {
   })
 }
 
+it("a bridge ends with the last value of a topic whose earlier value was refused for now", async () => {
+  const accepted: Array<string> = []
+  let refusals = 2
+  const server = createServer((socket) => {
+    const version = { protocolVersion: 5 }
+    const packets = parser(version).on("packet", (packet) => {
+      if (packet.cmd === "connect") socket.write(generate({ cmd: "connack", sessionPresent: false, reasonCode: 0 }, version))
+      if (packet.cmd !== "publish") return
+      const isRefused = String(packet.payload) === "v1" && refusals-- > 0
+      if (!isRefused) accepted.push(String(packet.payload))
+      socket.write(generate({ cmd: "puback", messageId: packet.messageId ?? 0, reasonCode: isRefused ? 0x97 : 0 }, version))
+    })
+    socket.on("data", (bytes) => packets.parse(bytes)).on("error", () => undefined)
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => void server.close())
+  const url = `mqtt://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await sender.connect("stale", { type: "mqtt", url }, [{ value: "v1" }, { value: "v2" }])
+  await sender.admin.countersReach("connectors/stale", { sent: 2, lag: 0 })
+  expect(accepted).toEqual(["v2", "v1", "v2"])
+})
+
+it("an Elasticsearch connector uses index until the server demands create, whatever its filter_path", async () => {
+  const error = {
+    type: "illegal_argument_exception",
+    reason: "only write ops with an op_type of create are allowed in data streams"
+  }
+  const { host, taken } = await webhookServer(({ body }) => [
+    200,
+    JSON.stringify(body.startsWith('{"index"') ? { errors: true, items: [{ index: { status: 400, error } }] } : { errors: false })
+  ])
+  const options = { type: "webhook", url: `http://${host}/_bulk?filter_path=errors`, batch: "elasticsearch", batchSize: 1 }
+  await sender.connect("bulk", options, [{ value: "{}" }, { value: "{}" }])
+  await sender.admin.countersReach("connectors/bulk", { sent: 2, deadLetters: 0 })
+  expect(taken.map(({ body }) => body.split('"')[1])).toEqual(["index", "create", "create"])
+  expect(taken[0].url).toContain("items.*.error")
+})
+
 describe("a shovel", () => {
+  it("waits while its user may not write to the queue or the exchange that it names", async () => {
+    // The first user ends anonymous logins, so this test has a broker of its own.
+    const { admin, amqpPort, stop } = await startSender()
+    onTestFinished(stop)
+    const { channel } = await amqpAt(amqpPort)
+    for (const queue of ["closed", "queue", "exchange"]) {
+      await channel.assertQueue(queue)
+      channel.sendToQueue(queue, Buffer.from("x"))
+    }
+    await channel.waitForConfirms()
+    await admin.put("users/sam", { password: "a long password" })
+    await admin.call("POST", "acl/rules", { effect: "deny", who: { user: "sam" }, action: "publish", filter: "#" })
+    for (const [name, to] of Object.entries({ queue: { queue: "closed" }, exchange: { exchange: "amq.direct" } })) {
+      await admin.put(`connectors/${name}`, { type: "shovel", from: { queue: name }, to, user: "sam" })
+      const status = await admin.status(`connectors/${name}`, ({ problem }) => /write access/.test(problem ?? ""))
+      expect(status).toMatchObject({ deadLetters: 0, received: 0 })
+    }
+  })
+
+  it("passes a message that the other broker always nacks, and makes it a dead letter", async () => {
+    const { channel } = await amqpAt(sender.amqpPort)
+    await channel.assertQueue("nacked")
+    for (const value of ["PRIVATE", ...numbers(12).map((n) => `message ${n}`)]) channel.sendToQueue("nacked", Buffer.from(value))
+    await channel.waitForConfirms()
+    const to = { url: `amqp://127.0.0.1:${remote.amqpPort}`, queue: "nacked" }
+    await sender.admin.put("connectors/nacked", { type: "shovel", from: { queue: "nacked" }, to, prefetch: 2 })
+    await sender.admin.status("connectors/nacked", ({ deadLetters, sent }) => sent === 12 && deadLetters === 1)
+    expect(await sender.admin.records("connector.nacked.dead")).toEqual(["PRIVATE"])
+  })
+
   it.each(["topic", "queue"])("from a %s repeats nothing into a queue that is full", async (source) => {
     const [queue, all] = [`bounded-${source}`, numbers(12).map(String)]
     const { channel } = await amqpAt(remote.amqpPort)

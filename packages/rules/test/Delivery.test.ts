@@ -119,6 +119,18 @@ it("searches for a record that may cause an error only after the last attempt", 
   expect(job.tally).toMatchObject({ sent: 7, deadLetters: 1 })
 })
 
+it("does not give up good records at one 429 during the search for a bad one", async () => {
+  const { deliver, job, requests } = connector(
+    (records, outcomes) => {
+      if (records.some(({ offset }) => offset === 900)) return new ErrorResponse("500", 0, undefined, true)
+      return requests.length === 4 ? new ErrorResponse("429", 0, undefined, false) : takes(records, outcomes)
+    },
+    { attemptsMax: 3 }
+  )
+  await deliver(1000)
+  expect(job.tally).toMatchObject({ sent: 999, deadLetters: 1 })
+})
+
 it("waits for a dead letter without asking the target again, and gives a repeated one the same source id", async () => {
   const { deadLetters, deliver, requests, start, state } = connector(() => new Refusal("bad"))
   state.isDeadLetterTopicFull = true

@@ -1,7 +1,8 @@
 import { expect, it } from "vitest"
-import { compileLines } from "../src/core/batchLines.js"
+import { type BulkAction, compileLines } from "../src/core/batchLines.js"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
+import { Outage, Refusal } from "../src/internal/Connector.js"
 import { bulkOutcomes } from "../src/internal/connectors/bulkOutcomes.js"
 import { httpObjection, quoterOf } from "../src/internal/connectors/httpObjection.js"
 
@@ -19,10 +20,23 @@ it("an InfluxDB line leaves out the fields without a value, but needs its tags a
   for (const payload of [{ d: "x" }, { a: 1 }]) expect(() => influx(template, payload)).toThrow()
 })
 
+const outcomesOf = (action: BulkAction, items: ReadonlyArray<object>) =>
+  bulkOutcomes(Buffer.from(JSON.stringify({ errors: true, items })), {
+    action,
+    ids: items.map((_, at) => `${at}`),
+    quoted: String
+  })
+
+it("a document whose id an ingest pipeline has set is not dropped, and does not overtake its earlier version", () => {
+  expect(outcomesOf("create", [{ create: { _id: "a", status: 409 } }])).toEqual([expect.any(Refusal)])
+  const items = Object.entries({ a1: 429, a2: 200, b1: 200 }).map(([[_id], status]) => ({ index: { _id, status } }))
+  expect(outcomesOf("index", items)).toEqual([expect.any(Outage), expect.any(Outage), undefined])
+})
+
 it("a bulk answer tells a stored document from a bad one and from an index that is unavailable", () => {
   const results = [[201], [409], [400, "mapper_parsing_exception"], [400, "index_closed_exception"], [429, "x_exception"]]
   const items = results.map(([status, type]) => ({ create: { status, error: { type, reason: "PRIVATE" } } }))
-  const outcomes = bulkOutcomes(Buffer.from(JSON.stringify({ errors: true, items })), 5, String)
+  const outcomes = outcomesOf("create", items)
   expect(outcomes.map((outcome) => outcome?.constructor.name)).toEqual([undefined, undefined, "Refusal", "Outage", "Outage"])
   expect(outcomes[2]).toEqual({ summary: expect.not.stringContaining("PRIVATE"), reason: expect.stringContaining("PRIVATE") })
 })
@@ -40,4 +54,9 @@ it.each([
 it("a server's text does not reveal the webhook's secrets", () => {
   const quoted = quoterOf({ type: "webhook", url: "http://u:p%40w@h/T0KEN-1/${key}?k=a%2Bbcdef", headers: { a: "Bot t0ken-2" } })
   expect(quoted(`no /T0KEN-1/x?k=a+bcdef\nfor p@w ${btoa("u:p@w")} t0ken-2`)).toBe("no /***/x?k=*** for *** *** ***")
+})
+
+it.each(["K3Y:", "K3Y", "a-long-key-as-user-name:X"])("a server's text does not reveal the key in the login %s", (login) => {
+  const [key, password = ""] = login.split(":")
+  expect(quoterOf({ type: "webhook", url: `https://${login}@h` })(`no ${key} ${btoa(`${key}:${password}`)}`)).toBe("no *** ***")
 })

@@ -24,7 +24,8 @@ const PublishToExchange = Rpc.make("PublishToExchange", {
       Schema.Struct({
         code: Schema.Literal("unavailable", "missing", "denied", "invalid"),
         reason: Schema.String,
-        isOutcomeUnknown: Schema.optional(Schema.Boolean)
+        isOutcomeUnknown: Schema.optional(Schema.Boolean),
+        deniedPart: Schema.optional(Schema.Literal("exchange", "routingKey"))
       })
     )
   })

@@ -12,6 +12,7 @@ tests:
       - { series: 'effectmq_alarm_active{job="effectmq",name="storage-space-low"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="event-loop-slow"}', values: 0x4 1x20 }
       - { series: 'effectmq_alarm_active{job="effectmq",name="connections-near-limit"}', values: 0x4 1x20 }
+      - { series: 'effectmq_alarm_active{job="effectmq",name="connector-stalled"}', values: 0x4 1x20 }
       - { series: 'effectmq_shard_groups_offline{job="effectmq",instance="a"}', values: 0x4 2x20 }
       - { series: 'effectmq_shard_groups_offline{job="effectmq",instance="b"}', values: 0x4 2x20 }
       - { series: 'effectmq_shard_group_replicas{job="effectmq",group="1"}', values: 3x25 }
@@ -31,4 +32,5 @@ tests:
           - { labels: '{alertname="EffectMQDiskLow"}', value: 1 }
           - { labels: '{alertname="EffectMQOverloaded"}', value: 1 }
           - { labels: '{alertname="EffectMQNearLimit"}', value: 1 }
+          - { labels: '{alertname="EffectMQConnectorStalled"}', value: 1 }
           - { labels: '{alertname="EffectMQMessagesLost"}', value: 1 }

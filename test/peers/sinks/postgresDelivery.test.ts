@@ -76,6 +76,67 @@ it("deletes the row of a tombstone, in the order of the records", async () => {
   expect(await server.query("SELECT id, c0, battery FROM devices")).toEqual([{ id: "again", c0: 4, battery: null }])
 })
 
+/** Creates the table, and a login of the same name that has these privileges on it. Returns the options of its connector. */
+const limited = async (table: string, privileges: string, more = "") => {
+  await server.query(`CREATE TABLE ${table} (id text PRIMARY KEY); CREATE ROLE ${table} LOGIN PASSWORD 'p';
+    CREATE TABLE IF NOT EXISTS effectmq_positions (
+      connector text, log text, partition integer, next_offset bigint NOT NULL, PRIMARY KEY (connector, log, partition));
+    GRANT ALL ON effectmq_positions TO ${table}; GRANT ${privileges} ON ${table} TO ${table}; ${more}`)
+  return { url: server.url.replace(/\/\/.*@/, `//${table}:p@`), columns: { id: "key" } }
+}
+const secured = (table: string, ...policies: ReadonlyArray<string>) =>
+  [
+    `ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY`,
+    ...policies.map((text, at) => `CREATE POLICY p${at} ON ${table} ${text}`)
+  ].join(";")
+const waitsFor = async (table: string, code: string) => {
+  const status = await sender.admin.status(`connectors/${table}`, ({ problem }) => problem?.includes(code) === true)
+  expect(status.deadLetters).toBe(0)
+}
+
+it.each([
+  ["no_policy", [], undefined],
+  ["of_others", ["TO sink USING (true)", "AS RESTRICTIVE USING (true)", "USING (false)"], undefined],
+  ["insert_only", ["FOR INSERT WITH CHECK (id <> 'bad')"], ["id"]]
+])(
+  "waits while row-level security refuses every row of %s, and then refuses only the bad one",
+  async (table, policies, upsertKeys) => {
+    const options = await limited(table, "ALL", secured(table, ...policies))
+    await connect(
+      table,
+      ["a", "bad", "b"].map((key) => ({ key, value: "{}" })),
+      { ...options, upsertKeys }
+    )
+    await waitsFor(table, "42501")
+    await server.query(`CREATE POLICY own ON ${table} TO ${table} USING (id <> 'bad')`)
+    await sender.admin.countersReach(`connectors/${table}`, { sent: 2, deadLetters: 1 })
+  }
+)
+
+it.each([
+  ["forbidden", trigger("forbidden", "RAISE insufficient_privilege"), "42501"],
+  ["used_up", "CREATE TABLE used_up (v text, n serial); SELECT setval('used_up_n_seq', 2147483647)", "2200H"],
+  ["widened", "CREATE TABLE widened (v text, added int NOT NULL)", "23502"]
+])("waits while the table %s can take no row", async (table, sql, code) => {
+  await server.query(sql)
+  await connect(table, json([{ v: "x" }]), { columns: { v: "payload.v" } })
+  await waitsFor(table, code)
+})
+
+const writable = ["FOR SELECT USING (true)", "FOR INSERT WITH CHECK (true)", "FOR UPDATE USING (true)"]
+
+it.each([
+  ["no_delete", "SELECT, INSERT, UPDATE", "", "DELETE privilege", ["a", "b", "c"]],
+  ["no_delete_policy", "ALL", secured("no_delete_policy", ...writable), "policy", ["a", "b", "c"]],
+  ["some_deletes", "ALL", secured("some_deletes", ...writable, "FOR DELETE USING (id = 'a')"), "policy", ["b", "c"]]
+])("makes a dead letter of a tombstone that cannot delete its row in %s", async (table, privileges, more, reason, kept) => {
+  const messages = [{ key: "a", value: "{}" }, { key: "b", value: "{}" }, { key: "a" }, { key: "b" }, { key: "c", value: "{}" }]
+  await connect(table, messages, { ...(await limited(table, privileges, more)), upsertKeys: ["id"] })
+  await sender.admin.countersReach(`connectors/${table}`, { received: 5, deadLetters: kept.length - 1 })
+  expect(await server.query(`SELECT id FROM ${table} ORDER BY id`)).toEqual(kept.map((id) => ({ id })))
+  expect(sender.publicText(table)).toMatch(new RegExp(`a tombstone cannot delete its row: [^"]*${reason}`))
+})
+
 it("applies sparse upserts in their order, also around a bad one", async () => {
   await server.query("CREATE TABLE sparse (id int PRIMARY KEY, a int, b int)")
   const rows = numbers(2000).map((n) => ({ id: n % 3, [n % 2 === 0 ? "a" : "b"]: n === 1000 ? "bad" : n }))

@@ -162,16 +162,22 @@ it("the bulk API of Elasticsearch", async () => {
   await put("closed")
   await post(`${base}/closed/_close`)
   const documents = Array.from({ length: 10 }, (_, n) => ({ "@timestamp": new Date().toISOString(), n }))
-  for (const index of ["stream", "closed"]) {
+  await put("behind", { aliases: { alias: { is_write_index: false } } })
+  const indexes = ["stream", "closed", "alias"]
+  // The filter of an earlier recipe hides the reason of an error.
+  const older = recipe("search", base).map((word) => word.replace(/\.error$/, ".error.type"))
+  for (const index of indexes) {
     await connect(
       index,
       documents,
-      recipe("search", base).map((word) => word.replace("/readings/", `/${index}/`))
+      older.map((word) => word.replace("/readings/", `/${index}/`))
     )
   }
+  await status("connectors/alias", ({ problem }) => problem?.includes("no write index") === true)
+  await put("behind/_alias/alias", { is_write_index: true })
   await status("connectors/closed", ({ problem }) => problem?.includes("index_closed_exception") === true)
   await post(`${base}/closed/_open`)
-  for (const index of ["stream", "closed"]) {
+  for (const index of indexes) {
     await countersReach(`connectors/${index}`, { sent: 10, deadLetters: 0 })
     await post(`${base}/${index}/_refresh`)
     expect(await (await fetch(`${base}/${index}/_count`)).json()).toMatchObject({ count: 10 })

@@ -87,7 +87,7 @@ const publish = Effect.gen(function* () {
   const exchange = yield* attempt(() => host.exchangeNamed(given.exchange))
   const own = { host, context, rights, exchange, message: original, tenant: tenantId, clientId, user }
   const denial = yield* attempt(() => denialOf(own))
-  if (denial !== undefined) return yield* refused(denial)
+  if (denial !== undefined) return yield* refused(denial.reason)
   const { userId = user } = given.properties
   if (user !== undefined && userId !== user) {
     return yield* preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`)

@@ -68,8 +68,8 @@ const publish = (
       () => binderOf(user, clientId)
     )
   const own = { host, context, rights, exchange, message: given, tenant, clientId, user }
-  const reason = denialOf(own)
-  if (reason !== undefined) return done({ code: "denied", reason })
+  const denial = denialOf(own)
+  if (denial !== undefined) return done(denial)
   const blocked = context.blockedBy?.()
   if (blocked !== undefined) return done(unavailable(`the node is ${blocked}`))
   const { message = given, refusal, trace } = (sender.skipsInterceptors === true ? undefined : passOwn(own)) ?? {}

@@ -2,6 +2,7 @@
  * The checks of a publish that comes by no connection: from the admin API, a rule or a shovel.
  */
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
+import type { PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { ConnectionContext, NameRights } from "../connection/ConnectionContext.js"
 import type { Exchange } from "../exchanges/Exchange.js"
@@ -29,16 +30,19 @@ export const mayUseKey = (
 }
 
 /** Why it is denied, by its own key or one in CC and BCC. @throws AmqpError past a limit */
-export const denialOf = (publish: OwnPublish): string | undefined => {
+export const denialOf = (publish: OwnPublish): PublishFailure | undefined => {
   const { context, exchange, host, message, rights, user } = publish
   const where = `exchange '${exchange.name}' in vhost '${host.name}'`
-  if (rights?.write(exchange.name) === false) return `write access to ${where} refused for user '${user}'`
-  if (exchange.declaration.internal) return `cannot publish to internal ${where}`
+  const ofExchange = (reason: string): PublishFailure => ({ code: "denied", reason, deniedPart: "exchange" })
+  if (rights?.write(exchange.name) === false) return ofExchange(`write access to ${where} refused for user '${user}'`)
+  if (exchange.declaration.internal) return ofExchange(`cannot publish to internal ${where}`)
   const copyKeys = new RoutedMessage(message, message.routingKey).copyKeys()
   checkLimit(copyKeys.length, limits.copyKeysMax, "keys in CC and BCC")
   checkLimit(message.bodySize, context.options.messageSizeMax, "bytes in a message")
   const denied = [message.routingKey, ...copyKeys].find((key) => !mayUseKey(publish, key))
-  return denied === undefined ? undefined : `write access to topic '${denied}' in ${where} refused for user '${user}'`
+  if (denied === undefined) return undefined
+  const reason = `write access to topic '${denied}' in ${where} refused for user '${user}'`
+  return { code: "denied", reason, ...(denied === message.routingKey && { deniedPart: "routingKey" }) }
 }
 
 /** undefined while the pipeline is not active. */

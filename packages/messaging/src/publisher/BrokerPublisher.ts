@@ -73,6 +73,8 @@ export interface PublishFailure {
   readonly reason: string
   /** The write was under way when storage failed, and may turn out to be stored. */
   readonly isOutcomeUnknown?: boolean | undefined
+  /** With `denied`: the part of an AMQP address to which the sender can publish no message at all. */
+  readonly deniedPart?: "exchange" | "routingKey" | undefined
 }
 
 export type PublishDone = (failure: PublishFailure | undefined) => void

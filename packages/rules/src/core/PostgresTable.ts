@@ -34,6 +34,11 @@ interface SentColumn extends TableColumn {
 /** In place of the omitted columns of a row that has only its keys, and deletes the row with those keys. */
 const deletion = "deletion"
 
+export const isDeletion = ({ omitted }: Row): boolean => omitted === deletion
+
+/** `convert` only converts the values to the types of the columns. `find` selects a row that has the keys of one of the deletions. */
+type Purpose = "write" | "convert" | "find"
+
 const among = (names: string): ReadonlySet<string> => new Set(names.split(" "))
 /** These types have no modifier, such as a scale, that could make two different keys equal. */
 const directKeyTypes = among("bool int2 int4 int8 text uuid")
@@ -83,6 +88,10 @@ export class PostgresTable {
       : new PostgresTable(this.sqlName, columns, this.upsertKeys)
   }
 
+  has(column: string): boolean {
+    return this.names.has(column)
+  }
+
   /** Throws `RuleError` unless the table has these columns. */
   check(names: ReadonlyArray<string>): void {
     for (const name of names) if (!this.names.has(name)) fail(`the table ${this.sqlName} has no writable column ${shown(name)}`)
@@ -112,16 +121,13 @@ export class PostgresTable {
     return { omitted: deletion, cells: this.rowOf(keys, frame).cells }
   }
 
-  /** Writes rows that can share a statement. With `convert`, the server only converts their values to the types of the columns. */
-  queryOf(
-    rows: ReadonlyArray<Row>,
-    purpose: "write" | "convert" = "write"
-  ): { readonly text: string; readonly values: Array<string> } {
+  /** The query for rows that can share a statement. */
+  queryOf(rows: ReadonlyArray<Row>, purpose: Purpose = "write"): { readonly text: string; readonly values: Array<string> } {
     const values = rows[0].cells.map((_, at) => `{${rows.map(({ cells }) => cells[at]).join()}}`)
     return { text: this.statementOf(rows[0].omitted, purpose), values }
   }
 
-  private statementOf(omitted: string, purpose: "write" | "convert"): string {
+  private statementOf(omitted: string, purpose: Purpose): string {
     const omittedPositions = new Set(omitted.split(","))
     const used = this.sentColumns
       .filter(({ name }, at) => (omitted === deletion ? this.upsertKeys.includes(name) : !omittedPositions.has(String(at))))
@@ -138,6 +144,7 @@ export class PostgresTable {
     if (purpose === "convert") return `SELECT count(*) FROM ${rows}`
     if (omitted === deletion) {
       const matches = used.map(({ source, sqlName }) => `target.${sqlName} = ${source}`)
+      if (purpose === "find") return `SELECT FROM ${this.sqlName} AS target, ${rows} WHERE ${matches.join(" AND ")} LIMIT 1`
       return `DELETE FROM ${this.sqlName} AS target USING ${rows} WHERE ${matches.join(" AND ")}`
     }
     if (this.upsertKeys.length === 0) return `${insert} SELECT ${sources} FROM ${rows} ORDER BY ordinality`

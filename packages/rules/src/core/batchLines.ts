@@ -11,6 +11,11 @@ import { fail } from "./Values.js"
 
 export type BatchFormat = NonNullable<OptionsOf<"webhook">["batch"]>
 
+/** Elasticsearch's `index` replaces a document with the same id. Data streams accept only `create`, which keeps it. */
+export type BulkAction = "index" | "create"
+
+export type LinesOf = (frame: Frame, id: string, action?: BulkAction) => string
+
 export const contentTypeByFormat: Readonly<Record<BatchFormat, string>> = {
   jsonl: "application/x-ndjson",
   elasticsearch: "application/x-ndjson",
@@ -25,17 +30,17 @@ const payloadOf = ({ input }: Frame): string => {
 }
 
 /** Returns a function that gives a record's lines, each with its line break, or throws `RuleError`. `id` names the record. */
-export const compileLines = (format: BatchFormat, source: string | undefined): ((frame: Frame, id: string) => string) => {
+export const compileLines = (format: BatchFormat, source: string | undefined): LinesOf => {
   if (format === "influxdb") {
     const linesOf = compileInfluxLines(source ?? "")
     return (frame) => `${linesOf(frame)}\n`
   }
   const template = source === undefined ? undefined : new Template(source)
   if (format === "text") return (frame) => `${template?.text(frame, withoutBreak) ?? withoutBreak(payloadOf(frame))}\n`
-  return (frame, id) => {
+  return (frame, id, action = "index") => {
     const json = template?.jsonLines(frame) ?? payloadOf(frame)
     if (!isJson(json)) fail(`the ${template === undefined ? "payload" : "line"} is not JSON`)
-    // Data streams accept only the action `create`. With its id, a document that is sent again is not stored twice.
-    return `${format === "elasticsearch" ? `{"create":{"_id":"${id}"}}\n` : ""}${onOneLine(json)}\n`
+    // With its id, a document that is sent again is not stored twice.
+    return `${format === "elasticsearch" ? `{"${action}":{"_id":"${id}"}}\n` : ""}${onOneLine(json)}\n`
   }
 }

@@ -112,7 +112,7 @@ export type Objection = Refusal | Outage | undefined
 /** Of the event loop, for records in a row. */
 const turnMsMax = 10
 
-/** Converts the records in turns with other work. A record on which `convert` throws is rejected. */
+/** Converts the records in turns with other work. A record on which `convert` throws an error or a `Refusal` is rejected. */
 export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: (record: LogRecord) => A) => {
   const converted: Array<A> = []
   const rejections: Array<Rejection> = []
@@ -121,7 +121,7 @@ export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: 
     try {
       converted.push(convert(record))
     } catch (error) {
-      rejections.push([record, notConverted(error)])
+      rejections.push([record, error instanceof Refusal ? error : notConverted(error)])
     }
     if (performance.now() - sinceMs < turnMsMax) continue
     await new Promise((resolve) => setImmediate(resolve))
@@ -131,7 +131,7 @@ export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: 
 }
 
 export interface DeliveryLimits {
-  /** A record becomes a dead letter after this many `ErrorResponse`s. */
+  /** A record becomes a dead letter after this many `ErrorResponse`s. Those that may be about a record are counted separately. */
   readonly attemptsMax?: number | undefined
   /** The sink never refuses a request of up to this many records as a whole. */
   readonly classifiedTogether?: number | undefined

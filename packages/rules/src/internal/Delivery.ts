@@ -37,7 +37,8 @@ export class Delivery<A> {
   /** The refused records that are not settled yet. */
   private readonly refusals = new Map<A, Refusal>()
   private readonly deadLetters = new Map<A, Promise<void>>()
-  private readonly errorCounts = new Map<A, number>()
+  /** The attempts that each record has used. A search for a bad record must not use up the attempts of the good ones for other errors. */
+  private readonly errorCounts = { aboutRecord: new Map<A, number>(), other: new Map<A, number>() }
   private leadingCount = 0
   /** The last error response that has advanced the search for a bad record. */
   private blamed: Outage | undefined
@@ -130,8 +131,9 @@ export class Delivery<A> {
   private countError(open: ReadonlyArray<A>, error: ErrorResponse): void {
     const { attemptsMax } = this.options
     if (attemptsMax === undefined) return
-    for (const record of open) this.errorCounts.set(record, 1 + (this.errorCounts.get(record) ?? 0))
-    const exhausted = open.filter((record) => (this.errorCounts.get(record) ?? 0) >= attemptsMax)
+    const counts = this.errorCounts[error.mayBeAboutRecord ? "aboutRecord" : "other"]
+    for (const record of open) counts.set(record, 1 + (counts.get(record) ?? 0))
+    const exhausted = open.filter((record) => (counts.get(record) ?? 0) >= attemptsMax)
     if (exhausted.length === 0) return
     const refusal = new Refusal(error.message, error.detail)
     if (error.mayBeAboutRecord) {

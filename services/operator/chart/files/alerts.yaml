@@ -65,6 +65,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon refuse more: {{ $labels.name }}"
           action: Raise the limit that effectmq alarm list names with effectmq config set, or add nodes.
+      - alert: EffectMQConnectorStalled
+        expr: effectmq_alarm_active{job=~"effectmq.*",name="connector-stalled"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A connector on {{ $labels.instance }} makes no progress
+          action: Run effectmq alarm list on that node for the connector and the cause, and fix its target. Messages wait meanwhile.
       - alert: EffectMQMessagesLost
         expr: increase(effectmq_peers_messages_lost_total{job=~"effectmq.*"}[10m]) > 0
         labels: { severity: critical }

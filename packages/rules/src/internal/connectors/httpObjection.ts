@@ -11,6 +11,7 @@ const refusing: ReadonlySet<number> = new Set([400, 409, 413, 414, 415, 422, 431
 const clickHouseRowError = /^Code: (6|25|26|27|38|41|69|72|117|130|131|349|376|469)[.,] .*DB::/
 const retryAfterMsMax = 3_600_000
 const quotedLengthMax = 800
+const keyLengthMin = 16
 
 const wordsOf = (texts: ReadonlyArray<string>, lengthMin: number): ReadonlyArray<string> =>
   texts
@@ -29,8 +30,15 @@ const decoded = (word: string): string => {
 /** Returns a function that shortens a server's text, and masks what could be a secret of the webhook. Some servers quote the request. */
 export const quoterOf = ({ body = "", headers = {}, url }: OptionsOf<"webhook">): ((text: string) => string) => {
   const { password, username } = new URL(new Template(url).literals.join("x"))
-  const login = password === "" ? [] : [password, Buffer.from(decoded(`${username}:${password}`)).toString("base64")]
-  const words = [...login, ...wordsOf([url.replace(/^\w+:\/\/[^/?]*/, ""), ...Object.values(headers)], 6), ...wordsOf([body], 16)]
+  // Some services take their key as the user name, with an empty or a dummy password.
+  const key = password === "" || username.length >= keyLengthMin ? username : ""
+  const basic = username + password === "" ? "" : Buffer.from(decoded(`${username}:${password}`)).toString("base64")
+  const login = [key, password, basic].filter((word) => word !== "")
+  const words = [
+    ...login,
+    ...wordsOf([url.replace(/^\w+:\/\/[^/?]*/, ""), ...Object.values(headers)], 6),
+    ...wordsOf([body], keyLengthMin)
+  ]
   const secrets = [...new Set([...words, ...words.map(decoded)])].sort((one, other) => other.length - one.length)
   return (text) =>
     secrets

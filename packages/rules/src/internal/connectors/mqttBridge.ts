@@ -142,6 +142,9 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       return { ready, close: () => void client.end(true) }
     })
 
+    const isBound = options.filter !== undefined || options.topic !== undefined
+    const topicOf = ({ key, topic }: LogRecord): string => remotePrefix + ((isBound ? undefined : headerText(key)) || topic)
+
     /** The records that were published and got no answer. */
     const unanswered = new WeakSet<LogRecord>()
 
@@ -152,9 +155,8 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
         expiresAtMs + postponedMs(record.timestampMs) <= agreedNowMs()
       )
         return "skipped"
-      const { headers, key, value = empty } = record
-      const isBound = options.filter !== undefined || options.topic !== undefined
-      const topic = remotePrefix + ((isBound ? undefined : headerText(key)) || record.topic)
+      const { headers, value = empty } = record
+      const topic = topicOf(record)
       const problem = topicNameError(topic, topicLimits)
       if (problem !== undefined) return new Refusal("the topic is not valid", `the topic is not valid: ${problem}`)
       const bytes = headers.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0) + 5, value.length + 32)
@@ -172,25 +174,37 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       unanswered.add(record)
       return new Promise((resolve, reject) => {
         client.publish(topic, value, { qos: 1, retain, ...(isVersion5 && { properties }) }, (error, packet) => {
+          if (!error || packet?.cmd === "puback") unanswered.delete(record)
           if (!error) return resolve(undefined)
           if (packet?.cmd !== "puback") return reject(error)
-          unanswered.delete(record)
           resolve(objectionOf(error, packet))
         })
       })
     }
 
+    /** For each topic, the first record that the other broker has refused for now. */
+    const deferred = new WeakSet<LogRecord>()
+
     const send = async (connection: Connection, { records }: Batch, outcomes: Outcomes): Promise<Objection> => {
-      const classify = async (record: LogRecord): Promise<Outage | undefined> => {
-        const result = await sendOne(connection, record)
-        if (result instanceof Outage) return result
+      /** A record that was accepted after an earlier one of its topic was deferred is sent again, so that the last value wins. */
+      const classify = async (record: LogRecord, earlier: Promise<Outage | undefined> | undefined) => {
+        const [result, earlierOutage] = await Promise.all([sendOne(connection, record), earlier])
         if (result instanceof Refusal) outcomes.refused(record, result)
         else if (result === "skipped") outcomes.skipped([record])
-        else outcomes.stored([record])
-        return undefined
+        else if (earlierOutage === undefined && result === undefined) outcomes.stored([record])
+        else if (earlierOutage === undefined) deferred.add(record)
+        return earlierOutage ?? (result instanceof Outage ? result : undefined)
       }
-      const window = connection.offers.receiveMaximum ?? 100
-      return (await Promise.all(records.slice(0, window).map(classify))).find((outage) => outage !== undefined)
+      const lastByTopic = new Map<string, Promise<Outage | undefined>>()
+      const heldTopics = new Set<string>()
+      for (const record of records.slice(0, connection.offers.receiveMaximum ?? 100)) {
+        const topic = topicOf(record)
+        if (heldTopics.has(topic)) continue
+        // The later records wait for a deferred one. Otherwise each of its attempts could repeat them.
+        if (deferred.has(record)) heldTopics.add(topic)
+        lastByTopic.set(topic, classify(record, lastByTopic.get(topic)))
+      }
+      return (await Promise.all(lastByTopic.values())).find((outage) => outage !== undefined)
     }
 
     const listen = (working: () => void): Promise<never> => {

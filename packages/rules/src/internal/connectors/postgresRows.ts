@@ -12,7 +12,7 @@ import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import pg from "pg"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
-import { PostgresTable, type Row, type TableColumn } from "../../core/PostgresTable.js"
+import { isDeletion, PostgresTable, type Row, type TableColumn } from "../../core/PostgresTable.js"
 import { compileColumns } from "../../core/Query.js"
 import { type Fields, fail, isMap } from "../../core/Values.js"
 import {
@@ -27,10 +27,18 @@ import {
 } from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { PositionsConnection, PostgresPositions } from "./PostgresPositions.js"
-import { outageOfError, refusalOfError, StatementTimeout } from "./postgresErrors.js"
+import { accessOf } from "./postgresAccess.js"
+import { keptByPolicy, outageOfError, refusalOfError, refusalToDelete, StatementTimeout } from "./postgresErrors.js"
 
 export interface Connection extends PositionsConnection {
   table: PostgresTable
+}
+
+interface Transaction extends Pick<Connection, "client" | "table"> {
+  readonly options: OptionsOf<"postgres">
+  /** These two are read only for a batch that has a tombstone. */
+  readonly hasRowSecurity: boolean
+  readonly deletionRefusal: Refusal | undefined
 }
 
 interface RecordRow extends Row {
@@ -105,19 +113,29 @@ const errorOf = (query: Promise<unknown>): Promise<pg.DatabaseError | undefined>
  * Sends the statements for the rows without waiting between them. If the server refuses a row, this rolls back with `rollback` and returns
  * the refusal. Any other error is thrown.
  */
-const writeRows = async ({ client, table }: Connection, rows: ReadonlyArray<RecordRow>, rollback: string) => {
+const writeRows = async (transaction: Transaction, rows: ReadonlyArray<RecordRow>, rollback: string) => {
+  const { client, hasRowSecurity, options, table } = transaction
   const runs = runsOf(rows)
-  const errors = await Promise.all(runs.map((run) => errorOf(client.query(table.queryOf(run)))))
+  let isRowKept = false
+  const writeRun = (run: ReadonlyArray<RecordRow>) => {
+    const written = client.query(table.queryOf(run))
+    if (!hasRowSecurity || !isDeletion(run[0])) return written
+    // A deletion skips the rows that its policies exclude, without an error.
+    const found = client.query(table.queryOf(run, "find")).then(({ rowCount }) => (isRowKept ||= rowCount !== 0))
+    return Promise.all([written, found])
+  }
+  const errors = await Promise.all(runs.map((run) => errorOf(writeRun(run))))
   const failedAt = errors.findIndex((error) => error !== undefined)
   const error = errors[failedAt]
-  if (error === undefined) return undefined
+  if (error === undefined) return isRowKept ? client.query(rollback).then(() => keptByPolicy) : undefined
   // After a fatal error the connection is closed, and the error says more than the failed rollback.
   await client.query(rollback).catch(() => Promise.reject(outageOfError(error)))
-  const refusal = await refusalOfError(error, async () => {
+  const convert = async () => {
     const converting = await errorOf(client.query(table.queryOf(runs[failedAt], "convert")))
     if (converting !== undefined && rollback !== "ROLLBACK") await client.query(rollback)
     return converting
-  })
+  }
+  const refusal = await refusalOfError(error, { options, table, convert, access: () => accessOf(client, options.table) })
   return refusal ?? Promise.reject(outageOfError(error))
 }
 
@@ -138,21 +156,29 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
   /** The parts grow again only after this time, so that they do not run into the same timeout in every transaction. */
   let growsFromMs = 0
 
-  const rowsOf = (table: PostgresTable, records: ReadonlyArray<LogRecord>) =>
+  const transactionOf = async ({ client, table }: Connection, records: ReadonlyArray<LogRecord>): Promise<Transaction> => {
+    const deletes = keysOf !== undefined && records.some(({ value }) => value === undefined)
+    const access = deletes ? await accessOf(client, options.table) : undefined
+    const deletionRefusal = access && refusalToDelete(access)
+    return { client, table, options, hasRowSecurity: access?.hasRowSecurity === true, deletionRefusal }
+  }
+
+  const rowsOf = ({ deletionRefusal, table }: Transaction, records: ReadonlyArray<LogRecord>) =>
     convertAll(records, (record): RecordRow => {
       const frame = new Frame(new StoredInput(record.value, record.headers, fieldsOf(record)), job.environment)
-      const isDeletion = record.value === undefined && keysOf !== undefined
-      const { cells, omitted } = isDeletion ? table.deletionOf(keysOf(frame), frame) : table.rowOf(valuesOf(frame), frame)
+      const deletes = record.value === undefined && keysOf !== undefined
+      if (deletes && deletionRefusal !== undefined) throw deletionRefusal
+      const { cells, omitted } = deletes ? table.deletionOf(keysOf(frame), frame) : table.rowOf(valuesOf(frame), frame)
       return { record, omitted, cells }
     })
 
-  const writePart = async (connection: Connection, rows: ReadonlyArray<RecordRow>): Promise<Refusal | undefined> => {
+  const writePart = async (transaction: Transaction, rows: ReadonlyArray<RecordRow>): Promise<Refusal | undefined> => {
     const startMs = performance.now()
     const shrink = () => {
       partRecords = Math.ceil(rows.length / 8)
       growsFromMs = performance.now() + smallPartsMs
     }
-    const refusal = await writeRows(connection, rows, "ROLLBACK").catch((error) => {
+    const refusal = await writeRows(transaction, rows, "ROLLBACK").catch((error) => {
       if (error instanceof StatementTimeout || performance.now() - startMs > slowPartMs) shrink()
       throw error
     })
@@ -163,33 +189,33 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
   }
 
   /** Converts each part of the records while the server writes the part before it. A refusal ends the transaction. */
-  const writeInParts = async (connection: Connection, records: ReadonlyArray<LogRecord>): Promise<Written | Refusal> => {
+  const writeInParts = async (transaction: Transaction, records: ReadonlyArray<LogRecord>): Promise<Written | Refusal> => {
     const endMs = performance.now() + transactionMsMax
     const rejections: Array<Rejection> = []
     let writing: Promise<Refusal | undefined> = Promise.resolve(undefined)
     let count = 0
     while (count < records.length) {
       const part = records.slice(count, count + partRecords)
-      const [rows, refusal] = await Promise.all([rowsOf(connection.table, part), writing])
+      const [rows, refusal] = await Promise.all([rowsOf(transaction, part), writing])
       if (refusal !== undefined) return refusal
       if (count > 0 && performance.now() > endMs) break
       if (part.length > partRecords) continue
       count += part.length
       rejections.push(...rows.rejections)
-      if (rows.converted.length > 0) writing = writePart(connection, rows.converted)
+      if (rows.converted.length > 0) writing = writePart(transaction, rows.converted)
     }
     return (await writing) ?? { count, rejections }
   }
 
-  const writeSingly = async (connection: Connection, records: ReadonlyArray<LogRecord>): Promise<Written> => {
-    const { client, table } = connection
+  const writeSingly = async (transaction: Transaction, records: ReadonlyArray<LogRecord>): Promise<Written> => {
+    const { client } = transaction
     const endMs = performance.now() + transactionMsMax
     const rejections: Array<Rejection> = []
     let count = 0
     await client.query("SAVEPOINT one")
     for (; count < records.length && (count === 0 || performance.now() < endMs); count++) {
-      const rows = await rowsOf(table, [records[count]])
-      const refusal = rows.rejections.at(0)?.[1] ?? (await writeRows(connection, rows.converted, "ROLLBACK TO one"))
+      const rows = await rowsOf(transaction, [records[count]])
+      const refusal = rows.rejections.at(0)?.[1] ?? (await writeRows(transaction, rows.converted, "ROLLBACK TO one"))
       if (refusal === undefined) await client.query("RELEASE one; SAVEPOINT one")
       else rejections.push([records[count], refusal])
     }
@@ -203,7 +229,7 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
     const skipped = batch.records.filter(({ offset }) => offset < from)
     const records = batch.records.slice(skipped.length)
     outcomes.skipped(skipped)
-    const written = await (isSingly ? writeSingly : writeInParts)(connection, records)
+    const written = await (isSingly ? writeSingly : writeInParts)(await transactionOf(connection, records), records)
     if (written instanceof Refusal) return records.length > singleRowsMax ? written : write(connection, batch, outcomes, true)
     // The columns are read after the rows are written, whose lock keeps the table from being altered until the commit.
     const table = connection.table.withColumns((await client.query<TableColumn>(columnsQuery, [options.table])).rows)

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { attempt, Backpressure, type Connector, Outage } from "../Connector.js"
 import { consumeQueue } from "../consumeQueue.js"
-import { Delivery } from "../Delivery.js"
+import { Delivery, type DeliveryOptions } from "../Delivery.js"
 import type { Job } from "../Job.js"
 import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
 import { Link } from "./Link.js"
@@ -88,12 +88,15 @@ const fromRemote = (
     return yield* attempt(() => link.use(consume, 0))
   }).pipe(Effect.scoped)
 
-/** Delivers the messages that have arrived, batch by batch. It waits while the destination is full, and fails at any other outage. */
+/**
+ * Delivers the messages that have arrived, batch by batch. It waits while the destination is full, and fails at any other outage. New
+ * messages join each retry, so that a message which the destination always nacks does not hold them up.
+ */
 const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequeue<Taken>, progress: Progress) =>
   Effect.gen(function* () {
-    const batch = Array.from(yield* Queue.takeBetween(arrived, 1, Number.MAX_SAFE_INTEGER))
+    const open = new Set([yield* Queue.take(arrived)])
     progress.isIdle = false
-    const delivery = new Delivery<Taken>(job, batch, {
+    const options: DeliveryOptions<Taken> = {
       send: (some, outcomes) => attempt(() => send(some, ({ parcel }) => parcel, outcomes)),
       storeDeadLetter: ({ parcel: { content, routingKey } }, { reason, summary }) => {
         const letter = { key: Buffer.from(routingKey), value: content.payload, headers: content.headers }
@@ -101,12 +104,19 @@ const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequ
       },
       onSettled: (settled) => {
         job.tally.received += settled.length
-        for (const taken of settled) taken.settled()
+        for (const taken of settled) {
+          open.delete(taken)
+          taken.settled()
+        }
         progress.working()
       }
-    })
+    }
     const outage = yield* job.retried((_, advanced) =>
-      Effect.catchIf(delivery.run(advanced), (outage) => !(outage instanceof Backpressure), Effect.succeed)
+      Effect.flatMap(Queue.takeAll(arrived), (more) => {
+        for (const taken of more) open.add(taken)
+        const delivered = new Delivery(job, [...open], options).run(advanced)
+        return Effect.catchIf(delivered, (outage) => !(outage instanceof Backpressure), Effect.succeed)
+      })
     )
     if (outage instanceof Outage) return yield* Effect.fail(outage)
   }).pipe(Effect.forever)

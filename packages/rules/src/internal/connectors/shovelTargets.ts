@@ -1,22 +1,31 @@
 /** Publishes a shovel's messages to this broker or to another one, and classifies the outcome of each. */
-import type { AmqpProperties } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import type { ConfirmChannel, Options } from "amqplib"
 import * as Effect from "effect/Effect"
 import { chainHeader, isOutOfReturns, tooManyReturns } from "../../core/Chain.js"
+import { NackHistory, type Published } from "../../core/NackHistory.js"
 import { Backpressure, type Objection, Outage, type Outcomes, Refusal } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { dialAmqp } from "./dialAmqp.js"
 import { Link } from "./Link.js"
 import type { Parcel } from "./parcelOfRecord.js"
 
-export type Send = <A>(items: ReadonlyArray<A>, parcelOf: (item: A) => Parcel, outcomes: Outcomes<A>) => Promise<Objection>
+export type Send = <A extends object>(
+  items: ReadonlyArray<A>,
+  parcelOf: (item: A) => Parcel,
+  outcomes: Outcomes<A>
+) => Promise<Objection>
 
 const empty = Buffer.alloc(0)
 /** The size of amqplib's buffer for a table. It would cut a longer last text, and send a malformed frame. */
 const tableBytesMax = 65_536
 /** A broker closes the channel with this code if a message is too large, or has an invalid property. */
 const preconditionFailed = 406
+const nacked = new Backpressure(
+  "the other broker nacked a message: its queue may be full, or it rejects this message, for example by a schema"
+)
+const alwaysNacked = new Refusal("the other broker nacked it repeatedly, while its queue accepted later messages")
 
 const addressOf = ({ exchange, queue, routingKey }: ShovelEnd, parcel: Parcel) =>
   queue === undefined
@@ -67,7 +76,7 @@ const publishOn = (channel: ConfirmChannel, to: ShovelEnd, parcel: Parcel, isRet
       else if (!error) resolve(undefined)
       else if (!isNack(error)) resolve(new Outage("the other broker did not confirm a message"))
       else if (isLooping(properties)) resolve(new Refusal(tooManyReturns))
-      else resolve(new Backpressure("the other broker did not accept a message: its queue may be full"))
+      else resolve(nacked)
     }
     try {
       channel.publish(exchange, routingKey, parcel.content.payload ?? empty, options, confirmed)
@@ -85,26 +94,44 @@ const objectionOfClose = ({ code, message }: Error & { readonly code?: number })
 
 /** Each request has a channel to itself, so an error that closes the channel concerns one of its own messages. */
 export const toRemote = (url: string, to: ShovelEnd) =>
-  Effect.map(
-    Link.make(dialAmqp(url, to.queue)),
-    (link): Send =>
-      (items, parcelOf, outcomes) =>
-        link.use(async ({ broken, idleChannels, model }) => {
-          const channel = idleChannels.pop() ?? (await model.createConfirmChannel())
-          let closing: Objection
-          let isReturned = false
-          channel.removeAllListeners("error").on("error", (error) => (closing = objectionOfClose(error)))
-          // A return comes before its confirm.
-          channel.removeAllListeners("return").on("return", () => (isReturned = true))
-          const outage = await classifyAll(items, outcomes, (item) => publishOn(channel, to, parcelOf(item), () => isReturned))
-          if (closing !== undefined) return closing
-          // The next connection declares the queue again. If the connection has broken, its own error comes first.
-          if (outage !== undefined && !(outage instanceof Backpressure))
-            await new Promise((_, reject) => setImmediate(reject, outage))
-          idleChannels.push(channel.on("error", broken))
-          return outage
+  Effect.map(Link.make(dialAmqp(url, to.queue)), (link): Send => {
+    const history = new NackHistory()
+    return (items, parcelOf, outcomes) =>
+      link.use(async ({ broken, idleChannels, model }) => {
+        const channel = idleChannels.pop() ?? (await model.createConfirmChannel())
+        let closing: Objection
+        let isReturned = false
+        channel.removeAllListeners("error").on("error", (error) => (closing = objectionOfClose(error)))
+        // A return comes before its confirm.
+        channel.removeAllListeners("return").on("return", () => (isReturned = true))
+        const answers = new Map<object, Omit<Published<object>, "item">>()
+        const outage = await classifyAll(items, outcomes, async (item) => {
+          const parcel = parcelOf(item)
+          const objection = await publishOn(channel, to, parcel, () => isReturned)
+          const isNacked = objection === nacked
+          if (isNacked || objection === undefined) answers.set(item, { isNacked, bytes: parcel.content.payload?.length ?? 0 })
+          return objection
         })
-  )
+        if (closing !== undefined) return closing
+        // The next connection declares the queue again. If the connection has broken, its own error comes first.
+        if (outage !== undefined && !(outage instanceof Backpressure))
+          await new Promise((_, reject) => setImmediate(reject, outage))
+        idleChannels.push(channel.on("error", broken))
+        // Behind an exchange, one queue can be full while another accepts messages.
+        if (outage !== nacked || to.queue === undefined) return outage
+        const request = items.flatMap((item) => {
+          const answer = answers.get(item)
+          return answer === undefined ? [] : [{ ...answer, item }]
+        })
+        for (const item of history.judge(request)) outcomes.refused(item, alwaysNacked)
+        return outage
+      })
+  })
+
+/** Whether the failure concerns a part of the address that the shovel names, so that every message would get it. */
+const isAboutDestination = ({ exchange, queue, routingKey }: ShovelEnd, { code, deniedPart }: PublishFailure): boolean =>
+  (queue ?? exchange) !== undefined &&
+  (code === "missing" || deniedPart === "exchange" || (deniedPart === "routingKey" && (queue ?? routingKey) !== undefined))
 
 export const toLocal =
   (job: Job, to: ShovelEnd): Send =>
@@ -114,7 +141,6 @@ export const toLocal =
       const failure = await job.publish({ to: "exchange", ...addressOf(to, parcel) }, parcel.content)
       if (failure === undefined) return undefined
       if (failure.code === "unavailable") return new Backpressure(failure.reason)
-      const isNamed = (to.queue ?? to.exchange) !== undefined
-      if (failure.code === "missing" && isNamed) return new Outage(failure.reason)
+      if (isAboutDestination(to, failure)) return new Outage(failure.reason)
       return new Refusal("the destination rejected a message", failure.reason)
     })

@@ -5,7 +5,7 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
-import { type BatchFormat, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
+import { type BatchFormat, type BulkAction, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
 import { Template } from "../../core/Template.js"
@@ -25,7 +25,7 @@ import {
   type Sink
 } from "../Connector.js"
 import type { Job } from "../Job.js"
-import { bulkOutcomes } from "./bulkOutcomes.js"
+import { bulkFilter, bulkOutage, bulkOutcomes, OnlyCreate } from "./bulkOutcomes.js"
 import { httpObjection, quoterOf } from "./httpObjection.js"
 
 /** For all partitions of a shard group. Each request needs a connection. */
@@ -71,12 +71,17 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       )
       url.username = url.password = ""
     }
+    if (options.batch === "elasticsearch" && url.searchParams.has("filter_path")) url.searchParams.set("filter_path", bulkFilter)
     for (const [name, template] of headerTemplates) headers.set(name, template.text(frame, inHeader))
     return { url, headers, body }
   }
 
-  /** Returns the server's answer, or its objection. Throws if there is no response. */
-  const post = async ({ body, headers, url }: Request, stopped: AbortSignal) => {
+  /** Returns the server's answer, or its objection. `outageOf` can explain a 400 as an outage. Throws if there is no response. */
+  const post = async (
+    { body, headers, url }: Request,
+    stopped: AbortSignal,
+    outageOf?: (answer: Buffer) => Outage | undefined
+  ) => {
     const abort = new AbortController()
     const timer = setTimeout(() => abort.abort(new Outage(`no answer within ${timeoutSeconds} s`)), timeoutSeconds * 1000)
     const stop = () => abort.abort()
@@ -87,7 +92,9 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       // Read to its end, a short answer leaves the connection open for the next request.
       const bytesMax = options.batch === "elasticsearch" ? bulkAnswerBytesMax : answerBytesMax
       const answer = await readBody(response.body, bytesMax).catch(() => Buffer.alloc(0))
-      return response.ok ? answer : httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
+      if (response.ok) return answer
+      const outage = response.status === 400 ? outageOf?.(answer) : undefined
+      return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
     } finally {
       clearTimeout(timer)
       stopped.removeEventListener("abort", stop)
@@ -126,12 +133,15 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
 
   const inBatches = (format: BatchFormat): Sink => {
     const linesOf = compileLines(format, options.body)
+    const isBulk = format === "elasticsearch"
+    let nextAction: BulkAction = "index"
     const send = async (batch: Batch, outcomes: Outcomes, stopped: AbortSignal): Promise<Objection> => {
+      const action = nextAction
       const { converted, rejections } = await convertAll(
         batch.records,
         (record): Lines => ({
           record,
-          text: linesOf(new Frame(inputOf(record), job.environment), idOf(batch, record))
+          text: linesOf(new Frame(inputOf(record), job.environment), idOf(batch, record), action)
         })
       )
       for (const [record, refusal] of rejections) outcomes.refused(record, refusal)
@@ -140,16 +150,26 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       const [first, last] = [records[0], records[records.length - 1]]
       const body = Buffer.from(converted.map(({ text }) => text).join(""))
       const frame = new Frame(inputOf(first), job.environment)
+      const bulk = { action, quoted, ids: isBulk ? records.map((record) => idOf(batch, record)) : [] }
+      const sendAsCreate = (rest: ReadonlyArray<LogRecord>) => {
+        nextAction = "create"
+        return send({ ...batch, records: rest }, outcomes, stopped)
+      }
       const answer = await post(
         requestOf(frame, body, contentTypeByFormat[format], `${idOf(batch, first)}-${last.offset}`),
-        stopped
+        stopped,
+        isBulk ? (text) => bulkOutage(text, bulk) : undefined
       )
+      if (answer instanceof OnlyCreate && action === "index") return sendAsCreate(records)
       if (!Buffer.isBuffer(answer)) return answer
-      const objections = format === "elasticsearch" ? bulkOutcomes(answer, records.length, quoted) : []
+      const objections = isBulk ? bulkOutcomes(answer, bulk) : []
       outcomes.stored(records.filter((_, at) => objections[at] === undefined))
       for (const [at, objection] of objections.entries())
         if (objection instanceof Refusal) outcomes.refused(records[at], objection)
-      return objections.find((objection) => objection instanceof Outage)
+      const outages = objections.filter((objection) => objection instanceof Outage)
+      if (action === "index" && outages.length > 0 && outages.every((outage) => outage instanceof OnlyCreate))
+        return sendAsCreate(records.filter((_, at) => objections[at] instanceof Outage))
+      return outages.at(0)
     }
     return {
       ...limits,
