@@ -188,6 +188,26 @@ simulated("deletes nothing that a new owner has adopted, although the former own
   await expectValues(next, "a", 2)
 })
 
+simulated("deletes nothing that a new owner has adopted when the former owner meets the seal while it stops", async () => {
+  const { node, shards } = await started(["a", "b"], { gatherMs: 250 })
+  const next = await objects.start({ cleanIntervalMs: 600_000 })
+  await write(node, shards, 2)
+  await openAll(next, ["a"])
+  let isMerged = false
+  objects.treat = ({ key, verb }) => {
+    if (verb !== "put" || !key.endsWith("checkpoint")) return undefined
+    isMerged = true
+    return 60
+  }
+  while (!isMerged) await sleep(2)
+  const waiting = write(node, [shards[1]], 1).catch((error) => error.reason)
+  await sleep(1)
+  await node.process.stop()
+  await waiting
+  await expectValues(next, "a", 2)
+  await expectValues(next, "b", 2)
+})
+
 simulated("keeps a shared object that a manifest with a lost answer names", async () => {
   const first = await started(["a"])
   await write(first.node, first.shards, 2)

@@ -34,13 +34,18 @@ const chaos = (seed: number): Promise<void> => {
     for (let round = 0; round < 8; round++) {
       await world.sleep(random.int(200, 3000))
       const node = pick(running())
-      const fault = pick(["kill", "stop", "pause", "move", "move", "outage", "delete", "resume"] as const)
+      const fault = pick(["kill", "stop", "drain", "pause", "move", "move", "outage", "delete", "resume"] as const)
       if (fault === "outage") outageEndMs = world.nowMs + random.int(100, 4000)
       else if (fault === "move") cluster.give(pick(cluster.liveTopics), node)
       else if (fault === "resume") for (const { process } of cluster.nodes) process.resume()
       else if (fault === "delete") {
         cluster.delete(pick(cluster.liveTopics))
         addTopic()
+      } else if (fault === "drain") {
+        // The node stops gracefully with appends waiting, while another node seals its log.
+        cluster.failOver(node, await cluster.addNode())
+        await world.sleep(random.int(0, 400))
+        await node.process.stop()
       } else {
         if (fault === "stop") await node.process.stop()
         else node.process[fault]()
@@ -55,7 +60,7 @@ it("loses no record and leaks no object under random faults", { timeout }, async
   for (let seed = 1; seed <= (isFull ? 300 : 3); seed++) await chaos(seed).catch(labelled(`seed ${seed}`))
 })
 
-const sweepFaults = ["kill", "pause", "takeover", "delete", ...storeFaults] as const
+const sweepFaults = ["kill", "pause", "takeover", "drain", "delete", ...storeFaults] as const
 
 /** Applies a fault at the nth request that the first node makes for merging. Returns the keys of all those requests. */
 const withFault = (nth: number, fault: (typeof sweepFaults)[number]): Promise<ReadonlyArray<string>> => {
@@ -73,6 +78,9 @@ const withFault = (nth: number, fault: (typeof sweepFaults)[number]): Promise<Re
       if (fault === "kill" || fault === "pause") {
         first.process[fault]()
         world.root.post(() => cluster.failOver(first, second))
+      } else if (fault === "drain") {
+        cluster.failOver(first, second)
+        world.root.post(() => void first.process.stop(), 100)
       } else if (fault === "takeover") cluster.give(cluster.topics[nth % 3], second)
       else if (fault === "delete") cluster.delete(cluster.topics[nth % 3])
       else return fault

@@ -271,6 +271,8 @@ export class GroupWriter {
     this.timer = undefined
     const entries = [...this.flying.flatMap((group) => group.entries), ...this.pending]
     for (const group of this.flying) group.state = "sealed"
+    // The log ends here. A checkpoint must not point past the seal, and the ledger looks for the seal at this number.
+    this.next = this.committedEnd
     this.flying = []
     this.pending = []
     this.dueCount = 0

@@ -370,7 +370,7 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.garbage.splice(0, segments.length)
     if (when === "now" || ledger.isCheckpointUseful || ledger.isCheckpointDue(this.options().checkpointObjects))
       await this.checkpoint()
-    if (this.writer !== writer) return false
+    if (this.isClosed || this.writer !== writer) return false
     if (!ledger.hasDeletable || (!this.isStale() && (await ledger.deleteUnused()))) return true
     // A writer with uploads in flight finds the seal by itself.
     if (writer.isIdle) this.sealed(writer.giveBack())
