@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import type { Sink } from "../src/internal/Connector.js"
+import { Outage, type Sink } from "../src/internal/Connector.js"
 import type { Job, JobSettings } from "../src/internal/Job.js"
 import { LogLife } from "../src/internal/LogLife.js"
 import { ReaderPosition } from "../src/internal/ReaderPosition.js"
@@ -24,6 +24,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     engine.open({ tenant: "default", topic: "p", partition: 0 }, { durability: "fsync", cleanup: "compact" })
   )
   const positions = await run(StreamPositions.open(table, systemTime))
+  const markers = new Set<number>()
   const log = { start: 0, end: 0, forks: [] as ReadonlyArray<Fork> }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
   const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
@@ -49,11 +50,15 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
       await run(position.follow())
       position.passRemoved()
       const { offset, place } = position
-      const until = offset < end ? await run(position.claim(offset, Math.min(end, position.until))) : undefined
+      const until =
+        offset < end
+          ? await run(Effect.eventually(Effect.suspend(() => position.claim(offset, Math.min(log.end, position.until)))))
+          : undefined
       if (until === undefined) continue
       sent.push(`${place.logId}: ${offset}-${until}`)
-      rows.set(place.logId, Math.max(until, rows.get(place.logId) ?? 0))
-      position.offset = until
+      const last = markers.has(until - 1) ? until - 2 : until - 1
+      rows.set(place.logId, Math.max(last + 1, rows.get(place.logId) ?? 0))
+      position.pass(until, last)
     }
     position.save()
     return sent
@@ -63,7 +68,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     log.end = end
     positions.set(1, 0, position, "r")
   }
-  return { database, fork, log, notes, read, rewind, rows, tally }
+  return { database, fork, log, markers, notes, read, rewind, rows, tally }
 }
 
 it("records before a fork keep their log id, and later ones get another", async () => {
@@ -136,4 +141,44 @@ it("lost rows that the connector's own topic no longer has are counted once", as
   rows.set("51", 100)
   await read(200)
   expect(tally.skipped).toBe(80)
+})
+
+it.each([
+  ["was stored does not fork the log", undefined, ["51: 0-50", "51: 50-100"]],
+  ["was not stored does not hide a rollback", 30, ["517: 0-100"]]
+])("a failed claim that %s", async (_, earlier, sent) => {
+  const { log, read } = await world()
+  const ends = new Map(earlier === undefined ? [] : [["51/0", earlier]])
+  const claim = (key: string, until: number) => {
+    if (!ends.has(key)) ends.set(key, until)
+    if (log.end > 50) return Effect.succeed(ends.get(key) as number)
+    log.end = 100
+    return Effect.fail(new Outage("no answer"))
+  }
+  const ranges: Sink["ranges"] = {
+    lastFrom: (_, position) => Effect.succeed(position),
+    claim: ({ logId }, from, until) => claim(`${logId}/${from}`, until)
+  }
+  expect([...(await read(50, { ranges })), ...(await read(100, { ranges }))]).toEqual(sent)
+})
+
+it.each([0, 100])("offsets that retention removed unread are not also a loss of the target (%i were sent)", async (sent) => {
+  const { log, notes, read, tally } = await world()
+  await read(sent)
+  log.start = log.end = 150
+  await read(150)
+  await read(150)
+  expect([tally.skipped, notes]).toEqual([150 - sent, ["retention removed offsets of orders before they were read"]])
+})
+
+it("an expired transaction marker is not a loss of the target", async () => {
+  const { log, markers, notes, read, rows, tally } = await world()
+  markers.add(100)
+  await read(101)
+  log.start = 101
+  await read(101)
+  expect(notes).toEqual([])
+  rows.set("51", 90)
+  await read(101)
+  expect(tally.skipped).toBe(10)
 })

@@ -48,10 +48,14 @@ export const firstLifeOf = ({ createdAtMs }: Topic): number => createdAtMs
 
 const noForks: ReadonlyArray<Fork> = []
 
+const attemptsMax = 1000
+
 export class LogLife {
   private anchor: Anchor | undefined = undefined
   /** The highest offset that this owner has let a sink store as its position. */
   private reached = 0
+  /** The ends of claims beyond `reached` whose outcome is unknown. */
+  private readonly attempted = new Set<number>()
 
   private constructor(
     readonly id: number,
@@ -98,12 +102,20 @@ export class LogLife {
 
   reach(offset: number): void {
     this.reached = Math.max(this.reached, offset)
+    for (const end of this.attempted) if (end <= this.reached) this.attempted.delete(end)
+  }
+
+  /** A sink may have stored exactly this offset. Unlike `reach`, this lets a lower offset from before a rollback still prove that rollback. */
+  attempt(offset: number): void {
+    if (offset > this.reached) this.attempted.add(offset)
+    if (this.attempted.size > attemptsMax) this.reach(Math.min(...this.attempted))
   }
 
   /** Forks if no owner of this log can have given out the position, and says whether it did. */
   forkIfUnreached(position: number): Effect.Effect<boolean, Outage> {
     const { history } = this
-    if (history === undefined || position <= Math.max(history.openedAt, this.reached)) return Effect.succeed(false)
+    if (history === undefined || position <= Math.max(history.openedAt, this.reached) || this.attempted.has(position))
+      return Effect.succeed(false)
     return Effect.as(Effect.mapError(history.fork(), outageOf), true)
   }
 

@@ -13,6 +13,7 @@
  * | `<run>/fork`            | the id of the newest fork when the position was taken             |
  * | `<run>/target`          | the `targetId` of the sink                                        |
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
+ * | `<run>/taken`           | the offset after the last record that the sink has taken          |
  */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
@@ -25,7 +26,7 @@ import { type Outage, outageOf, type Partition, type Sink } from "./Connector.js
 import type { Job } from "./Job.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
 
-type Key = "" | "/life" | "/fork" | "/target" | "/first"
+type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken"
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -39,6 +40,8 @@ export class ReaderPosition {
   offset = 0
   /** The log is the connector's own topic, which is trimmed up to the position. */
   readonly isOwn: boolean
+  /** The sink can lose only records before this offset. The position is higher after transaction markers and removed records. */
+  private taken: number | undefined
   private forks: ReadonlyArray<Fork> = []
   private branch: Branch = branchAt([], 0)
 
@@ -69,6 +72,7 @@ export class ReaderPosition {
       const lifeBefore = this.get("/life")
       const isSameLife = (lifeBefore ?? (stored === undefined ? life.id : firstLifeOf(topic()))) === life.id
       this.offset = stored ?? this.startOffset() ?? shard.startOffset()
+      this.taken = this.get("/taken")
       this.set("/life", life.id)
       if (!isSameLife) this.goBack(Math.min(this.offset, shard.startOffset()), "was emptied")
       // A reader that has not run here yet took its start offset when it was defined.
@@ -124,11 +128,19 @@ export class ReaderPosition {
     return Effect.gen(this, function* () {
       const { life } = this.log
       const { ranges } = this.sink
+      // The claim can be stored although the call fails or is interrupted.
+      if (ranges !== undefined) life.attempt(until)
       const claimed = ranges === undefined ? undefined : yield* ranges.claim(this.place, from, until)
       if (claimed !== undefined && claimed !== until && (yield* this.isRolledBack(claimed))) return undefined
       if ((ranges ?? this.sink.position) !== undefined) life.reach(claimed ?? until)
       return Math.min(claimed ?? until, this.until)
     })
+  }
+
+  /** Moves to `offset`. `lastTaken` is the offset of the last record before it, if the sink has just settled one. */
+  pass(offset: number, lastTaken: number | undefined): void {
+    this.offset = offset
+    if (lastTaken !== undefined && this.sink.position !== undefined) this.taken = lastTaken + 1
   }
 
   /** Moves past the records that retention or a trim has removed. */
@@ -143,7 +155,9 @@ export class ReaderPosition {
 
   save(): void {
     this.log.life.save()
-    if (this.job.settings.isPaused !== true) this.set("", this.offset)
+    if (this.job.settings.isPaused === true) return
+    this.set("", this.offset)
+    this.set("/taken", this.taken)
   }
 
   /** Goes back to the first record that the sink has lost, and counts those that the log no longer has. */
@@ -165,14 +179,16 @@ export class ReaderPosition {
       }
       const lostFrom = Math.max(Math.min(known ?? 0, branch.until), this.get("/first") ?? 0)
       const keptFrom = Math.min(sent, Math.max(lostFrom, log.shard.startOffset()))
-      if (keptFrom > lostFrom) {
-        job.tally.skipped += keptFrom - lostFrom
+      const lostUntil = Math.min(keptFrom, sent > this.offset ? sent : (this.taken ?? sent))
+      if (lostUntil > lostFrom) {
+        job.tally.skipped += lostUntil - lostFrom
         job.note(
-          `the target has lost offsets ${lostFrom} to ${keptFrom - 1} of ${this.name()}, which no longer has them: they are skipped`
+          `the target has lost offsets ${lostFrom} to ${lostUntil - 1} of ${this.name()}, which no longer has them: they are skipped`
         )
         this.set("/first", keptFrom)
       }
       this.offset = keptFrom
+      this.taken = lostUntil
     })
   }
 
@@ -208,6 +224,8 @@ export class ReaderPosition {
     const first = this.get("/first")
     this.offset = offset
     this.set("", offset)
+    if (this.taken !== undefined) this.taken = Math.min(this.taken, offset)
+    this.set("/taken", this.taken)
     if (first !== undefined) this.set("/first", Math.min(first, offset))
     this.job.note(`${this.name()} ${reason}: the ${this.job.kind} continues from offset ${offset}`)
   }

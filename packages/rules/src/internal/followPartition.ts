@@ -38,6 +38,8 @@ export interface GroupPositions {
 }
 
 const saveEveryMs = 1000
+/** Limits the questions to a target that closes each connection at once. */
+const askAgainMs = 1000
 
 const lifeOf = ({ lives, opening, positions, witness }: GroupPositions, shard: Shard, topic: () => Topic) =>
   opening(
@@ -102,6 +104,8 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       const life = yield* lifeOf(group, shard, topic)
       const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
       yield* position.resume()
+      /** Ends with the connection over which the sink last confirmed its position. */
+      let disconnection = sink.disconnection?.()
 
       const lag = () => Math.max(0, shard.committedOffset() - Math.max(position.offset, shard.startOffset()))
       const saveNow = () => position.save()
@@ -153,12 +157,11 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         if (sink.ranges !== undefined) position.offset = from
         return { ...read, from }
       })
-      /** Ends with the connection over which the last batch was sent. */
-      let disconnection: Effect.Effect<void> | undefined
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
         const pass = (next: LogRecord | undefined) => {
-          position.offset = next?.offset ?? until
+          const offset = next?.offset ?? until
+          position.pass(offset, records.findLast((record) => record.offset < offset)?.offset)
         }
         const sent = deliverBatch(job, sink, { ...position.place, from, records }, { admitted, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
@@ -170,10 +173,12 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
       // In a quiet topic, no further batch would reveal that a failover of the target has lost the last ones.
       const idle = Effect.gen(function* () {
         const arrival = () => more(reader, shard, position.offset)
-        if (disconnection === undefined || reader.hasMore(position.offset)) return yield* arrival()
-        if (yield* Effect.raceFirst(Effect.as(arrival(), true), Effect.as(disconnection, false))) return
-        disconnection = undefined
-        yield* position.askSink(true)
+        for (let isRepeated = false; disconnection !== undefined && !reader.hasMore(position.offset); isRepeated = true) {
+          const due = isRepeated ? Effect.zipRight(Effect.sleep(askAgainMs), disconnection) : disconnection
+          if (yield* Effect.raceFirst(Effect.as(arrival(), true), Effect.as(due, false))) return
+          yield* position.askSink(true)
+          disconnection = sink.disconnection?.()
+        }
         yield* arrival()
       })
       working()
