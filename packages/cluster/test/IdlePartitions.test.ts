@@ -1,6 +1,7 @@
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,3 +29,19 @@ it("retention acts on a partition that no client opens: from the start, and when
     yield* controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...topic, retentionMs: hourMs })
     yield* startsAt(2)
   }).pipe(Effect.scoped, Effect.provide(Layer.merge(MetadataStore.layerMemory(), ShardEngines.layer({}))), Effect.runPromise))
+
+it("partitions are opened together, so that their forks can share a sync", () =>
+  Effect.gen(function* () {
+    const topic = { tenant: "default", name: "idle", engine: "memory", partitions: 8 }
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic })
+    const ids = Array.from({ length: 8 }, (_, partition) => ({ tenant: "default", topic: "idle", partition }))
+    let openingCount = 0
+    const open = () =>
+      Effect.flatMap(
+        Effect.sync(() => openingCount++),
+        () => Effect.never
+      )
+    const engines = ShardEngines.make([{ ...(yield* MemoryEngine.make()), list: Effect.succeed(ids), open }])
+    yield* Effect.provideService(Layer.build(IdlePartitions.layer(1)), ShardEngines.ShardEngines, engines)
+    yield* Effect.promise(() => expect.poll(() => openingCount, { timeout: 20_000 }).toBe(8))
+  }).pipe(Effect.scoped, Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))

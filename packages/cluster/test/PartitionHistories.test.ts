@@ -9,9 +9,16 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
+import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
+import { ObjectStore, type ObjectStoreService } from "@effectmq/storage/ObjectStore"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
+import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -25,31 +32,53 @@ const offsetsOf = (history: PartitionHistory) => history.forks().map(({ offset }
 
 const imageWith = Effect.fnUntraced(function* (changes: Partial<Topic> = {}) {
   yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "orders", engine: "file" })
-  const image = (yield* Metadata).image()
-  return { ...image, topicsByName: image.topicsByName.set(nameKey("default", "orders"), { ...orders(image), ...changes }) }
+  return changed((yield* Metadata).image(), changes)
 })
 
+const ordersId = { tenant: "default", topic: "orders", partition: 0 }
+
+const append = (shard: Shard) =>
+  Effect.async<StorageError | undefined>((resume) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(0, undefined, Buffer.from("x"))
+    shard.append(builder.finish(), (error) => resume(Effect.succeed(error)))
+  })
+
 /** The storage of one shard group. `start` activates the group, opens the partition, and then appends some records. */
-const newDisk = Effect.gen(function* () {
-  const engine = { ...(yield* MemoryEngine.make()), name: "file" }
+const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
+  const memory = yield* MemoryEngine.make()
+  const space = { isFull: false }
+  const open: ShardEngineService["open"] = (id, options) =>
+    space.isFull && id.topic !== "orders" ? definiteError({ reason: "full", message: "no space" }) : memory.open(id, options)
+  const engine = { ...memory, name: "file", open }
   const metadata = yield* Metadata
   const start = Effect.fnUntraced(function* (image: Image, appended = 0) {
     const carried: Array<PartitionState> = []
+    const all: Array<ShardEngineService> = [engine]
+    if (bucket !== undefined) {
+      const layer = Layer.provide(ObjectEngine.layer({ name: "s3" }), Layer.succeed(ObjectStore, bucket))
+      all.push({ ...Context.get(yield* Layer.build(layer), ShardEngine), isShared: true })
+    }
     const built = yield* Layer.build(PartitionHistories.layer({ carry: (_, state) => carried.push(state) })).pipe(
       Effect.provideService(Metadata, { ...metadata, image: () => image }),
-      Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make([engine]))
+      Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make(all))
     )
     const engines = Context.get(built, ShardEngines.ShardEngines)
     const open = openPartition(engines, orders(image), 0)
-    const [shard] = yield* Effect.all([open, open], { concurrency: 2 })
-    for (let count = 0; count < appended; count++) {
-      const builder = new RecordBatchBuilder()
-      builder.append(0, undefined, Buffer.from("x"))
-      yield* Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
-    }
-    return Object.assign(engines.historyOf?.(orders(image).topicId, 0) as PartitionHistory, { carried: carried[0] })
+    const [shard, twin] = yield* Effect.all([open, open], { concurrency: 2 })
+    expect(twin).toBe(shard)
+    for (let count = 0; count < appended; count++) yield* append(shard)
+    const history = engines.historyOf?.(orders(image).topicId, 0) as PartitionHistory
+    return Object.assign(history, { carried: carried[0], engines, served: shard })
   })
-  return { engine, start }
+  return { engine, space, start }
+})
+
+const newDisk = diskWith()
+
+const changed = (image: Image, changes: Partial<Topic>): Image => ({
+  ...image,
+  topicsByName: image.topicsByName.set(nameKey("default", "orders"), { ...orders(image), ...changes })
 })
 
 const metadata = MetadataStore.layerMemory()
@@ -111,5 +140,59 @@ it.scopedLive("at the limit, the oldest fork that remains covers the offsets of 
     const history = yield* disk.start(restored(image))
     for (let count = 0; count < forksMax; count++) yield* history.fork()
     expect(offsetsOf(history)).toEqual([1, ...Array(forksMax - 1).fill(2)])
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("a partition in a shared store forks if it is empty after a restore, and keeps its forks through a takeover", () =>
+  Effect.gen(function* () {
+    const [image, bucket] = [yield* imageWith({ engine: "s3" }), yield* MemoryObjectStore.make]
+    const [disk, other] = [yield* diskWith(bucket), yield* diskWith(bucket)]
+    const { engines } = yield* disk.start(image, 3)
+    yield* (yield* engines.engine("s3")).remove(ordersId)
+    const forks = (yield* disk.start(restored(image), 2)).forks()
+    expect(forks).toMatchObject([{ offset: 0 }])
+    expect((yield* other.start(changed(restored(image), { leaderEpochs: [1] }))).forks()).toEqual(forks)
+    // The backup is older than the fork, but the records in the store are not rolled back.
+    const older = { ...restored(image), version: image.version - 1 }
+    expect((yield* (yield* diskWith(bucket)).start(older)).forks()).toEqual([{ ...forks[0], version: older.version }])
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("a takeover alone does not fork an empty partition", () =>
+  Effect.gen(function* () {
+    const disk = yield* diskWith(yield* MemoryObjectStore.make)
+    expect((yield* disk.start(yield* imageWith({ engine: "s3", leaderEpochs: [1] }))).forks()).toEqual([])
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("forks follow a partition into a shared store and out of it", () =>
+  Effect.gen(function* () {
+    const [image, bucket] = [restored(yield* imageWith()), yield* MemoryObjectStore.make]
+    const [disk, other] = [yield* diskWith(bucket), yield* diskWith(bucket)]
+    const isIn = (engine: ShardEngineService, expected: boolean) =>
+      Effect.promise(() =>
+        expect.poll(async () => (await Effect.runPromise(engine.list)).some(({ topic }) => topic === "orders")).toBe(expected)
+      )
+    const forks = (yield* disk.start(image, 2)).forks()
+    yield* disk.start(changed(image, { engine: "s3", formerEngines: ["file"] }))
+    yield* isIn(disk.engine, false)
+    const { engines } = yield* other.start(changed(image, { formerEngines: ["s3"] }))
+    yield* isIn(yield* engines.engine("s3"), false)
+    expect((yield* other.start(image)).forks()).toEqual(forks)
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("on a full disk, a partition opens for reading, and takes records once its fork is stored", () =>
+  Effect.gen(function* () {
+    const [image, disk] = [yield* imageWith(), yield* newDisk]
+    yield* disk.start(image, 3)
+    disk.space.isFull = true
+    const history = yield* disk.start(restored(image))
+    expect((yield* history.served.read(0, { bytesMax: 1000 })).nextOffset).toBe(3)
+    expect(yield* append(history.served)).toMatchObject({ reason: "full" })
+    expect(yield* Effect.flip(history.expose(3))).toMatchObject({ reason: "full" })
+    disk.space.isFull = false
+    yield* Effect.promise(() => expect.poll(() => Effect.runPromise(append(history.served)), { timeout: 20_000 }).toBeUndefined())
+    expect(offsetsOf(yield* disk.start(restored(image)))).toEqual([3])
   }).pipe(Effect.provide(metadata))
 )

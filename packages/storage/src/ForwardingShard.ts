@@ -3,7 +3,7 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import type { AppendCallback, ReadOptions, ReadResult, Shard, SnapshotSlot } from "./Shard.js"
+import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard, SnapshotSlot } from "./Shard.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 export class ForwardingShard implements Shard {
@@ -42,6 +42,10 @@ export class ForwardingShard implements Shard {
 
   snapshotSlot(): SnapshotSlot | undefined {
     return this.shard.snapshotSlot?.()
+  }
+
+  forkSlot(): ForkSlot | undefined {
+    return this.shard.forkSlot?.()
   }
 
   sizeBytes(): number {

@@ -11,6 +11,7 @@
  */
 import type * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 /** When an append counts as durable. `fsync`: after fdatasync. `interval`: within `syncIntervalMs`. `os`: once written. */
@@ -102,6 +103,14 @@ export interface SnapshotSlot {
   write(snapshot: Uint8Array): void
 }
 
+/** Keeps the forks of a partition in the same store as its batches, so that every owner finds them. */
+export interface ForkSlot {
+  /** The last value that was stored, by any owner. */
+  read(): PartitionForks | undefined
+  /** Succeeds once the value is durable. */
+  write(forks: PartitionForks): Effect.Effect<void, StorageError>
+}
+
 export interface Shard {
   readonly id: ShardId
   /** First offset that can be read. */
@@ -120,6 +129,8 @@ export interface Shard {
   compactedOffset?(): number
   /** Present in a store from which another node can take the shard over without the rest of its shard group. */
   snapshotSlot?(): SnapshotSlot | undefined
+  /** Needed in the same kind of store. Without this member, a takeover loses the forks of the partition. */
+  forkSlot?(): ForkSlot | undefined
   /** The approximate size of the stored batches. */
   sizeBytes(): number
   /**

@@ -1,6 +1,7 @@
 /**
  * Version 1 of the values in the compacted shard `__effectmq_forks`: where the history of a partition has diverged from an earlier one.
  * The key is `<topic id>/<partition>`, and the value is JSON. A partition that moves to another shard group takes its value along.
+ * The manifest of a partition in an object store has the same value in its field `history`.
  */
 import * as Schema from "effect/Schema"
 

@@ -8,14 +8,19 @@ import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { isCompactionPaused, openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 
 const retryMs = 10_000
+
+/** After a restore, each opening stores a fork. Partitions that are opened together share one sync. */
+const partitionsAtOnce = 32
 
 const haveOptionsChanged = (before: Topic, after: Topic): boolean =>
   shardOptionsKey(after) !== shardOptionsKey(before) ||
@@ -26,17 +31,21 @@ const openStored = (engine: ShardEngineService, groupId: number, names: Readonly
   Effect.gen(function* () {
     // A retention may have been raised while this node was down.
     yield* metadata.sync
-    yield* forEachInSteps(yield* engine.list, (id) => {
-      const name = nameKey(id.tenant, id.topic)
+    const open = (id: ShardId) => {
       // As it is by now: it may have been changed or deleted since.
-      const topic = names.has(name) ? metadata.image().topicsByName.get(name) : undefined
+      const topic = metadata.image().topicsByName.get(nameKey(id.tenant, id.topic))
       if (topic?.engine !== engine.name || !has(metadata.image(), groupId, topic, id.partition)) return Effect.void
       return Effect.catchIf(
         openPartitionIn(engine, topic, id.partition),
         ({ reason }) => reason !== "io",
         ({ message }) => Effect.annotateLogs(Effect.logWarning(`a partition cannot be opened: ${message}`), { ...id })
       )
-    })
+    }
+    const ids = (yield* engine.list).filter(({ tenant, topic }) => names.has(nameKey(tenant, topic)))
+    // A failure does not interrupt the other openings.
+    yield* forEachInSteps(Arr.chunksOf(ids, partitionsAtOnce), (some) =>
+      Effect.mapError(Effect.validateAll(some, open, { concurrency: "unbounded", discard: true }), ([first]) => first)
+    )
   }).pipe(
     Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
     Effect.retry(Schedule.spaced(retryMs))

@@ -9,14 +9,21 @@ import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import type { TopicShardOptions } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
+import { ForkPendingShard } from "./ForkPendingShard.js"
 import { ForkTable } from "./ForkTable.js"
 import type { ActiveGroup } from "./ShardGroupsPort.js"
 import { StoredHistory } from "./StoredHistory.js"
 
 const keyOf = (topicId: number, partition: number): string => `${topicId}/${partition}`
+
+const retryMs = 1000
+
+const isFull = ({ reason }: StorageError): boolean => reason === "full"
 
 const make = (group: Pick<ActiveGroup, "carry">) =>
   Effect.gen(function* () {
@@ -43,6 +50,24 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 
+    const scope = yield* Effect.scope
+    /** Callers compare shards by identity, so each opening of a shard must return the same object. */
+    const servedByShard = new WeakMap<Shard, Shard>()
+
+    const serveOnFullDisk = (shard: Shard, key: string, history: StoredHistory) =>
+      Effect.suspend(() => {
+        if (servedByShard.has(shard)) return Effect.void
+        const isPending = () => history.isForkPending && historiesByKey.get(key) === history
+        servedByShard.set(shard, new ForkPendingShard(shard, isPending))
+        const warn = Effect.logWarning("a partition takes no records until there is space to store its new history")
+        const store = Effect.retry(Effect.when(history.store(), isPending), Schedule.spaced(retryMs))
+        return Effect.zipRight(Effect.annotateLogs(warn, { ...shard.id }), Effect.forkIn(Effect.interruptible(store), scope))
+      })
+    const served = (shard: Shard): Shard => {
+      if (!servedByShard.has(shard)) servedByShard.set(shard, shard)
+      return servedByShard.get(shard) as Shard
+    }
+
     const check = (engine: ShardEngineService, shard: Shard, topicId: number) =>
       Effect.flatMap(table.load(), () => {
         const { partition, tenant, topic: name } = shard.id
@@ -51,15 +76,17 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
         const key = keyOf(topicId, partition)
         const history = historiesByKey.get(key) ?? new StoredHistory(table, key, image)
         historiesByKey.set(key, history)
-        // A shared store keeps its records through restores and recoveries.
-        return engine.isShared === true ? Effect.sync(() => history.share()) : history.check(topic, shard)
+        return Effect.catchIf(history.check(topic, shard, engine.isShared === true), isFull, () =>
+          serveOnFullDisk(shard, key, history)
+        )
       })
     const watch = (engine: ShardEngineService): ShardEngineService => ({
       ...engine,
       open: (id, options: TopicShardOptions) => {
         const { topicId } = options
         const opening = engine.open(id, options)
-        return topicId === undefined ? opening : Effect.tap(opening, (shard) => check(engine, shard, topicId))
+        if (topicId === undefined) return Effect.map(opening, (shard) => servedByShard.get(shard) ?? shard)
+        return Effect.flatMap(opening, (shard) => Effect.map(check(engine, shard, topicId), () => served(shard)))
       }
     })
 

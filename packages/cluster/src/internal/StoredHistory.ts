@@ -1,7 +1,9 @@
 /**
  * The history of one open partition.
  *
- * Invariant: a fork is durable before `check`, `expose` or `fork` succeeds, so no id of a fork is used that a crash could take back.
+ * Invariants
+ * - A fork is durable before `check`, `expose` or `fork` succeeds, so no id of a fork is used that a crash could take back.
+ * - The forks are in the group's `ForkTable`. In an object store they are also in the shard's `ForkSlot`, where another group finds them.
  */
 import { randomInt } from "node:crypto"
 import { rewindsOf } from "@effectmq/metadata/core/histories"
@@ -26,10 +28,15 @@ const bounded = (forks: ReadonlyArray<Fork>): ReadonlyArray<Fork> => {
   return [{ ...second, offset: Math.min(first.offset, second.offset) }, ...rest]
 }
 
+const haveSameForks = ({ forks }: PartitionForks, { forks: others }: PartitionForks): boolean =>
+  forks.length === others.length && forks.every(({ id, version }, at) => id === others[at].id && version === others[at].version)
+
 export class StoredHistory implements PartitionHistory {
   openedAt = Number.POSITIVE_INFINITY
   private row: PartitionForks
   private durableRow: PartitionForks
+  /** The log, as it was last opened. */
+  private shard: Shard | undefined
   /** The log, if it can lose records that readers have seen. */
   private unsynced: Shard | undefined
 
@@ -45,23 +52,28 @@ export class StoredHistory implements PartitionHistory {
     return this.row.forks
   }
 
-  /** Forks at the end of the log if the log may have been longer. Each opening calls it before anything can be appended. */
-  check(topic: Topic, shard: Shard): Effect.Effect<void, StorageError> {
-    const end = shard.endOffset()
-    const rewinds = rewindsOf(this.image(), topic)
-    const hasLostGroup = this.row === unforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
-    const hasLostTail = end < (this.row.exposedUntil ?? 0)
-    if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail) this.forkAt(end, rewinds)
-    this.openedAt = Math.min(this.openedAt, end)
-    // The readers of a log in memory find out by themselves that it was emptied, without a sync for each batch.
-    this.unsynced = topic.durability === "fsync" || topic.engine === "memory" ? undefined : shard
-    return this.store()
+  /** Whether a crash would lose the newest fork. The next opening would then fork at a later offset, so nothing may be appended. */
+  get isForkPending(): boolean {
+    return this.row.forks !== this.durableRow.forks && !haveSameForks(this.shard?.forkSlot?.()?.read() ?? unforked, this.row)
   }
 
-  /** Takes the place of `check` in a shared store. That store is never rolled back, and other nodes may append to it in between. */
-  share(): void {
-    this.openedAt = Number.POSITIVE_INFINITY
-    this.unsynced = undefined
+  /**
+   * Forks at the end of the log if the log may have been longer. Each opening calls it before anything can be appended.
+   * `isShared`: other nodes can take the partition over with all its records.
+   */
+  check(topic: Topic, shard: Shard, isShared: boolean): Effect.Effect<void, StorageError> {
+    if (shard !== this.shard) this.adopt(shard.forkSlot?.()?.read())
+    this.shard = shard
+    const end = shard.endOffset()
+    const rewinds = rewindsOf(this.image(), topic)
+    const hasLostGroup = !isShared && this.row === unforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
+    const hasLostTail = end < (this.row.exposedUntil ?? 0)
+    if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail) this.forkAt(end, rewinds)
+    // Other nodes may append to a shared store between two openings, so no position proves a rollback there.
+    this.openedAt = isShared ? Number.POSITIVE_INFINITY : Math.min(this.openedAt, end)
+    // The readers of a log in memory find out by themselves that it was emptied, without a sync for each batch.
+    this.unsynced = isShared || topic.durability === "fsync" || topic.engine === "memory" ? undefined : shard
+    return this.store()
   }
 
   expose(until: number): Effect.Effect<void, StorageError> {
@@ -85,11 +97,28 @@ export class StoredHistory implements PartitionHistory {
     this.row = { forks: bounded([...this.row.forks, fork]), rewinds }
   }
 
-  private store(): Effect.Effect<void, StorageError> {
-    const { row } = this
-    if (row === this.durableRow) return Effect.void
-    return Effect.map(this.table.store(this.key, row), () => {
-      this.durableRow = row
+  /** Forks that are stored with the records replace the group's own row, which a takeover or a restore may have outdated. */
+  private adopt(stored: PartitionForks | undefined): void {
+    if (stored === undefined || haveSameForks(stored, this.row)) return
+    // A restore sets the version of the metadata back. A fork must not seem newer than the connectors that are defined afterwards.
+    const { version } = this.image()
+    const forks = stored.forks.map((fork) => ({ ...fork, version: Math.min(fork.version, version) }))
+    this.row = { forks, rewinds: stored.rewinds }
+  }
+
+  /** Writes the row wherever it is not durable yet. */
+  store(): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const { row } = this
+      const slot = row.forks.length === 0 ? undefined : this.shard?.forkSlot?.()
+      if (slot !== undefined && !haveSameForks(slot.read() ?? unforked, row))
+        yield* slot.write({ forks: row.forks, rewinds: row.rewinds })
+      // The row may have changed during that write, and an older row must not overwrite a newer one.
+      if (this.row.forks !== row.forks) return yield* this.store()
+      const latest = this.row
+      if (latest === this.durableRow) return
+      yield* this.table.store(this.key, latest)
+      this.durableRow = latest
     })
   }
 }

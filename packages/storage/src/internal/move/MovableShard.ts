@@ -6,8 +6,9 @@
  */
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
+import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import * as Effect from "effect/Effect"
-import type { AppendCallback, ReadOptions, ReadResult, Shard } from "../../Shard.js"
+import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 
@@ -32,6 +33,8 @@ type Listener = (committedOffset: number) => void
 
 export class MovableShard extends ForwardingShard {
   private held: Held | undefined
+  /** The last value that was written to the `ForkSlot`. The current engine may have no such slot, while the next engine needs the value. */
+  private forks: PartitionForks | undefined
   private readonly stopByListener = new Map<object, { readonly listener: Listener; stop: () => void }>()
 
   /** The shard of the engine that has it now. */
@@ -41,6 +44,23 @@ export class MovableShard extends ForwardingShard {
 
   override endOffset(): number {
     return this.held?.endOffset ?? this.shard.endOffset()
+  }
+
+  override forkSlot(): ForkSlot {
+    return {
+      read: () => this.shard.forkSlot?.()?.read(),
+      write: (forks) =>
+        Effect.suspend(() => {
+          this.forks = forks
+          return this.shard.forkSlot?.()?.write(forks) ?? Effect.void
+        })
+    }
+  }
+
+  /** Stores the forks with the copy, if its engine keeps forks. */
+  copyForksTo(copy: Shard): Effect.Effect<void, StorageError> {
+    const forks = this.forks ?? this.forkSlot().read()
+    return (forks && copy.forkSlot?.()?.write(forks)) ?? Effect.void
   }
 
   override isCongested(): boolean {

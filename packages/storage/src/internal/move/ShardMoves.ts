@@ -308,6 +308,7 @@ export class ShardMoves {
       yield* copyCommitted(source, target)
       yield* target.trim(source.startOffset())
       yield* to.open(shard.id, place.options)
+      yield* shard.copyForksTo(target)
       yield* this.forget(to, markerOf(shard.id))
       place.home = to
       shard.releaseTo(target)

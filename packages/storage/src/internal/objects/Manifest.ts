@@ -7,6 +7,7 @@
  * - No two manifests of a shard have the same bytes: each has another revision, log or claim.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { ObjectVersion, PutCondition } from "../../ObjectStore.js"
 import { decodeWhole, encodeChecked } from "./CheckedJson.js"
 import type { ClaimState } from "./LogRecovery.js"
@@ -32,6 +33,8 @@ export interface Manifest {
   readonly keyGeneration?: number | undefined
   /** The content of the shard's `SnapshotSlot` in base64. Version 0.6.0 passes it on unchanged. */
   readonly snapshot?: string | undefined
+  /** The content of the shard's `ForkSlot`. Earlier releases pass it on unchanged. */
+  readonly history?: PartitionForks | undefined
   readonly runs: ReadonlyArray<Run>
 }
 

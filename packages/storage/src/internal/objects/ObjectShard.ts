@@ -16,6 +16,7 @@ import type { ObjectVersion } from "../../ObjectStore.js"
 import {
   type AppendCallback,
   compacts,
+  type ForkSlot,
   type ReadOptions,
   type ReadResult,
   type Shard,
@@ -100,6 +101,17 @@ export class ObjectShard extends BaseShard implements Shard {
     return {
       read: () => (this.manifest.snapshot === undefined ? undefined : Buffer.from(this.manifest.snapshot, "base64")),
       write: (snapshot) => void this.storeSnapshot(snapshot)
+    }
+  }
+
+  forkSlot(): ForkSlot {
+    return {
+      read: () => this.manifest.history,
+      write: (history) =>
+        Effect.tryPromise({
+          try: () => this.host.store(this, () => this.nextManifest({ history })),
+          catch: (cause) => toStorageError("storing the history of a partition", cause)
+        }).pipe(Effect.flatMap((isStored) => (isStored ? Effect.void : Effect.fail(this.fault ?? removedError()))))
     }
   }
 
