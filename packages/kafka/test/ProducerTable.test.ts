@@ -10,7 +10,7 @@ import { replayShard } from "@effectmq/storage/replayShard"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { takeSnapshot } from "../src/internal/producerSnapshots.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
 import {
@@ -129,6 +129,25 @@ describe("producer table", () => {
     const cut = takeSnapshot(table, 10_000)
     expect(encodeProducerSnapshot(cut).length).toBeLessThan(10_000)
     expect([...cut.producers].at(-1)?.producerId).toBe(12_000)
+  })
+
+  it("keeps only the 10,000 most recent producers while the heap is nearly full, and still gives ids", async () => {
+    const [shard, store] = [new ManualShard(), new ManualShard(producersShard)]
+    const producers = await Effect.runPromise(ProducerStore.open(store, new ManualTime()))
+    const table = await Effect.runPromise(producers.table(7, shard))
+    for (let producerId = 0; producerId < 10_100; producerId++) table.append(batchOf({ producerId, baseSequence: 0 }), () => {})
+    shard.commit()
+    producers.maintain()
+    expect(table.sequences.size).toBe(10_100)
+    producers.isHeapFull = () => true
+    const id = Effect.runPromise(producers.giveProducerId)
+    await vi.waitFor(() => {
+      store.commit()
+      return expect(Promise.race([id, "pending"])).resolves.toBe(0)
+    })
+    producers.maintain()
+    expect([table.sequences.size, table.sequences.evictedCount, table.sequences.epochOf(99)]).toEqual([10_000, 100, undefined])
+    expect(await send(table, shard, { producerId: 100, baseSequence: 0 })).toBe("at 100")
   })
 
   it("gives every id once, over restarts", async () => {

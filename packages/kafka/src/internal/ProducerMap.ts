@@ -63,6 +63,16 @@ export class ProducerMap {
     if (!this.recentById.delete(producerId)) this.packedById?.delete(producerId)
   }
 
+  /** Deletes the longest silent producers until at most `countMax` remain, without unpacking them. */
+  trim(countMax: number): void {
+    for (const byId of [this.packedById, this.recentById]) {
+      for (const producerId of byId?.keys() ?? []) {
+        if (this.size <= countMax) return
+        byId?.delete(producerId)
+      }
+    }
+  }
+
   /** The longest silent first. */
   *values(): Generator<ProducerState> {
     for (const text of this.packedById?.values() ?? []) yield unpack(text)

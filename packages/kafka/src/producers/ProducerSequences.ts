@@ -47,7 +47,7 @@ const nextSequenceOf = ({ batches, firstSequence }: ProducerState): number => {
 
 export class ProducerSequences {
   readonly producersById = new ProducerMap()
-  /** Producers that were forgotten because of the limit. Its reader may reset it. */
+  /** Producers that were forgotten because of the limit or a full heap. Its reader may reset it. */
   evictedCount = 0
 
   constructor(public limits: ProducerLimits) {}
@@ -181,6 +181,14 @@ export class ProducerSequences {
     }
   }
 
+  /** Forgets the longest silent producers until at most `countMax` remain. Returns how many were forgotten. */
+  evictTo(countMax: number): number {
+    const count = Math.max(0, this.size - countMax)
+    this.producersById.trim(countMax)
+    this.evictedCount += count
+    return count
+  }
+
   /** Its state, which begins so where it has none. */
   private heardOf(producerId: number, epoch: number, firstSequence: number, nowMs: number): ProducerState {
     const known = this.producersById.get(producerId)
@@ -195,10 +203,6 @@ export class ProducerSequences {
     const { producersPerPartitionMax: max } = this.limits
     if (this.size < max + Math.floor(max / 1000)) return
     this.expire(nowMs)
-    for (const { producerId } of this.producersById.values()) {
-      if (this.size < max) return
-      this.producersById.delete(producerId)
-      this.evictedCount++
-    }
+    this.evictTo(max - 1)
   }
 }

@@ -52,8 +52,10 @@ const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
 /** It must fit into one call between nodes, when its partition moves. */
 const snapshotBytesMax = 15 * 1024 * 1024
-/** While the heap is nearly full, no ids are given if a partition remembers more producers than this. */
+/** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
+/** One `maintain` stops evicting after this many producers, so that it does not stall the node. The next one continues. */
+const evictionsPerRoundMax = 1_000_000
 const tierPauseMs = 5000
 const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
@@ -166,8 +168,6 @@ export class ProducerStore implements ProducerTableHost {
   readonly giveProducerId: Effect.Effect<number, StorageError> = this.giving(
     Effect.suspend(() => {
       if (this.isMarkUnreadable) return Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
-      if (this.isHeapFull() && [...this.keptByKey.values()].some(({ table }) => table.sequences.size > fewProducersMax))
-        return Effect.fail(definiteError({ reason: "io", message: "the heap is nearly full, so no producer gets a new id" }))
       if (this.nextId < this.idsEnd) return Effect.succeed(this.nextId++)
       const end = this.idsEnd + idsPerRange
       return Effect.map(this.appendRecord(producerIdsKey, encodeNextProducerId(end)), () => {
@@ -195,9 +195,11 @@ export class ProducerStore implements ProducerTableHost {
   maintain(): void {
     const nowMs = this.time.nowMs()
     const due: Array<ProducerTable> = []
+    let evictionsLeft = this.isHeapFull() ? evictionsPerRoundMax : 0
     for (const kept of this.keptByKey.values()) {
       const { table } = kept
       table.sequences.expire(nowMs)
+      if (evictionsLeft > 0) evictionsLeft -= table.sequences.evictTo(fewProducersMax)
       table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept))) due.push(table)
@@ -205,7 +207,7 @@ export class ProducerStore implements ProducerTableHost {
     this.save(due)
   }
 
-  /** Logs which partitions have forgotten producers because of the limit, since the last call. */
+  /** Logs which partitions have forgotten producers because of the limit or a full heap, since the last call. */
   readonly reportEvictions: Effect.Effect<void> = Effect.suspend(() => {
     let count = 0
     let example = ""
@@ -217,7 +219,7 @@ export class ProducerStore implements ProducerTableHost {
     }
     if (count === 0) return Effect.void
     const warning = Effect.logWarning(
-      "producers were forgotten at kafka.producersPerPartitionMax; their retries are stored twice"
+      "producers were forgotten at kafka.producersPerPartitionMax or because the heap is nearly full; their retries are stored twice"
     )
     return Effect.annotateLogs(warning, { tenant: this.shard.id.tenant, partition: example, count })
   })
