@@ -111,8 +111,8 @@ describe("what is no event of a known version", () => {
     ["no version", '{"_tag":"TenantDeleted","tenant":"a"}', "version undefined of TenantDeleted"],
     [
       "a later version",
-      '{"_tag":"TenantDeleted","_version":2,"tenant":"a"}',
-      "version 2 of TenantDeleted is not known here, upgrade"
+      '{"_tag":"TenantDeleted","_version":3,"tenant":"a"}',
+      "version 3 of TenantDeleted is not known here, upgrade"
     ],
     ["a later version of what has several", '{"_tag":"NodeRegistered","_version":4,"nodeId":1}', "version 4 of NodeRegistered"],
     ["a version that is none", '{"_tag":"TenantDeleted","_version":0.5,"tenant":"a"}', "version 0.5 of TenantDeleted"],

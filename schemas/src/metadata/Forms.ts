@@ -67,6 +67,11 @@ const acl = kind<AclLike>([firstRelease, "0.3.0", "0.5.0", "0.6.0", "0.6.0"], (r
 const tenant = kind<{ readonly defaultQueueType?: unknown }>([firstRelease, "0.5.0"], ({ defaultQueueType }) =>
   defaultQueueType === undefined ? 1 : 2
 )
+/** The release that first deleted a tenant and all its contents with one event. */
+export const tenantContentsSince = "0.7.1"
+const deletedTenant = kind<{ readonly withContents?: unknown }>([firstRelease, tenantContentsSince], ({ withContents }) =>
+  withContents === undefined ? 1 : 2
+)
 interface UserLike {
   readonly scram512?: unknown
   readonly role?: string | undefined
@@ -109,6 +114,7 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   ChangeGroups: groups,
   TenantCreated: tenant,
   TenantConfigured: tenant,
+  TenantDeleted: deletedTenant,
   CreateTenant: tenant,
   ConfigureTenant: tenant,
   UserPut: user,

@@ -35,8 +35,11 @@ export const GroupPut = event("GroupPut", ShardGroup.fields)
 
 export const TenantCreated = event("TenantCreated", { tenant, quota: TenantQuota, defaultQueueType, createdAtMs: Schema.Int })
 export const TenantConfigured = event("TenantConfigured", { tenant, quota: TenantQuota, defaultQueueType })
-/** Its definitions go with it: an event for each might not fit into one entry of the log. */
-export const TenantDeleted = event("TenantDeleted", { tenant })
+/**
+ * Its definitions go with it: an event for each might not fit into one entry of the log.
+ * With `withContents`, so do its ACL rules, bans, AMQP definitions and configs.
+ */
+export const TenantDeleted = event("TenantDeleted", { tenant, withContents: Schema.optional(Schema.Literal(true)) })
 
 export const TopicCreated = event("TopicCreated", Topic.fields)
 /** The whole new configuration. */

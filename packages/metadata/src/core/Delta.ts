@@ -109,9 +109,9 @@ export interface TouchedByTable {
   readonly tenants: Iterable<string>
   readonly topics: Iterable<string>
   readonly users: Iterable<string>
-  readonly aclRules: Iterable<string>
-  readonly bans: Iterable<string>
-  readonly amqp: Iterable<string>
+  readonly aclRules: TouchedKeys
+  readonly bans: TouchedKeys
+  readonly amqp: TouchedKeys
   readonly definitions?: TouchedKeys
   readonly config: Iterable<string>
 }

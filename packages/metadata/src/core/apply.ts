@@ -11,6 +11,8 @@ import { aclOf, banKey, configsKey, type Image, nameKey, withAcl } from "./Image
 import { defined } from "./Outcome.js"
 import { withPartition } from "./PartitionMoves.js"
 import { rememberCommand } from "./RecentCommands.js"
+import type { Table } from "./Table.js"
+import { TenantAcl } from "./TenantAcl.js"
 
 const body = <E extends { readonly _tag: string }>(event: E): Omit<E, "_tag"> => {
   const { _tag, ...fields } = event
@@ -39,6 +41,20 @@ const topicNamed = (image: Image, key: string): Topic => {
   return known
 }
 
+const withoutTenant = <V>(table: Table<V>, tenant: string): Table<V> => {
+  const prefix = nameKey(tenant, "")
+  let rest = table
+  for (const key of table.keys()) if (key.startsWith(prefix)) rest = rest.delete(key)
+  return rest
+}
+
+const withoutContents = (image: Image, tenant: string): Partial<Image> => ({
+  ...withAcl(image, tenant, TenantAcl.empty),
+  bansByKey: withoutTenant(image.bansByKey, tenant),
+  amqpByKey: withoutTenant(image.amqpByKey, tenant),
+  configsByKey: withoutTenant(image.configsByKey, tenant)
+})
+
 const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
   switch (event._tag) {
     case "ClusterCreated":
@@ -63,7 +79,11 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
     case "TenantConfigured":
       return { tenantsById: image.tenantsById.set(event.tenant, { ...tenantOf(image, event.tenant), ...body(event) }) }
     case "TenantDeleted":
-      return { tenantsById: image.tenantsById.delete(event.tenant), definitions: image.definitions.withoutTenant(event.tenant) }
+      return {
+        tenantsById: image.tenantsById.delete(event.tenant),
+        definitions: image.definitions.withoutTenant(event.tenant),
+        ...(event.withContents && withoutContents(image, event.tenant))
+      }
     case "TopicCreated":
       return { topicsByName: image.topicsByName.set(nameKey(event.tenant, event.name), body(event)) }
     case "TopicConfigured": {

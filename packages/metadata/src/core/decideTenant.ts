@@ -3,9 +3,11 @@
  */
 import { LimitReached, TenantExists, TenantInUse, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
-import { aclRulesOf, nameKey } from "./Image.js"
+import * as Either from "effect/Either"
+import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import type { Table } from "./Table.js"
@@ -38,22 +40,36 @@ const holdsAny = <V>(table: Table<V>, tenant: string): boolean => {
   return false
 }
 
+/** The events of a command must fit into 1 MiB. Above this many characters, one event replaces the list of deletions. */
+const listedLengthMax = 128 * 1024
+
+function* contentDeletions(image: Image, tenant: string): Generator<MetadataEvent> {
+  for (const { id } of aclRulesOf(image, tenant)) yield { _tag: "AclDeleted", tenant, id }
+  for (const [, ban] of image.bansByKey.inOrder()) {
+    if (ban.tenant === tenant) yield { _tag: "BanDeleted", tenant, kind: ban.kind, value: ban.value }
+  }
+  const prefix = nameKey(tenant, "")
+  for (const [key] of image.amqpByKey.inOrder()) {
+    if (key.startsWith(prefix)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
+  }
+  for (const [key, configs] of image.configsByKey.inOrder()) {
+    if (key.startsWith(prefix)) yield { _tag: "ConfigsPut", ...configs, values: [] }
+  }
+}
+
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (tenant === defaultTenant) return refuse(new TenantInUse({ tenant, reason: "it always exists" }))
   if (holdsAny(image.topicsByName, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has topics" }))
   if (holdsAny(image.usersByName, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has users" }))
   if (holdsAny(image.amqpByKey, `${tenant}/queue`)) return refuse(new TenantInUse({ tenant, reason: "it has queues" }))
-  const events: Array<MetadataEvent> = aclRulesOf(image, tenant).map(({ id }) => ({ _tag: "AclDeleted", tenant, id }))
-  for (const [, ban] of image.bansByKey.sorted()) {
-    if (ban.tenant === tenant) events.push({ _tag: "BanDeleted", tenant, kind: ban.kind, value: ban.value })
+  const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)
+  const events: Array<MetadataEvent> = []
+  let length = 0
+  for (const event of contentDeletions(image, tenant)) {
+    length += JSON.stringify(event).length
+    if (hasShortForm && length > listedLengthMax) return done({ _tag: "TenantDeleted", tenant, withContents: true })
+    events.push(event)
   }
-  const prefix = nameKey(tenant, "")
-  for (const [key] of image.amqpByKey.sorted()) {
-    if (key.startsWith(prefix)) events.push({ _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) })
-  }
-  for (const [key, configs] of image.configsByKey.sorted()) {
-    if (key.startsWith(prefix)) events.push({ _tag: "ConfigsPut", ...configs, values: [] })
-  }
-  return done(...events, { _tag: "TenantDeleted", tenant })
+  return Either.right({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })
 }

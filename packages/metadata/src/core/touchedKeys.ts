@@ -73,6 +73,8 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
     }
   }
+  if (events.some((event) => event._tag === "TenantDeleted" && event.withContents))
+    return { ...touched, aclRules: undefined, bans: undefined, amqp: undefined, definitions: undefined }
   // No event names the definitions that go with a tenant.
   return events.some(({ _tag }) => _tag === "TenantDeleted") ? { ...touched, definitions: undefined } : touched
 }
