@@ -35,3 +35,12 @@ it("keeps every byte value, in small and large payloads", () => {
     expect(retained.get("a")?.message.payload).toEqual(payload)
   }
 })
+
+it("far over the limit, a topic still takes a message that is no larger than its last one", () => {
+  const retained = open(false)
+  for (let at = 0; at < 1000; at++) retained.publish(message(`d/${at}`, Buffer.alloc(64)), undefined)
+  retained.limits = { ...retained.limits, countsOverhead: true }
+  expect(retained.refuses(message("d/1", Buffer.alloc(65)))).toBe(true)
+  retained.publish(message("d/1", Buffer.alloc(64, 1)), undefined)
+  expect(retained.get("d/1")?.message.payload).toEqual(Buffer.alloc(64, 1))
+})

@@ -7,6 +7,7 @@
  *   for the newest.
  * - A message that is too large for the storage engine is taken back, and its topic keeps what it had before.
  * - A value may replace another up to an eighth past the bound in bytes: topics that are there stay up to date when no more come in.
+ *   A value that is no larger than the one it replaces passes that bound in any case.
  * - Below `$SYS/` stand figures that the broker publishes again and again: they are kept in memory alone, and do not count
  *   against the bounds.
  */
@@ -411,6 +412,7 @@ export class Retained {
     const { bytesMax, messagesMax } = this.limits
     const before = this.entries.get(message.topic)
     if (before === undefined && this.count >= messagesMax) return false
+    if (before !== undefined && message.sizeBytes <= before.sizeBytes) return true
     const bytes = this.bytes - (before?.sizeBytes ?? 0)
     return bytes + message.sizeBytes <= (before === undefined ? bytesMax : bytesMax * replacedShare)
   }
