@@ -16,6 +16,8 @@ import { ServedProtocols } from "./Protocol.js"
 import { ServerSettings } from "./ServerSettings.js"
 
 const lateClearingsMs = [2_000, 10_000, 60_000]
+/** An expired retained message is counted but not found, so the passes need a limit. */
+const passesMax = 5
 
 function* entriesOf(cursor: RetainedCursor): Generator<RetainedEntry | undefined> {
   while (!cursor.done) yield cursor.next(8)
@@ -25,12 +27,14 @@ function* entriesOf(cursor: RetainedCursor): Generator<RetainedEntry | undefined
 export const clear = (name: string): Effect.Effect<void, never, ServedProtocols | Messaging> =>
   Effect.gen(function* () {
     for (const protocol of (yield* ServedProtocols).values()) protocol.clearTenant?.(name)
-    for (const space of (yield* Messaging).spaces().filter(({ tenant }) => tenant === name)) {
-      // The search finds only the messages of this moment, so those of a new tenant of the same name stay.
-      const retained = space.retained.find("#")
-      yield* visitInSteps([...space.delayed.ids()], (id) => space.delayed.cancel(id))
-      yield* visitInSteps(entriesOf(retained), (entry) => entry && space.retained.delete(entry.message.topic))
-    }
+    // The messages of all spaces are chosen before the first pause, so those of a new tenant of the same name stay.
+    const found = (yield* Messaging)
+      .spaces()
+      .filter(({ tenant }) => tenant === name)
+      .map((space) => ({ space, ids: [...space.delayed.ids()], cursor: space.retained.find("#") }))
+    for (const { ids, space } of found) yield* visitInSteps(ids, (id) => space.delayed.cancel(id))
+    for (const { cursor, space } of found)
+      yield* visitInSteps(entriesOf(cursor), (entry) => entry && space.retained.delete(entry.message.topic))
   })
 
 export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messaging | ServerSettings> = Layer.scopedDiscard(
@@ -46,8 +50,20 @@ export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messa
         ? []
         : messaging.spaces().filter(({ tenant }) => !tenantsById.has(tenant) && tenant !== configured)
     }
+    const hasLeftovers = (name: string) =>
+      deletedSpaces().some(({ delayed, retained, tenant }) => tenant === name && delayed.count + retained.count > 0)
+    // Messages can arrive while a pass pauses, for example when a delayed message falls due and is retained.
+    const clearWholly = (name: string) =>
+      Effect.gen(function* () {
+        yield* clear(name)
+        for (let pass = 1; pass < passesMax && hasLeftovers(name); pass++) {
+          // The tenant may have been created again through another node.
+          yield* metadata.sync
+          if (hasLeftovers(name)) yield* clear(name)
+        }
+      }).pipe(Effect.ignore)
     const clearDeleted = Effect.sync(() => {
-      for (const { tenant } of deletedSpaces()) run(clear(tenant))
+      for (const name of new Set(deletedSpaces().map(({ tenant }) => tenant))) run(clearWholly(name))
     })
     yield* register((group) => group.afterActivation(clearDeleted))
     // After a change of the groups, retained messages of a deleted tenant can still arrive from a group that was away.
@@ -63,7 +79,7 @@ export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messa
       Effect.sync(() =>
         metadata.onChange(({ after, before, tenants }) => {
           if (haveGroupsChanged(before, after)) run(FiberHandle.run(lateClearing, clearLater))
-          for (const name of tenants.removed.keys()) run(clear(name))
+          for (const name of tenants.removed.keys()) run(clearWholly(name))
         })
       ),
       (stop) => Effect.sync(stop)

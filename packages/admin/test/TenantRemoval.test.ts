@@ -21,12 +21,20 @@ const withTenant = (image: Image, name: string): Image => ({
 
 const spaceOf = (tenant: string, topics: Set<string>) => ({
   tenant,
-  delayed: { list: () => [] },
+  delayed: { count: 0, ids: () => [] },
   retained: {
     get count() {
       return topics.size
     },
-    match: () => Array.from(topics, (topic) => ({ message: { topic } })),
+    find: () => {
+      const left = Array.from(topics, (topic) => ({ message: { topic } }))
+      return {
+        get done() {
+          return left.length === 0
+        },
+        next: () => left.pop()
+      }
+    },
     delete: (topic: string) => topics.delete(topic)
   }
 })
@@ -48,7 +56,9 @@ const started = Effect.gen(function* () {
     }
   }
   const [shop, kept] = [new Set<string>(), new Set(["state"])]
-  const messaging = { spaces: () => [spaceOf("shop", shop), spaceOf("kept", kept)] } as unknown as MessagingService
+  const shopElsewhere = new Set<string>()
+  const spaces = [spaceOf("shop", shop), spaceOf("shop", shopElsewhere), spaceOf("kept", kept)]
+  const messaging = { spaces: () => spaces } as unknown as MessagingService
   const parts = Layer.mergeAll(
     Layer.succeed(Metadata, metadata),
     Layer.succeed(Messaging, messaging),
@@ -61,7 +71,7 @@ const started = Effect.gen(function* () {
     image = { ...before, nodesById: before.nodesById.set("2", { nodeId: 2 } as never) }
     for (const listener of listeners) listener(deltaOf(before, image))
   })
-  return { changeGroups, kept, leader, metadata, shop }
+  return { changeGroups, kept, leader, metadata, shop, shopElsewhere }
 })
 
 it.scoped("clears messages that arrive within a minute after a change of the groups", () =>
@@ -84,5 +94,24 @@ it.scoped("keeps the messages of a tenant that was created again, although this 
     shop.add("new")
     yield* TestClock.adjust(72_000)
     expect([shop.size, metadata.image()]).toEqual([1, leader.image])
+  })
+)
+
+it.scoped.each([
+  ["is cleared if the tenant is still absent", false],
+  ["stays if the tenant was created again", true]
+] as const)("a message that arrives during the clearing %s", ([, isCreated]) =>
+  Effect.gen(function* () {
+    const { changeGroups, leader, metadata, shop, shopElsewhere } = yield* started
+    yield* changeGroups
+    shop.add("old")
+    shop.delete = () => {
+      if (isCreated) leader.image = withTenant(metadata.image(), "shop")
+      shopElsewhere.add("new")
+      shop.clear()
+      return true
+    }
+    yield* TestClock.adjust(2_000)
+    expect([shop.size, shopElsewhere.size]).toEqual([0, isCreated ? 1 : 0])
   })
 )
