@@ -1,10 +1,11 @@
-#!/bin/sh
+#!/usr/bin/env bash
 ":" //; exec node $([ "$1" = start ] && NODE_OPTIONS= node "$0" --internal-heap-flag "$NODE_OPTIONS" 2>/dev/null) "$0" "$@"
 /**
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  *
  * A shell reads only the two lines above. It replaces itself with Node, so the process id, signals and exit code are those of the command.
  * For a broker it first asks for the limit of the heap, which Node 20 cannot change once it runs.
+ * The shell must be bash, because dash drops environment variables whose names contain `-` or `.`.
  */
 import { existsSync, readdirSync, statSync } from "node:fs"
 import module from "node:module"

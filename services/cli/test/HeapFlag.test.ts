@@ -32,3 +32,9 @@ it("the command starts Node in its own process, with the limit and the arguments
     expect([status, JSON.parse(stdout)]).toEqual([7, [pid, flags, words]])
   }
 })
+
+it("the command passes on environment variables whose names a shell does not allow", () => {
+  const report = "console.log(process.env['hub-password'],process.env['hub.user']);process.exit()"
+  const env = { ...process.env, "hub-password": "a", "hub.user": "b", NODE_OPTIONS: `--import=data:text/javascript,${report}` }
+  expect(spawnSync(bin, ["status"], { env, encoding: "utf8" }).stdout).toBe("a b\n")
+})
