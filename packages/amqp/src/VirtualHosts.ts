@@ -44,7 +44,8 @@ export interface SharedTopics {
     publisher: Publisher | undefined,
     tag: number,
     deniedKeys?: ReadonlyArray<string>,
-    actor?: Binder
+    actor?: Binder,
+    isDeadLetter?: boolean
   ): void
   /** Where a publish to the topic goes; undefined: nowhere. */
   rewritten?(topic: string): string | undefined
@@ -101,7 +102,7 @@ const failureToKeep = (error: Pick<DefinitionsError, "message" | "withdraw">, ru
 export class VirtualHosts {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
-  /** For each virtual host that is being restored, the changes of bindings and policies since the restore began. */
+  /** For each virtual host that is being restored, the changes of queues, bindings and policies since the restore began. */
   private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
   private readonly lines = new ClientLines(() => performance.now())
 
@@ -146,8 +147,7 @@ export class VirtualHosts {
     if (wasTenantDeleted) host.clear()
     const late = this.lateChangesByHost.get(host)
     for (const change of changes) {
-      const { kind } = change.definition
-      if (late !== undefined && (kind === "binding" || kind === "policy")) late.push(change)
+      if (late !== undefined && change.definition.kind !== "exchange") late.push(change)
       else host.apply(change)
     }
     if (changes.every(({ change }) => change === "deleted") && !this.parts.definitions.tenants().includes(tenant)) host.clear()
@@ -208,8 +208,8 @@ export class VirtualHosts {
   }
 
   /**
-   * The definitions can change between the steps. `applyStored` skips an exchange or queue that is gone. Changes of bindings and policies
-   * are applied last, so that the older state does not undo them, and a new binding finds both of its ends.
+   * The definitions can change between the steps. `applyStored` skips an exchange or queue that is gone. Changes of queues, bindings and
+   * policies are applied last, so that the older state does not undo them, and a new binding finds both of its ends.
    */
   private restore(tenant: string, host: VirtualHost): Effect.Effect<void> {
     const { definitions } = this.parts
@@ -222,7 +222,9 @@ export class VirtualHosts {
         Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void)))
       )
       this.lateChangesByHost.delete(host)
-      for (const change of late) host.apply(change)
+      // Policies come first, because a queue that is still opening misses a change of them.
+      for (const change of late) if (change.definition.kind === "policy") host.apply(change)
+      for (const change of late) if (change.definition.kind !== "policy") host.apply(change)
     }).pipe(Effect.ensuring(Effect.sync(() => this.lateChangesByHost.delete(host))))
   }
 

@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from "vitest"
 import { emptyTable, long, tableOf, text } from "../src/codec/FieldTable.js"
 import { publish } from "../src/connection/publish.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
-import type { QueueDefinition } from "../src/exchanges/Definitions.js"
+import type { Definition, QueueDefinition } from "../src/exchanges/Definitions.js"
 import { MemoryBudget } from "../src/queue/MemoryBudget.js"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
@@ -23,7 +23,7 @@ const queueOf = (name: string, given = emptyTable): QueueDefinition => ({
 })
 
 /** Opening a queue takes a second, and finds one message. */
-const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false) => {
+const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false, whileReading = () => {}) => {
   const { time, turns } = new QueueWorld()
   const definitions = Effect.runSync(Effect.provide(Definitions, layerMemory()))
   for (const queue of queues)
@@ -33,15 +33,16 @@ const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false) => {
     time.advance(1000)
     time.endTick()
   }
+  const read = (tenant: string) => Effect.tap(Effect.succeed(definitions.of(tenant) ?? []), whileReading)
   const hosts = new VirtualHosts({
-    definitions: { ...definitions, isCutOff: () => isCutOff },
+    definitions: { ...definitions, isCutOff: () => isCutOff, read },
     defaultTenant: "default",
     run: (effect) => void Effect.runFork(effect),
     random: () => 0,
     topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
     queues: {
       pressure: new WritePressure(),
-      declaration: (definition) => declarationOf(definition),
+      declaration: (definition, policy) => declarationOf(definition, policy?.definition),
       open: (_, declaration, host) =>
         Effect.promise(async () => {
           pass()
@@ -84,6 +85,31 @@ describe("a virtual host that is being opened", () => {
     expect(openAtFirstTurn).toBeLessThan(50)
     const bindings = [...(topology.exchange("amq.direct")?.bindingsByKey.values() ?? [])]
     expect(bindings.map(({ routingKey }) => routingKey)).toEqual(["new"])
+  })
+
+  it("gives its policy to a queue that is declared while the definitions are read, and drops one that is deleted again", async () => {
+    const change = (change: "put" | "deleted", definition: Definition) =>
+      Effect.runSync(definitions.submit("default", [{ change, definition }]))
+    const policy = (name: string): Definition => ({
+      kind: "policy",
+      policy: {
+        name,
+        pattern: name,
+        appliesTo: "queues",
+        priority: 0,
+        definition: tableOf({ "dead-letter-exchange": text(name) })
+      }
+    })
+    const { definitions, hosts } = make([], false, () => {
+      for (const name of ["early", "late", "gone"]) change("put", { kind: "queue", queue: queueOf(name) })
+      change("put", policy("late"))
+      change("deleted", { kind: "queue", queue: queueOf("gone") })
+    })
+    change("put", policy("early"))
+    definitions.onChange((tenant, changes) => hosts.changed(tenant, changes))
+    const { topology } = await Effect.runPromise(hosts.open("default"))
+    const exchanges = () => Array.from(topology.queuesByName.values(), ({ queue }) => queue.settings.deadLetterExchange)
+    await vi.waitFor(() => expect(exchanges()).toEqual(["early", "late"]))
   })
 
   it("is given to nobody before it is whole", async () => {
