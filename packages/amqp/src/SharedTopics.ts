@@ -140,9 +140,12 @@ class Joined implements SharedTopics {
     publisher: Publisher | undefined,
     tag: number,
     deniedKeys: ReadonlyArray<string> = [],
-    actor?: Binder
+    actor?: Binder,
+    isDeadLetter?: boolean
   ): void {
     if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false, true)
+    // A dead letter that was refused would be routed at once and could go round without a pause.
+    if (isDeadLetter !== true && this.space.delayed.isHeapFull()) return publisher?.settled(tag, false)
     work.units += workUnits.rewrite
     const nowMs = this.space.time.nowMs()
     this.schedule(toWaiting(exchange, message, deniedKey, deniedKeys, nowMs, actor), nowMs + delayMs, publisher, tag)

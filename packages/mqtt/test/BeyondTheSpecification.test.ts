@@ -77,6 +77,12 @@ describe("delayed publishes", () => {
     expect(received(reader)).toEqual(["a/b=x"])
   })
 
+  it("are refused while the heap is nearly full", async () => {
+    const world = await MqttWorld.make()
+    world.tenant.space.delayed.isHeapFull = () => true
+    expect(world.connect("a").publish("$delayed/5/a", "x", published)).toMatchObject([{ cmd: "puback", reasonCode: 0x97 }])
+  })
+
   it("come at a time since 1970 where the number is one", async () => {
     const world = await MqttWorld.make()
     const reader = world.connect("reader")

@@ -54,7 +54,9 @@ export const FromMirror = orLaterKinds(
       delayMs: SentNumber,
       deniedKeys: Schema.Array(Schema.String),
       /** The publisher, whose rights are checked again when the message is due. Version 0.6.0 does not send it. */
-      actor: Schema.optional(Binder)
+      actor: Schema.optional(Binder),
+      /** A nearly full heap does not refuse a dead letter. Versions before 0.7.1 do not send it. */
+      isDeadLetter: Schema.optional(Schema.Boolean)
     }),
     /** The connection has ended. */
     kind("release", { owner: Schema.Number }),

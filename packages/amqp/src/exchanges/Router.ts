@@ -34,7 +34,8 @@ export interface RouterPorts {
     publisher: Publisher | undefined,
     tag: number,
     deniedKeys?: ReadonlyArray<string>,
-    actor?: Binder
+    actor?: Binder,
+    isDeadLetter?: boolean
   ) => void
   /** Absent: the topology is always current. */
   readonly isCutOff?: (() => boolean) | undefined
@@ -222,7 +223,10 @@ export class Router {
       message,
       delayMs,
       publisher === undefined || letter.isAtMostOnce === true ? early : publisher,
-      tag
+      tag,
+      [],
+      undefined,
+      true
     )
   }
 

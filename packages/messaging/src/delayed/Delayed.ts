@@ -114,7 +114,7 @@ export class Delayed {
   /** Due messages that wait for `catchUp`: each publisher's first refused one, and its later ones, which must not overtake it. */
   private readonly doubtedByPublisher = new Map<string, Array<DelayedEntry>>()
   private isCatchingUp = false
-  /** While this is true, new messages are refused as at a limit. */
+  /** While this is true, protocols refuse delayed messages from clients. `schedule` ignores it, because dead letters and retries must wait. */
   isHeapFull: () => boolean = () => false
 
   private constructor(
@@ -221,7 +221,7 @@ export class Delayed {
     external?: ExternalIdentity
   ): string | undefined {
     const { bytesMax, countMax } = this.limits
-    const isFull = this.entriesById.size >= countMax || this.bytes + message.sizeBytes > bytesMax || this.isHeapFull()
+    const isFull = this.entriesById.size >= countMax || this.bytes + message.sizeBytes > bytesMax
     if (isFull && (succeeds === undefined || !this.has(succeeds))) return undefined
     const id = `${delayedPrefix}${message.origin ?? `${this.life.toString(36)}:${(this.sequence++).toString(36)}`}`
     const payload = Buffer.from(message.payload)

@@ -223,7 +223,8 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     publisher: Publisher | undefined,
     tag: number,
     deniedKeys: ReadonlyArray<string> = [],
-    actor?: Binder
+    actor?: Binder,
+    isDeadLetter?: boolean
   ): void {
     const { pressure } = this.mirror
     const bytes = message.sizeBytes + 512
@@ -233,7 +234,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     }
     pressure.add(bytes)
     pressure.touch()
-    this.call({ is: "delay", exchange, delayMs, deniedKeys, actor }, answered, message)
+    this.call({ is: "delay", exchange, delayMs, deniedKeys, actor, isDeadLetter }, answered, message)
   }
 
   private call(call: MirrorCall, done: Done, message?: AmqpMessage): void {

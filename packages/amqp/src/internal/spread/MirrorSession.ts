@@ -176,7 +176,8 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     if (call.is === "delay") {
       const settled = (_: number, accepted: boolean) =>
         done(accepted ? undefined : new AmqpError("resourceError", "it cannot wait"))
-      return host.delay(call.exchange, message as AmqpMessage, call.delayMs, { settled }, 0, call.deniedKeys, call.actor)
+      const { actor, delayMs, deniedKeys, exchange, isDeadLetter } = call
+      return host.delay(exchange, message as AmqpMessage, delayMs, { settled }, 0, deniedKeys, actor, isDeadLetter)
     }
     const definition = fromSent(call.definition)
     if (definition.kind === "binding") {

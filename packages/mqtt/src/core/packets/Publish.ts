@@ -190,7 +190,7 @@ const isIntercepted = (machine: ConnectionMachine, pipeline: Pipeline, { propert
   return !machine.isPipelineIdle
 }
 
-/** False where a limit of delayed or retained messages refuses it, or the disk reserve refuses a delayed one. */
+/** False where a limit of delayed or retained messages refuses it, or the disk reserve or a full heap refuses a delayed one. */
 const route = (machine: ConnectionMachine, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean => {
   const { principal, tenant } = machine.admission as Admission
   const { space } = tenant
@@ -200,7 +200,7 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
     const atMs = dueMs(message.publishedAtMs)
     const scheduled = acknowledger && new Scheduled(acknowledger)
     const id =
-      atMs === undefined || space.log.isAtReserve
+      atMs === undefined || space.log.isAtReserve || space.delayed.isHeapFull()
         ? undefined
         : space.delayed.schedule(message, atMs, scheduled, token, principal.user, undefined, principal.external)
     return id !== undefined || qos === 0
