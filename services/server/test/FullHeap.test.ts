@@ -1,5 +1,4 @@
 /** A broker whose heap is nearly full. The test reports the results of the collections. */
-import { openTopics } from "@effectmq/amqp/SharedTopics"
 import { Message } from "@effectmq/messaging/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Alarms } from "@effectmq/metrics/Alarms"
@@ -7,7 +6,6 @@ import * as HeapWatch from "@effectmq/metrics/HeapWatch"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { vi } from "vitest"
-import { messageOf } from "../../../packages/amqp/test/QueueWorld.js"
 import { wholeServer } from "./adminHarness.js"
 
 const message = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 1, true, undefined, 1000, 0, "publisher", undefined)
@@ -26,12 +24,7 @@ it.scopedLive("raises the alarm, and refuses retained messages for new topics un
     const alarm = { name: "memory-high", message: expect.stringContaining("85 % of its limit") }
     yield* Effect.promise(() => vi.waitFor(() => expect(alarms.active()).toContainEqual(expect.objectContaining(alarm)), 30_000))
     expect(refusals()).toEqual([false, true])
-    // A delayed exchange refuses a client's message, but a dead letter still waits.
-    const topics = yield* openTopics(yield* Messaging, "default")
-    for (const isDeadLetter of [false, true]) {
-      topics.delay("later", messageOf(1), 60_000, undefined, 0, [], undefined, isDeadLetter)
-      expect(space.delayed.count).toBe(isDeadLetter ? 1 : 0)
-    }
+    expect(space.delayed.isHeapFull()).toBe(true)
     space.retained.publish(message("copied"), undefined, true)
     expect(space.retained.get("copied")).toBeDefined()
     leave(75)

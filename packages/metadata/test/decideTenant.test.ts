@@ -1,0 +1,36 @@
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import * as Either from "effect/Either"
+import { expect, it } from "vitest"
+import { apply } from "../src/core/apply.js"
+import { decide } from "../src/core/decide.js"
+import { deltaOf } from "../src/core/Delta.js"
+import type { Image } from "../src/core/Image.js"
+import { touchedKeys } from "../src/core/touchedKeys.js"
+import { command } from "./commands.js"
+import { begun } from "./deciding.js"
+
+it("a tenant is deleted with one event if its contents would not fit into a command, once every node knows that event", () => {
+  const contents = (name: string, ruleCount: number): Array<MetadataEvent> => [
+    { _tag: "TenantCreated", tenant: name, quota: {}, createdAtMs: 1 },
+    { _tag: "BanPut", tenant: name, kind: "user", value: "u", reason: "", by: "", createdAtMs: 1 },
+    { _tag: "AmqpPut", tenant: name, definition: { kind: "exchange", name: "x" } as never },
+    { _tag: "ConfigsPut", tenant: name, kind: "group", name: "g", values: [["a", "b"]] } as never,
+    ...Array.from({ length: ruleCount }, (_, position): MetadataEvent => {
+      const id = String(position).padStart(200, "r")
+      return { _tag: "AclPut", tenant: name, id, position, effect: "deny", who: {}, action: "all", filter: "#" }
+    })
+  ]
+  const replay = (image: Image, events: ReadonlyArray<MetadataEvent>) =>
+    events.reduce((now, event) => apply(now, event, now.version + 1), image)
+  const eventsOf = (image: Image) => Either.getOrThrow(decide(image, command("DeleteTenant", { tenant: "acme" }))).events
+  const large = replay(begun, [...contents("acme", 1000), ...contents("acme2", 1)])
+  const events = eventsOf(large)
+  expect(events.slice(0, -1)).toEqual([{ _tag: "TenantDeleted", tenant: "acme", withContents: true }])
+  const gone = replay(large, events)
+  for (const table of [gone.aclRulesByTenant, gone.bansByKey, gone.amqpByKey, gone.configsByKey])
+    expect([...table.keys()]).toEqual([expect.stringMatching(/^acme2/)])
+  const { acls, amqp, bans } = deltaOf(large, gone, touchedKeys(events))
+  expect([acls, amqp, bans].map(({ removed }) => removed.size)).toEqual([1, 1, 1])
+  const nodesById = large.nodesById.set("1", { version: "0.7.1" } as never).set("2", { version: "0.7.0" } as never)
+  expect(eventsOf({ ...large, nodesById })).toHaveLength(1005)
+})
