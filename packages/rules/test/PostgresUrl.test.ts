@@ -8,6 +8,7 @@ import { withoutSecrets } from "../src/core/secrets.js"
 import { dialPostgres } from "../src/internal/connectors/postgresClient.js"
 
 const pem = encodeURIComponent("-----BEGIN CERTIFICATE-----\na+b\n")
+const authenticatedAndReady = Buffer.from("5200000008000000005a0000000549", "hex")
 const withQuery = (query: string) => `postgres://u:SECRET@h/db?${query}`
 
 it("reads several hosts, and shows them without the secrets", () => {
@@ -38,7 +39,8 @@ it.each([
   ["ssl=true", "tls", "host"],
   ["sslrootcert=system", "tls", "host"],
   [`sslmode=require&sslrootcert=${pem}`, "tls", "issuer"],
-  ["sslmode=verify-ca", "tls", "issuer"],
+  ["sslmode=verify-ca", "tls", "host"],
+  [`sslmode=verify-ca&sslrootcert=${pem}`, "tls", "issuer"],
   [`sslmode=verify-full&sslrootcert=${pem}`, "tls", "host"],
   ["sslmode=allow&channel_binding=require", "tls", "nothing"],
   ["sslmode=require&channel_binding=require", "tls", "host"]
@@ -73,7 +75,6 @@ it.each([
   ["sslmode=require", false],
   ["sslmode=prefer&channel_binding=require", false]
 ])("with ?%s, a server without TLS is used: %s", async (query, isUsed) => {
-  const authenticatedAndReady = Buffer.from("5200000008000000005a0000000549", "hex")
   // The request for TLS has 8 bytes, and the request to end the session has 5.
   const server = createServer((socket) =>
     socket
@@ -87,4 +88,18 @@ it.each([
   onTestFinished(close)
   if (isUsed) await ready
   else await expect(ready).rejects.toMatchObject({ message: expect.stringContaining("does not support SSL") })
+})
+
+it("tries the next host if one accepts the login and then does not answer", async () => {
+  const listen = async (answer: Buffer | string) => {
+    const server = createServer((socket) => socket.on("error", () => undefined).once("data", () => socket.write(answer)))
+    await once(server.listen(0, "127.0.0.1"), "listening")
+    onTestFinished(() => void server.close())
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`
+  }
+  const [silent, refusing] = [await listen(authenticatedAndReady), await listen("E\0\0\0\x0bMfull\0\0")]
+  const url = `postgres://u:p@${silent},${refusing}/db?target_session_attrs=primary&connect_timeout=1`
+  const { close, ready } = dialPostgres(url, "c", () => undefined)
+  onTestFinished(close)
+  await expect(ready).rejects.toMatchObject({ message: `${silent}: no answer within 1 s; ${refusing}: full` })
 })

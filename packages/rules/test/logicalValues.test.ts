@@ -2,6 +2,7 @@
 import type { ParsedSchema } from "@effectmq/registry/ParsedSchema"
 import { parseSchema } from "@effectmq/registry/parseSchema"
 import { describe, expect, it } from "vitest"
+import { Action } from "../src/core/Action.js"
 import { compileLines } from "../src/core/batchLines.js"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
@@ -190,6 +191,7 @@ describe("schema_encode to another type", () => {
     [micros, -1000, x(["null", long("timestamp-millis")]), -1],
     [micros, 1, millis, /a timestamp with at most 3 digits/],
     [micros, 7, x("long"), 7],
+    [x("long"), 7, micros, 7],
     [micros, -1, proto("google.protobuf.Timestamp"), { seconds: -1, nanos: 999_999_000 }],
     [proto("google.protobuf.Timestamp"), { seconds: 1 }, micros, 1_000_000],
     [proto("google.protobuf.Int32Value"), { value: 4 }, x(["null", "int"]), 4],
@@ -205,15 +207,60 @@ describe("schema_encode to another type", () => {
     if (expected instanceof RegExp) expect(resultOf(expression, frame)).toMatch(expected)
     else expect(to.decode(valueOf(expression, frame) as Buffer, 0, false)).toEqual({ x: expected })
   })
+
+  it("converts a plain number of milliseconds that is passed as text", () => {
+    const expression = "schema_encode('s', map_put('x', unix_ts_to_rfc3339(d.x, 'millisecond'), map_new()))"
+    const encoded = valueOf(expression, frameOf(x("long"), { x: 1_700_000_000_123 }, micros)) as Buffer
+    expect(micros.decode(encoded, 0, false)).toEqual({ x: 1_700_000_000_123_000 })
+  })
+
+  it("rounds to a double", () => {
+    const [double, struct] = [x(["null", "double"]), proto("google.protobuf.Struct")]
+    const time = valueOf("schema_encode('s', d)", frameOf(x(long("timestamp-nanos")), { x: 2n ** 53n + 1n }, double))
+    expect(double.decode(time as Buffer, 0, false)).toEqual({ x: 2 ** 53 })
+    const map = valueOf(`schema_encode('s', '{"x":{"id":9007199254740993}}')`, frameOf(double, {}, struct))
+    expect(struct.decode(map as Buffer, 0, false)).toMatchObject({ x: { fields: { id: { number_value: 2 ** 53 } } } })
+  })
 })
 
 it("a JSON number keeps its digits when it is passed on, and computes as a double", () => {
   const schema = parseSchema({ type: "JSON", schema: "{}", dependencies: [] })
   const frame = frameOf(schema, parseJson('{"a":19.90,"n":2.0,"e":1e3}'), avro({ a: "double", n: "int", e: ["null", "long"] }))
-  expect(resultOf("[payload.a, d, str(payload.e)]", frame)).toBe('[19.90,{"a":19.90,"n":2.0,"e":1e3},"1e3"]')
+  expect(resultOf("[payload.a, d, str(payload.e)]", frame)).toBe('[19.90,{"a":19.90,"n":2.0,"e":1e3},"1000"]')
   expect(resultOf("[payload.a * 1, payload.n = 2, is_int(payload.n), sprintf('~b', payload.n)]", frame)).toBe(
     '[19.9,true,true,"2"]'
   )
   expect(valueOf("schema_encode('s', payload)", frame)).toEqual(hex("6666666666e633400402d00f"))
   expect(compileLines("influxdb", "m n=${payload.n}i")(frame, "")).toBe("m n=2i\n")
+})
+
+describe("a JSON number has its shortest form", () => {
+  const schema = parseSchema({ type: "JSON", schema: "{}", dependencies: [] })
+  const frame = frameOf(schema, parseJson('{"a":2.0,"l":[2.0,3.50],"m":{"2":"two"},"big":1e22}'))
+
+  it.each([
+    ["'dev/' + payload.a", "dev/2"],
+    ["concat(payload.a, 'x')", "2x"],
+    ["str(payload.l)", "[2,3.5]"],
+    ["json_encode(payload.l)", "[2,3.5]"],
+    ["join_to_string(',', payload.l)", "2,3.5"],
+    ["md5(payload.a)", "c81e728d9d4c2f636f067f89cc14862c"],
+    ["map_get(str(payload.a), payload.m)", "two"],
+    ["sprintf('~b ~p', payload.big, payload.a)", "1e+22 2"]
+  ])("in %s", (expression, expected) => expect(valueOf(expression, frame)).toBe(expected))
+
+  it.each([
+    ["${payload.a}", "2", "2.0"],
+    ["a=${payload.a}", "a=2", "a=2.0"],
+    ['{"l":${payload.l},"a":"${payload.a}"}', '{"l":[2,3.5],"a":"2"}', '{"l":[2.0,3.50],"a":"2.0"}']
+  ])("in a topic, a key and a header, but not in the payload: %s", (template, shortest, verbatim) => {
+    const action = new Action(
+      { to: "topic", topic: "t${payload.a}", key: template, headers: { h: template }, payload: template },
+      false
+    )
+    const { content, destination } = action.render(frame, () => "")
+    expect(destination).toEqual({ to: "topic", topic: "t2", key: Buffer.from(shortest) })
+    expect([String(content.headers.at(-1)?.value), String(content.payload)]).toEqual([shortest, verbatim])
+    expect(compileLines("text", template)(frame, "")).toBe(`${verbatim}\n`)
+  })
 })

@@ -92,7 +92,7 @@ it.each<[keyof typeof servers, string, string, RegExp]>([
   ["secure", "sink", "sslrootcert=system", /certificate/],
   ["secure", "sink", `sslmode=require&${ca}`, /^tls$/],
   ["secure", "sink", `sslmode=verify-full&${ca}&sslnegotiation=direct`, /^tls$/],
-  ["misnamed", "sink", "sslmode=verify-ca", /^tls$/],
+  ["misnamed", "sink", "sslmode=verify-ca", /does not match/],
   ["misnamed", "sink", "sslmode=verify-full", /does not match/],
   ["misnamed", "sink", `sslmode=verify-ca&${ca}`, /certificate/],
   ["secure", "sink", bound, /^tls$/],

@@ -158,5 +158,5 @@ it("a JSON number keeps its digits, and a whole one fits an integer", async () =
   })
   await admin.put("connectors/prices", { type: "postgres", url: server.url, table: "prices", topic: "prices", start: "earliest" })
   await delivered("prices")
-  expect(await server.query("SELECT prices::text FROM prices")).toEqual([{ prices: "(19.90,19.90,[19.90],2,{1000})" }])
+  expect(await server.query("SELECT prices::text FROM prices")).toEqual([{ prices: "(19.90,19.9,[19.90],2,{1000})" }])
 })

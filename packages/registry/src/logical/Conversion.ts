@@ -2,7 +2,8 @@
  * The one conversion between logical types and their base types [Avro 1.12, Logical Types; Protobuf, Well-Known Types].
  * Rules, sinks and exported files all use it.
  *
- * Invariant: a conversion keeps the value or gives no result. It never rounds.
+ * Invariant: a conversion keeps the value or gives no result. It never rounds, but a number that it
+ * passes to a `float` or `double` field, such as a number in a `Struct`, is rounded when the field is written.
  */
 import { integerDigitsMax, integerOf, isExactNumber, narrowed } from "@effectmq/schemas/ExactJson"
 import { type Fields, isFields, isInteger } from "../internal/values.js"

@@ -84,7 +84,7 @@ export class Action {
     hasUser: boolean
   ) {
     this.address = compileAddress(action, hasUser)
-    this.payload = action.payload === undefined ? undefined : new Template(action.payload)
+    this.payload = action.payload === undefined ? undefined : new Template(action.payload, "verbatim")
     this.headers = Object.entries(action.headers ?? {}).map(([name, value]) => {
       if (name === chainHeader || (isReservedHeader(name) && !settableHeaders.has(name)))
         fail(`only the broker sets the header ${name}`)

@@ -54,11 +54,13 @@ const cellOf = ({ baseType, holds, isDirect, name }: SentColumn, given: unknown,
   if ((unwrapped(given) ?? null) === null) return isDirect ? "NULL" : '"{}"'
   const value = postgresValue(holds, baseType[0] === "_", given, frame)
   if (Buffer.isBuffer(value) && textOrBytes(value) === value) fail(`the column ${name} cannot hold binary data`)
+  // In a column of text, `2.0` and `2` would be different keys.
+  const spelling = holds === "number" || holds === "json" ? "verbatim" : "shortest"
   // PostgreSQL also reads the names of NaN and the infinities, which Avro and Protobuf have.
-  if (isDirect && holds !== "json") return typeof value === "number" ? String(value) : quoted(toText(value, frame))
+  if (isDirect && holds !== "json") return typeof value === "number" ? String(value) : quoted(toText(value, frame, spelling))
   // The message's `payload` is text, and is meant as the JSON that it holds. Any other text stays a string.
   const isPayload = holds === "json" && typeof value === "string" && value === frame.input.field("payload") && isJson(value)
-  const json = isPayload ? (value as string) : toJson(value, frame)
+  const json = isPayload ? (value as string) : toJson(value, frame, spelling)
   return quoted(isDirect ? json : `{"value":${json}}`)
 }
 

@@ -120,9 +120,10 @@ const securityOf = (parameters: Parameters): Pick<PostgresUrl, "transports" | "t
   if (trustsSystem && mode === "verify-ca") fail("sslrootcert=system needs sslmode=verify-full")
   if (channelBinding === "require" && mode === "disable")
     fail("channel_binding=require needs TLS, which sslmode=disable turns off")
-  // Without an authority, libpq's `require` verifies nothing. Connectors have always verified everything in that case.
-  const checksIssuerOnly = mode === "verify-ca" || (mode === "require" && ca !== undefined)
-  const verifies = checksIssuerOnly ? "issuer" : mode === "require" || mode === "verify-full" ? "host" : "nothing"
+  // Anyone can get a certificate from a public CA, so the issuer alone is enough only if the URL names the CA.
+  const checksIssuerOnly = ca !== undefined && mode !== "verify-full"
+  const isVerified = mode === "require" || mode === "verify-ca" || mode === "verify-full"
+  const verifies = !isVerified ? "nothing" : checksIssuerOnly ? "issuer" : "host"
   return {
     transports: channelBinding === "require" ? ["tls"] : transports,
     tls: { verifies, ca, cert, key, isDirect },

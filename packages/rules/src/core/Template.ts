@@ -6,7 +6,7 @@
 import { compileUnwrapped, type Names } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { parseExpression } from "./parse.js"
-import { fail, RuleError, toBytes, toJson, toText, wellFormed } from "./Values.js"
+import { fail, RuleError, type Spelling, toBytes, toJson, toText, wellFormed } from "./Values.js"
 
 interface Placeholder {
   readonly text: string
@@ -44,16 +44,16 @@ export const isJson = (text: string): boolean => {
 }
 
 /** EMQX inserts text as it is. That is done only where the text is one JSON value, and so cannot add a field. Other text is quoted. */
-const jsonOf = (value: unknown, frame: Frame): string => {
+const jsonOf = (value: unknown, frame: Frame, spelling: Spelling): string => {
   if (typeof value !== "string" || !/^\s*([[{"]|-?\d[\d.eE+-]*\s*$|(true|false|null)\s*$)/.test(value))
-    return toJson(value, frame)
+    return toJson(value, frame, spelling)
   frame.charge(16 + (value.length >> 3))
   return isJson(value) ? value : toJson(value, frame)
 }
 
 /** Between the quotes of a JSON string. Binary data is written in Base64, as it is elsewhere in JSON. */
-const inString = (value: unknown, frame: Frame): string =>
-  (Buffer.isBuffer(value) ? toJson(value, frame) : JSON.stringify(toText(value ?? "", frame))).slice(1, -1)
+const inString = (value: unknown, frame: Frame, spelling: Spelling): string =>
+  (Buffer.isBuffer(value) ? toJson(value, frame) : JSON.stringify(toText(value ?? "", frame, spelling))).slice(1, -1)
 
 export class Template {
   /** One more than there are placeholders. */
@@ -62,8 +62,15 @@ export class Template {
   private readonly placeholders: ReadonlyArray<Placeholder>
   private readonly isJson: boolean
 
-  /** `outsideQuotes` replaces each value that does not stand between double quotes. @throws RuleError */
-  constructor(source: string, outsideQuotes?: (value: unknown) => unknown) {
+  /**
+   * A template of a payload has the spelling `verbatim`. `outsideQuotes` replaces each value that does not stand between double quotes.
+   * @throws RuleError
+   */
+  constructor(
+    source: string,
+    private readonly spelling: Spelling = "shortest",
+    outsideQuotes?: (value: unknown) => unknown
+  ) {
     const parts = source.split(/\$\{([^}]*)\}/)
     this.literals = parts.filter((_, at) => at % 2 === 0)
     if (this.literals.some((literal) => literal.includes("${"))) fail("a placeholder is not closed")
@@ -89,7 +96,7 @@ export class Template {
   /** `encode`: what a value becomes. @throws RuleError where one is missing */
   text(frame: Frame, encode: (value: string, isInQuotes: boolean) => string = (value) => value): string {
     return this.fill(frame, (value, { isInString, text }) =>
-      encode(wellFormed(toText(value ?? fail(`\${${text}} is missing`), frame)), isInString)
+      encode(wellFormed(toText(value ?? fail(`\${${text}} is missing`), frame, this.spelling)), isInString)
     )
   }
 
@@ -97,7 +104,7 @@ export class Template {
   textIfComplete(frame: Frame, encode: (value: string, isInQuotes: boolean) => string): string | undefined {
     let isComplete = true
     const text = this.fill(frame, (value, { isInString }) => {
-      if (value !== undefined && value !== null) return encode(wellFormed(toText(value, frame)), isInString)
+      if (value !== undefined && value !== null) return encode(wellFormed(toText(value, frame, this.spelling)), isInString)
       isComplete = false
       return ""
     })
@@ -109,12 +116,14 @@ export class Template {
     const [only] = this.placeholders
     if (this.placeholders.length === 1 && this.literals.join("") === "") {
       const value = only.value(frame)
-      return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame)
+      return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame, this.spelling)
     }
     if (this.isJson)
-      return Buffer.from(this.fill(frame, (value, { isInString }) => (isInString ? inString : jsonOf)(value, frame)))
+      return Buffer.from(
+        this.fill(frame, (value, { isInString }) => (isInString ? inString : jsonOf)(value, frame, this.spelling))
+      )
     const parts = this.placeholders.flatMap(({ text, value }, at) => {
-      const bytes = toBytes(value(frame) ?? fail(`\${${text}} is missing`), frame)
+      const bytes = toBytes(value(frame) ?? fail(`\${${text}} is missing`), frame, this.spelling)
       frame.chargeFor(bytes)
       return [bytes, this.literalBytes[at + 1]]
     })
@@ -123,7 +132,9 @@ export class Template {
 
   /** A template of JSON, with each value on one line. @throws RuleError */
   jsonLines(frame: Frame): string {
-    return this.fill(frame, (value, { isInString }) => (isInString ? inString(value, frame) : onOneLine(jsonOf(value, frame))))
+    return this.fill(frame, (value, { isInString }) =>
+      isInString ? inString(value, frame, this.spelling) : onOneLine(jsonOf(value, frame, this.spelling))
+    )
   }
 
   private fill(frame: Frame, write: (value: unknown, placeholder: Placeholder) => string): string {

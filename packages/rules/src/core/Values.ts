@@ -148,14 +148,26 @@ export const withPath = (map: unknown, path: ReadonlyArray<string>, value: unkno
   return copy
 }
 
-/** Bytes that are no text are written in Base64. Missing fields are left out. */
-export const toJson = (value: unknown, budget: Budget): string => stringifyExact(value, budget)
+/**
+ * How a JSON number such as `2.0` or `1e3` is written. It stays `verbatim` where it is passed on as a value. Text that can identify
+ * something, such as a topic, a key or the input of a hash, has the `shortest` form, so that equal numbers give equal text.
+ */
+export type Spelling = "verbatim" | "shortest"
 
-export const toText = (given: unknown, budget: Budget): string => {
+const shortestOf = (value: unknown): unknown => (value instanceof VerbatimNumber ? Number(value) : value)
+
+/** Bytes that are no text are written in Base64. Missing fields are left out. */
+export const toJson = (value: unknown, budget: Budget, spelling: Spelling = "verbatim"): string =>
+  stringifyExact(
+    value,
+    spelling === "verbatim" ? budget : { replace: (part, depth) => budget.replace(shortestOf(unwrapped(part)), depth) }
+  )
+
+export const toText = (given: unknown, budget: Budget, spelling: Spelling = "shortest"): string => {
   const value = jsonValueOf(given)
   if (value === undefined) fail("a value is missing")
   if (typeof value === "string" || Buffer.isBuffer(value)) return asText(value)
-  return typeof value === "number" && !Number.isFinite(value) ? String(value) : toJson(value, budget)
+  return typeof value === "number" && !Number.isFinite(value) ? String(value) : toJson(value, budget, spelling)
 }
 
 const loneSurrogate = /\p{Surrogate}/u
@@ -165,10 +177,10 @@ export const wellFormed = (text: string): string =>
   loneSurrogate.test(text) ? fail("a text has half of a surrogate pair") : text
 
 /** A logical value that is stored as bytes, such as a UUID, gives those bytes. */
-export const toBytes = (given: unknown, budget: Budget): Buffer => {
+export const toBytes = (given: unknown, budget: Budget, spelling: Spelling = "shortest"): Buffer => {
   if (given instanceof LogicalValue && Buffer.isBuffer(given.base)) return given.base
   const value = unwrapped(given)
-  return Buffer.isBuffer(value) ? value : Buffer.from(wellFormed(toText(value, budget)))
+  return Buffer.isBuffer(value) ? value : Buffer.from(wellFormed(toText(value, budget, spelling)))
 }
 
 export const asText = (given: unknown): string => {

@@ -35,7 +35,7 @@ export const compileLines = (format: BatchFormat, source: string | undefined): L
     const linesOf = compileInfluxLines(source ?? "")
     return (frame) => `${linesOf(frame)}\n`
   }
-  const template = source === undefined ? undefined : new Template(source)
+  const template = source === undefined ? undefined : new Template(source, "verbatim")
   if (format === "text") return (frame) => `${template?.text(frame, withoutBreak) ?? withoutBreak(payloadOf(frame))}\n`
   return (frame, id, action = "index") => {
     const json = template?.jsonLines(frame) ?? payloadOf(frame)

@@ -18,7 +18,7 @@ const escaped = (value: string, isInQuotes: boolean): string => {
 }
 
 /** The protocol has no type for a time, and refuses `2.0i`. So a time is the count of its units, and a number has its shortest form. */
-const templateOf = (source: string): Template => new Template(source, operandOf)
+const templateOf = (source: string): Template => new Template(source, "shortest", operandOf)
 
 /** Splits at each separator that is not in a placeholder, in a string or behind a backslash. */
 const split = (source: string, separator: string): ReadonlyArray<string> => {

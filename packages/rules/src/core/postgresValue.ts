@@ -4,7 +4,7 @@
 import { durationParts } from "@effectmq/registry/logical/Conversion"
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { DecimalText, integerOf, isExactNumber } from "@effectmq/schemas/ExactJson"
+import { DecimalText, integerOf, isExactNumber, VerbatimNumber } from "@effectmq/schemas/ExactJson"
 import { type Budget, fail, isMap, limits, operandOf, shown, toBytes, unwrapped } from "./Values.js"
 
 /** What a column, or each element of an array column, holds. */
@@ -50,8 +50,9 @@ const intervalOf = (value: unknown): string | undefined => {
   return counts.every(Number.isSafeInteger) ? durationParts.map((name, at) => `${counts[at]} ${name}`).join(" ") : undefined
 }
 
-/** An integer type refuses `1.0`. */
-const asIntegerIfWhole = (value: unknown): unknown => (value instanceof DecimalText ? (integerOf(value) ?? value) : value)
+/** An integer type refuses `1.0`. A `VerbatimNumber` needs no change, because such columns get its shortest form. */
+const asIntegerIfWhole = (value: unknown): unknown =>
+  value instanceof DecimalText && !(value instanceof VerbatimNumber) ? (integerOf(value) ?? value) : value
 
 const scalarFor = (holds: Holds, given: unknown, budget: Budget): unknown => {
   if (holds === "bytes") return `\\x${toBytes(given, budget).toString("hex")}`

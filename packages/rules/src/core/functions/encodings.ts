@@ -64,7 +64,7 @@ export const encodingFunctions: Builtins = {
   }),
   bytesize: ofBytes((bytes) => bytes.length),
   bitsize: ofBytes((bytes) => 8 * bytes.length),
-  json_encode: unary(toJson),
+  json_encode: unary((value, frame) => toJson(value, frame, "shortest")),
   json_decode: unary((text) => parseJson(asText(text))),
   gzip: packing(zlib.gzipSync),
   gunzip: packing(zlib.gunzipSync),

@@ -29,7 +29,7 @@ export const jq: Builtin = builtin(2, 3, ([program, value, timeout = jqLimits.ti
   }
   if (asText(program).length > jqLimits.programLengthMax) fail(`a program has at most ${jqLimits.programLengthMax} characters`)
   const given = unwrapped(value)
-  const input = typeof given === "string" || Buffer.isBuffer(given) ? asText(given) : toJson(given ?? null, frame)
+  const input = typeof given === "string" || Buffer.isBuffer(given) ? asText(given) : toJson(given ?? null, frame, "shortest")
   const timeoutMs = Math.max(1, Math.min(asInteger(timeout), jqLimits.timeoutMsMax))
   throw new JqPending({ program: asText(program), input, timeoutMs })
 })

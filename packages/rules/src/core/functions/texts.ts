@@ -2,6 +2,7 @@
  * Functions of text. Regular expressions are RE2's, which match in linear time.
  */
 import { foldedRangesIn } from "@effectmq/registry/limits"
+import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { RE2JS } from "re2js"
 import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
 import { asArray, asBigInt, asInteger, asNumber, asText, fail, operandOf, toText } from "../Values.js"
@@ -98,9 +99,11 @@ const formatted = (control: string, values: Array<unknown>, frame: Frame): strin
     frame.chargeFor(value)
     return asText(value)
   }
-  if (control.toLowerCase() === "b") return String(asBigInt(value))
   const operand = operandOf(value)
-  if (typeof operand !== "boolean") asNumber(operand)
+  if (control.toLowerCase() === "b") {
+    if (operand instanceof Decimal) return String(asBigInt(operand))
+    asInteger(operand)
+  } else if (typeof operand !== "boolean") asNumber(operand)
   return toText(operand, frame)
 }
 

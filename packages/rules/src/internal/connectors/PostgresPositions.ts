@@ -23,17 +23,25 @@ const positionsQuery = `
 /** Creates the table of positions in the schema of `table` if it is missing, and returns its name as SQL. */
 export const preparePositions = async (client: pg.Client, table: string): Promise<string> => {
   const [{ positions }] = (await client.query<{ positions: string }>(positionsQuery, [table])).rows
+  const isMissing = async () => (await client.query("SELECT 1 WHERE to_regclass($1) IS NULL", [positions])).rowCount === 1
   // Asked first, because even CREATE TABLE IF NOT EXISTS needs the right to create.
-  if ((await client.query("SELECT 1 WHERE to_regclass($1) IS NULL", [positions])).rowCount === 1) {
+  if (!(await isMissing())) return positions
+  try {
     await client.query(`CREATE TABLE IF NOT EXISTS ${positions} (
       connector text, log text, partition integer, next_offset bigint NOT NULL, PRIMARY KEY (connector, log, partition))`)
+  } catch (error) {
+    // The statement fails with a duplicate key if another session creates the table at the same time.
+    if (await isMissing().catch(() => true)) throw error
   }
   return positions
 }
 
-/** Identifies the server, the database and the table, whatever the login and the parameters of the URL. */
-export const targetIdOf = ({ table, url }: OptionsOf<"postgres">): number =>
-  crc32c(Buffer.from(`${url.replace(/\?.*/s, "").replace(/^.*(@|\/\/)/s, "")} ${table}`))
+/** Identifies the server, the database and the table. Of the URL's parameters only `options` counts, because it can set `search_path`. */
+export const targetIdOf = ({ table, url }: OptionsOf<"postgres">): number => {
+  const database = url.replace(/\?.*/s, "").replace(/^.*(@|\/\/)/s, "")
+  const options = new URLSearchParams(url.replace(/^[^?]*/, "")).get("options")
+  return crc32c(Buffer.from(options ? `${database} ${table} ${options}` : `${database} ${table}`))
+}
 
 export class PostgresPositions {
   /** The positions that the server was last seen to have. */

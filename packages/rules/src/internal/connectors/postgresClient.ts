@@ -18,6 +18,15 @@ const sslOf = ({ ca, cert, key, verifies }: PostgresTls): pg.ClientConfig["ssl"]
 const connectMsOf = ({ connectTimeoutSeconds: seconds, hosts }: PostgresUrl): number =>
   Math.min(seconds === undefined ? usualConnectMs : seconds > 0 ? 1000 * seconds : allHostsMsMax, allHostsMsMax / hosts.length)
 
+/** `expired` rejects when the time is over. One deadline covers all transports of a host, the login and the check of the session. */
+const deadlineOf = (ms: number) => {
+  let timer: NodeJS.Timeout | undefined
+  const expired = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`no answer within ${Math.round(ms / 100) / 10} s`)), ms).unref()
+  })
+  return { expired, cancel: () => clearTimeout(timer) }
+}
+
 /** The login is always given, so that the library takes none from the broker's environment or files. */
 const clientOf = (url: PostgresUrl, host: PostgresHost, hasTls: boolean, connector: string): pg.Client => {
   const config = {
@@ -30,7 +39,6 @@ const clientOf = (url: PostgresUrl, host: PostgresHost, hasTls: boolean, connect
     enableChannelBinding: hasTls && url.channelBinding !== "disable",
     options: url.options,
     application_name: url.applicationName ?? `effectmq ${connector}`,
-    connectionTimeoutMillis: connectMsOf(url),
     // Rows that cannot share a statement are sent without a round trip for each.
     pipeline: true,
     keepAlive: true
@@ -76,7 +84,7 @@ export const dialPostgres = (text: string, connector: string, broken: (error: un
   let latest: pg.Client | undefined
   let isClosed = false
 
-  const connect = async (host: PostgresHost, hasTls: boolean): Promise<pg.Client> => {
+  const connect = async (host: PostgresHost, hasTls: boolean, expired: Promise<never>): Promise<pg.Client> => {
     if (isClosed) throw new Outage("the connection was closed")
     const client = clientOf(url, host, hasTls, connector)
     latest = client
@@ -84,8 +92,7 @@ export const dialPostgres = (text: string, connector: string, broken: (error: un
     client.on("error", () => undefined)
     if (url.channelBinding === "require") requireChannelBinding(client)
     try {
-      await client.connect()
-      await checkSession(client, url.targetSession)
+      await Promise.race([client.connect().then(() => checkSession(client, url.targetSession)), expired])
     } catch (error) {
       client.connection.stream.destroy()
       throw error
@@ -96,15 +103,19 @@ export const dialPostgres = (text: string, connector: string, broken: (error: un
   const connectToAny = async (): Promise<pg.Client> => {
     const reasons: Array<string> = []
     for (const host of url.hosts) {
+      const deadline = deadlineOf(connectMsOf(url))
       for (const transport of url.transports) {
         try {
-          return await connect(host, transport === "tls")
+          const client = await connect(host, transport === "tls", deadline.expired)
+          deadline.cancel()
+          return client
         } catch (error) {
           const where = url.hosts.length > 1 ? `${host.host}:${host.port}: ` : ""
           reasons.push(where + outageOf(error).message)
           if (!isTransportRefused(error)) break
         }
       }
+      deadline.cancel()
     }
     throw new Outage(reasons.join("; "))
   }

@@ -102,7 +102,7 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   }
 
   const singly = (): Sink => {
-    const bodyTemplate = options.body === undefined ? undefined : new Template(options.body)
+    const bodyTemplate = options.body === undefined ? undefined : new Template(options.body, "verbatim")
     const requestFor = (batch: Batch, record: LogRecord): Request => {
       const input = inputOf(record)
       const frame = new Frame(input, job.environment)
