@@ -122,6 +122,18 @@ it("settings stay in their session, however they are made, and timeouts never fi
     for (const sql of ["begin", "set work_mem = '9MB'", "rollback"]) await one.query(sql).then(() => sleep(100))
     expect(await settings(other)).toEqual(["", ...defaults.slice(1)])
     expect(await settings(one)).toEqual(["o'hara", '""', defaults[2], "clerk"])
+
+    await other.query("create function set_memory() returns void language plpgsql as $$ begin set work_mem = '7MB'; end $$")
+    await other.query("select set_memory()")
+    expect((await settings(one))[2]).toBe(defaults[2])
+    await other.query(
+      "create function set_tenant(t text) returns text language sql as $$ select set_config('app.tenant', t, false) $$"
+    )
+    await other.query("select set_tenant('b')")
+    const third = await connect()
+    expect(await settings(third)).toEqual(["", ...defaults.slice(1)])
+    await third.query("select set_tenant('c')")
+    expect(await settings(other)).toEqual(["b", defaults[1], "7MB", defaults[3]])
   }
   expect((await simulate((connect) => ({ workload: { job: job(connect) } }))).violations).toEqual([])
 })

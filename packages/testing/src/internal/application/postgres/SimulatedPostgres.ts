@@ -14,7 +14,7 @@ import { Backend } from "./Backend.js"
 import { errorOf, type Message, message, text, textAt, valuesOf } from "./messages.js"
 import { type Batch, Session } from "./Session.js"
 import { applySettings, readSettings } from "./Settings.js"
-import { blocks, dottedNamesOf, mayConfigure, mayWrite, statementOf } from "./Statement.js"
+import { blocks, createsRoutine, dottedNamesOf, mayConfigure, mayWrite, type Statement, statementOf } from "./Statement.js"
 
 export interface PostgresSurroundings {
   readonly world: VirtualWorld
@@ -69,6 +69,8 @@ export class SimulatedPostgres implements Postgres, Destination {
   private nextTransactionId: string | null = null
   /** The session whose settings the backend has. */
   private configuredFor: Session | undefined
+  /** Set once a stored function or procedure may change a setting: the custom settings that the bodies may have named. */
+  private routineNames: Set<string> | undefined
   /** The committed results of the conditions' queries. They answer while a transaction is open. */
   private readonly resultsBySql = new Map<string, ReadonlyArray<unknown>>()
   private resultsSinceMs = 0
@@ -174,8 +176,7 @@ export class SimulatedPostgres implements Postgres, Destination {
       )
     }
     if (errors.length === 0) for (const statement of statements) session.remember(statement)
-    for (const statement of statements.filter(mayConfigure))
-      transaction.customNames = new Set([...(transaction.customNames ?? []), ...dottedNamesOf(statement)])
+    for (const statement of statements) this.collectSettingNames(transaction, statement)
     this.notify(ofType(answer, "A"))
     if (tags.includes("UNLISTEN")) this.listenAgain()
     if (ready[0]?.body.toString() !== "I") return
@@ -210,6 +211,16 @@ export class SimulatedPostgres implements Postgres, Destination {
     const before = this.nextTransactionId
     this.nextTransactionId = this.started.rows("select pg_snapshot_xmax(pg_current_snapshot())")[0][0]
     return this.nextTransactionId !== before
+  }
+
+  /** Any statement may reach a stored routine, through a trigger for example, and may pass it the name of a setting. */
+  private collectSettingNames(transaction: Transaction, statement: Statement): void {
+    const configures = mayConfigure(statement)
+    if (!configures && this.routineNames === undefined) return
+    const names = dottedNamesOf(statement)
+    if (configures && createsRoutine(statement)) this.routineNames = new Set([...(this.routineNames ?? []), ...names])
+    transaction.customNames ??= new Set(this.routineNames)
+    for (const name of names) transaction.customNames.add(name)
   }
 
   private saveSettings(session: Session, customNames: ReadonlySet<string>): void {

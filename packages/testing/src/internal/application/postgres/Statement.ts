@@ -26,9 +26,13 @@ export const mayWrite = ({ sql }: Statement): boolean => /(^|[;()])\s*(insert|up
 export const blocks = ({ sql }: Statement): boolean =>
   /\bpg_sleep(_for|_until)?\s*\(|(^|;)\s*copy\b[^;]*\bfrom\s+stdin\b/i.test(sql)
 
-/** Whether it may change a setting for longer than its transaction. */
+/** Whether it may change a setting for longer than its transaction. The bodies of functions and of `DO` blocks count too. */
 export const mayConfigure = ({ sql }: Statement): boolean =>
-  /(^|;)\s*(set\s+(?!local\b|transaction\b|constraints\b)|reset\s|discard\s)|\bset_config\s*\(/i.test(sql)
+  /(^|[;$']|\b(begin|then|else|loop)\s)\s*(set\s+(?!local\b|transaction\b|constraints\b)|reset\s|discard\s)|\bset_config\s*\(/i.test(
+    sql
+  )
+
+export const createsRoutine = ({ sql }: Statement): boolean => /\bcreate\s+(or\s+replace\s+)?(function|procedure)\s/i.test(sql)
 
 /** The words that could be names of custom settings, such as `app.tenant`. */
 export const dottedNamesOf = ({ sql, values }: Statement): ReadonlyArray<string> =>
