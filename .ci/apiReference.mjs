@@ -56,10 +56,12 @@ const declarationsOf = (path) => {
 }
 
 /** The supported exports, and the private types and the option types that they name. */
-const supportedOf = (path, exports = /./) => {
+const supportedOf = (path, exports) => {
   const all = declarationsOf(path)
-  const chosen = new Set(all.filter(({ isExported, name }) => isExported && exports.test(name)))
-  if (chosen.size === 0) throw new Error(`${path} has no export that matches ${exports}`)
+  // A module without declarations is imported for its side effect.
+  if (all.length === 0 && exports === undefined) return []
+  const chosen = new Set(all.filter(({ isExported, name }) => isExported && (exports?.test(name) ?? true)))
+  if (chosen.size === 0) throw new Error(`${path} has no export that matches ${exports ?? /./}`)
   const helpers = all.filter(({ isExported, name }) => !isExported || name.endsWith("Options"))
   // The loop also visits the entries that it adds.
   for (const { code } of chosen) {

@@ -58,6 +58,10 @@ export const pages = [
       ["testing/Scenario", "Clusters and the faults of their nodes."],
       ["testing/ProcessFault", "The faults of your processes."],
       ["testing/Timeline", "Renders a run as an HTML page."],
+      [
+        "testing/Preload",
+        "Makes libraries follow the seed if it is loaded before them. It has no exports. Jest needs it in `setupFiles`."
+      ],
       ["testing/SimulatedMachine", "The type of a simulated node.", /^Composition$/],
       ["server/Machine", "The service through which a simulation replaces a node's disk and network."],
       ["testing/EngineSuite", "The contract of a storage engine, as a test suite."]

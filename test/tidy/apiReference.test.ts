@@ -18,7 +18,9 @@ it("the user's manual imports only supported modules", () => {
   const index = read(`${folder}/README.md`)
   const unsupported = paths
     .filter((path) => /^(README\.md$|docs\/(?!adr\/|architecture\/|contributing\/).*\.(md|ts)$)/.test(path))
-    .flatMap((path) => Array.from(read(path).matchAll(/ from "@?(effectmq\/[\w/]+)"/g), ([, module]) => ({ path, module })))
+    .flatMap((path) =>
+      Array.from(read(path).matchAll(/(?: from |setupFiles: \[)"@?(effectmq\/[\w/]+)"/g), ([, module]) => ({ path, module }))
+    )
     .filter(({ module }) => !index.includes(`\`${module}\``))
   expect(unsupported, "add them to .ci/supportedModules.mjs").toEqual([])
 })
