@@ -22,6 +22,7 @@ import * as Logger from "effect/Logger"
 import * as Random from "effect/Random"
 import * as Scope from "effect/Scope"
 import type { Running } from "./internal/HostGlobals.js"
+import { type RandomFunctionName, randomFunctionNames } from "./internal/randomFunctions.js"
 import { TimerHeap, VirtualTimer } from "./internal/TimerHeap.js"
 import { SeededRandom } from "./SeededRandom.js"
 
@@ -79,6 +80,7 @@ export class VirtualProcess implements Running {
   effectRandom: Random.Random
   /** Each incarnation starts with a new one. */
   agreedClock = new AgreedClock(hostClocks)
+  private readonly cryptoStreams = new Map<RandomFunctionName, () => number>()
   private immediates: Array<VirtualTimer> = []
   private immediatesHead = 0
   private readonly timers = new TimerHeap()
@@ -142,6 +144,7 @@ export class VirtualProcess implements Running {
     this.incarnation++
     this.bootLocalMs = this.localMs
     this.agreedClock = new AgreedClock(hostClocks)
+    this.cryptoStreams.clear()
     this.random = this.newRandom()
     this.effectRandom = Random.make(this.random())
   }
@@ -209,8 +212,30 @@ export class VirtualProcess implements Running {
     )
   }
 
+  // --- randomness
+
+  /**
+   * A library may keep a pool of random bytes, and the moment of its refill depends on earlier runs. In the process of an application, which
+   * has a supervisor, each function therefore has its own stream, so that a refill does not shift the values of the other functions.
+   */
+  randomFor(name: RandomFunctionName): () => number {
+    if (this.supervisor === undefined) return this.random
+    let random = this.cryptoStreams.get(name)
+    if (random === undefined) {
+      // All other streams have positive numbers.
+      const stream = -(this.stream * randomFunctionNames.length + randomFunctionNames.indexOf(name))
+      random = new SeededRandom(this.world.seed, stream).next
+      this.cryptoStreams.set(name, random)
+    }
+    return random
+  }
+
+  private get stream(): number {
+    return 1000 * (this.index + 1) + this.incarnation
+  }
+
   private newRandom(): () => number {
-    return new SeededRandom(this.world.seed, 1000 * (this.index + 1) + this.incarnation).next
+    return new SeededRandom(this.world.seed, this.stream).next
   }
 
   // --- clocks

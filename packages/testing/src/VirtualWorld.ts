@@ -44,7 +44,7 @@ export class VirtualWorld implements Surroundings {
   /** Asked before every task: true stops running, with what is scheduled left as it is. */
   halted: () => boolean = () => false
   readonly trace: Array<string> = []
-  /** Called when `run` ends, before the host gets its timers back. */
+  /** Called when `run` ends, before the host gets its timers back. An exception fails the run, unless it has failed already. */
   readonly finalizers: Array<() => void> = []
   private hash = 0x811c9dc5
   private withoutTime = 0
@@ -136,8 +136,9 @@ export class VirtualWorld implements Surroundings {
    */
   async run<A>(driver: () => Promise<A>): Promise<A> {
     const restore = this.install()
+    let result: { readonly value: A } | undefined
+    let finalizerErrors: ReadonlyArray<unknown>
     try {
-      let result: { readonly value: A } | undefined
       this.root.post(() => {
         driver().then(
           (value) => {
@@ -151,12 +152,29 @@ export class VirtualWorld implements Surroundings {
       )
       if (this.failure !== undefined) throw this.failure.error
       if (result === undefined) throw new Error("nothing is left to do, and the driver waits")
-      return result.value
     } finally {
-      for (const finalize of this.finalizers.splice(0)) finalize()
-      restore()
-      for (const one of this.processes) one.kill()
+      try {
+        finalizerErrors = this.finalize()
+      } finally {
+        restore()
+        for (const one of this.processes) one.kill()
+      }
     }
+    if (finalizerErrors.length > 0) throw finalizerErrors[0]
+    return result.value
+  }
+
+  /** Runs every finalizer, and returns the errors that they have thrown. */
+  private finalize(): ReadonlyArray<unknown> {
+    const errors: Array<unknown> = []
+    for (const finalizer of this.finalizers.splice(0)) {
+      try {
+        finalizer()
+      } catch (error) {
+        errors.push(error)
+      }
+    }
+    return errors
   }
 
   // --- for a driver outside: VirtualHost

@@ -2,7 +2,7 @@
  * What a process of an application may do with Node's own functions. This file imports them before any simulation, as libraries do.
  */
 import { exec } from "node:child_process"
-import { pbkdf2, pbkdf2Sync } from "node:crypto"
+import { pbkdf2, pbkdf2Sync, randomBytes, randomFillSync, randomInt, randomUUID } from "node:crypto"
 import { lookup } from "node:dns/promises"
 import { EventEmitter } from "node:events"
 import fs from "node:fs"
@@ -138,4 +138,19 @@ describe("real I/O is an error", () => {
     })
     expect(violations).toEqual([expect.stringContaining("code outside the processes connected to localhost:5672")])
   })
+})
+
+it("the refill of a library's pool does not shift the values of the other random functions", async () => {
+  const draw = async (poolBytes: number) => {
+    let values: ReadonlyArray<unknown> = []
+    await simulate(async () => {
+      randomFillSync(Buffer.alloc(poolBytes))
+      crypto.getRandomValues(Buffer.alloc(poolBytes))
+      values = [Math.random(), randomUUID(), crypto.randomUUID(), randomInt(1e9), randomBytes(8).toString("hex")]
+    })
+    return values
+  }
+  const first = await draw(0)
+  expect(new Set(first).size).toBe(5)
+  expect(await draw(256)).toEqual(first)
 })

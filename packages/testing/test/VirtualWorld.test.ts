@@ -190,6 +190,47 @@ describe("VirtualWorld", () => {
     expect(real).not.toBe(await Effect.runPromise(Random.next))
   })
 
+  it("lets a kept function of Web Crypto follow the seed during a run, and only then", async () => {
+    const keep = () => {
+      const [fill, uuid] = [crypto.getRandomValues.bind(crypto), crypto.randomUUID.bind(crypto)]
+      return () => [fill(Buffer.alloc(16)).toString("hex"), uuid()]
+    }
+    const keptBefore = keep()
+    const run = async () => {
+      const [inside, keptInside] = await new VirtualWorld({ seed: 1 }).run(async () => [keptBefore(), keep()] as const)
+      return { inside, after: keptInside() }
+    }
+    const [first, second] = [await run(), await run()]
+    expect(second.inside).toEqual(first.inside)
+    expect(new Set([...first.after, ...second.after]).size).toBe(4)
+  })
+
+  it("draws all random values of a process without a supervisor from one stream, on which recorded seeds depend", async () => {
+    const run = (draw: () => unknown) => new VirtualWorld({ seed: 1 }).run(async () => [draw(), Math.random()][1])
+    expect(await run(() => [randomUUID(), crypto.getRandomValues(Buffer.alloc(4))])).toBe(
+      await run(() => Array.from({ length: 20 }, Math.random))
+    )
+  })
+
+  it.each([
+    ["the finalizer's error", async () => {}, "finalizer"],
+    ["the run's own error", () => Promise.reject(new Error("driver")), "driver"]
+  ])("restores the host after a finalizer has thrown, and reports %s", async (_, driver, message) => {
+    const before = [setTimeout, Math.random]
+    const world = new VirtualWorld({ seed: 1 })
+    let hasFinalized = false
+    world.finalizers.push(
+      () => {
+        throw new Error("finalizer")
+      },
+      () => {
+        hasFinalized = true
+      }
+    )
+    await expect(world.run(driver)).rejects.toThrow(message)
+    expect([hasFinalized, world.root.alive, setTimeout, Math.random]).toEqual([true, false, ...before])
+  })
+
   it("builds Layers in a process; a stop releases them, a kill does not", async () => {
     class Thing extends Context.Tag("Thing")<Thing, { readonly bornMs: number }>() {}
     const world = new VirtualWorld({ seed: 1, startMs: 0 })

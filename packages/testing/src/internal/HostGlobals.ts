@@ -14,7 +14,7 @@ import * as DefaultServices from "effect/DefaultServices"
 import { globalValue } from "effect/GlobalValue"
 import * as MutableRef from "effect/MutableRef"
 import * as Random from "effect/Random"
-import { forwardRandomFunctions } from "./randomFunctions.js"
+import { forwardRandomFunctions, type RandomFunctionName } from "./randomFunctions.js"
 import { VirtualTimer } from "./TimerHeap.js"
 
 /** Those of the real event loop. */
@@ -46,6 +46,8 @@ export interface Running {
   /** Ms since it began, with fractions; never goes back. */
   uptimeMs(): number
   readonly random: () => number
+  /** The stream from which a random function of `node:crypto` or Web Crypto draws. */
+  randomFor(name: RandomFunctionName): () => number
   readonly agreedClock: AgreedClock
   /** Effect's. */
   readonly effectRandom: Random.Random
@@ -116,22 +118,27 @@ const hrtimeOf = (running: () => Running) => {
 
 const cryptoOf = (running: () => Running) => {
   /** `offset` and `size` count the elements of a typed array. */
-  const fill = <A extends ArrayBuffer | NodeJS.ArrayBufferView>(view: A, offset = 0, size?: number): A => {
+  const fill = <A extends ArrayBuffer | NodeJS.ArrayBufferView>(
+    name: RandomFunctionName,
+    view: A,
+    offset = 0,
+    size?: number
+  ): A => {
     const unit = "BYTES_PER_ELEMENT" in view ? view.BYTES_PER_ELEMENT : 1
     const all = ArrayBuffer.isView(view) ? new Uint8Array(view.buffer, view.byteOffset, view.byteLength) : new Uint8Array(view)
     const bytes = all.subarray(offset * unit, size === undefined ? undefined : (offset + size) * unit)
-    const { random } = running()
+    const random = running().randomFor(name)
     for (let index = 0; index < bytes.length; index++) bytes[index] = random() * 256
     return view
   }
   const randomBytes = (size: number, callback?: (error: null, bytes: Buffer) => void) => {
-    const bytes = fill(Buffer.alloc(size))
+    const bytes = fill("randomBytes", Buffer.alloc(size))
     if (callback === undefined) return bytes
     running().immediate(() => callback(null, bytes))
     return undefined
   }
   const randomUUID = () => {
-    const bytes = fill(Buffer.alloc(16))
+    const bytes = fill("randomUUID", Buffer.alloc(16))
     bytes[6] = ((bytes[6] as number) & 0x0f) | 0x40
     bytes[8] = ((bytes[8] as number) & 0x3f) | 0x80
     return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5")
@@ -139,11 +146,14 @@ const cryptoOf = (running: () => Running) => {
   const randomInt = (...values: Values) => {
     const bounds = values.filter((value) => typeof value === "number")
     const [min, max] = bounds.length === 1 ? [0, ...bounds] : bounds
-    const drawn = min + Math.floor(running().random() * (max - min))
+    const drawn = min + Math.floor(running().randomFor("randomInt")() * (max - min))
     const callback = values.at(-1)
     return typeof callback === "function" ? void running().immediate(() => callback(undefined, drawn)) : drawn
   }
-  return { randomBytes, randomUUID, randomInt, randomFillSync: fill }
+  const randomFillSync = (view: ArrayBuffer | NodeJS.ArrayBufferView, offset?: number, size?: number) =>
+    fill("randomFillSync", view, offset, size)
+  const getRandomValues = (view: NodeJS.ArrayBufferView) => fill("getRandomValues", view)
+  return { randomBytes, randomUUID, randomInt, randomFillSync, getRandomValues }
 }
 
 /** Each method and effect is that of the running process. */
@@ -176,8 +186,7 @@ export const replace = (running: () => Running): (() => void) => {
   const realClock = processClock.current
   processClock.current = () => running().agreedClock
   Object.assign(globalThis, virtualTimers, { Date: VirtualDate })
-  const crypto = (randomFunctions.simulated = cryptoOf(running))
-  Object.assign(globalThis.crypto, { randomUUID: crypto.randomUUID, getRandomValues: crypto.randomFillSync })
+  randomFunctions.simulated = cryptoOf(running)
   real.Date.now = () => Math.floor(running().wallMs())
   performance.now = () => running().uptimeMs()
   Math.random = () => running().random()
@@ -197,7 +206,6 @@ export const replace = (running: () => Running): (() => void) => {
     processClock.current = realClock
     Object.assign(globalThis, globals)
     randomFunctions.simulated = undefined
-    for (const name of ["randomUUID", "getRandomValues"] as const) Reflect.deleteProperty(globalThis.crypto, name)
     Date.now = now
     performance.now = performanceNow
     Math.random = random
