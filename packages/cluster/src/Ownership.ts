@@ -4,6 +4,7 @@
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { type Timers, WaitingReads } from "./internal/WaitingReads.js"
 
 /** Called without an error if the node is the owner, and otherwise with the reason `not-owner`. */
 export type Confirmed = (error: StorageError | undefined) => void
@@ -25,6 +26,8 @@ export interface Ownership {
   confirmByMetadata(done: Confirmed): void
   /** Whether the node is cut off or was just paused. Otherwise it is very unlikely to have a successor, which makes this a lease. */
   isInDoubt(): boolean
+  /** Whether the node has heard no leader for longer than it needs to step down. */
+  isLongCutOff?(): boolean
   /**
    * Whether the group may deliver messages now: the node is not in doubt, or a proof has just succeeded. If the result is false, the waiter
    * is woken when it should ask again.
@@ -62,16 +65,13 @@ export const needsProof = (ownership: Ownership, consistency: Consistency): bool
 /** Calls back once ownership is confirmed, which on a single node is at once. */
 export type WhenOwned = (callback: () => void) => void
 
-const confirmAgainMs = 250
-
 /**
- * For answers that have no retriable error, and so wait for as long as the proof fails. The timers of `time` must end with the shard group.
- * The callback is then never called, and the client is disconnected.
+ * For answers that have no retriable error. They wait while the proof fails, but no longer than a node that is cut off needs to step down.
+ * The timers of `time` must end with the shard group. The callback is then never called, and the client is disconnected.
  */
-export const untilConfirmed = (ownership: Ownership, time: { after(delayMs: number, task: () => void): unknown }): WhenOwned => {
-  const attempt: WhenOwned = (callback) =>
-    ownership.confirm((error) => (error === undefined ? callback() : time.after(confirmAgainMs, () => attempt(callback))))
-  return attempt
+export const untilConfirmed = (ownership: Ownership, time: Timers): WhenOwned => {
+  const reads = new WaitingReads(ownership, time)
+  return (callback) => reads.add(callback)
 }
 
 /** Waits for the proof that an answer of this consistency needs. `isShared`: the answer is about a partition in a shared store. */

@@ -5,7 +5,7 @@
  * that there is none. A successor also needs a new epoch in the metadata, so a linearizable read of the metadata shows the same. The replicas
  * are asked first, which keeps the load off the metadata leader and works while there is no leader.
  */
-import { catchUp } from "@effectmq/metadata/catchUp"
+import { catchUp, isCutOff } from "@effectmq/metadata/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { Ticker } from "@effectmq/schemas/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -15,12 +15,14 @@ import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { Doubt, doubtMs, observeMs } from "../core/Doubt.js"
 import type { Confirmed, Ownership, OwnershipWaiter } from "../Ownership.js"
+import { stepDownMsMax } from "./WaitingReads.js"
 
 /** The parts that all groups of a node share. */
 export interface OwnershipHost {
   readonly doubt: Doubt
   /** Updates `doubt`. */
   observe(): void
+  isLongCutOff?(): boolean
   /** Resolves with true once the node has applied every change of the metadata that was acknowledged before the call. */
   catchUp(): Promise<boolean>
 }
@@ -41,9 +43,14 @@ export const makeOwnershipHost = (metadata: MetadataService): Effect.Effect<Owne
     const run = Runtime.runPromise(yield* Effect.runtime<never>())
     const doubt = new Doubt(performance.now())
     const observe = () => doubt.observe(performance.now(), metadata.isStale())
-    const ticker = new Ticker(observeMs, observe)
+    let cutOffTicks = 0
+    const ticker = new Ticker(observeMs, () => {
+      cutOffTicks = isCutOff(metadata) ? cutOffTicks + 1 : 0
+      observe()
+    })
+    const isLongCutOff = () => cutOffTicks * observeMs >= stepDownMsMax
     yield* Effect.addFinalizer(() => Effect.sync(() => ticker.stop()))
-    return { doubt, observe, catchUp: () => run(Effect.isSuccess(catchUp(metadata))).catch(() => false) }
+    return { doubt, observe, isLongCutOff, catchUp: () => run(Effect.isSuccess(catchUp(metadata))).catch(() => false) }
   })
 
 /** Runs one proof at a time. A caller never joins a proof that has begun, because its answers may be older than the call. */
@@ -101,6 +108,10 @@ export class GroupOwnership implements Ownership {
 
   isInDoubt(): boolean {
     return this.host.doubt.isActive(performance.now())
+  }
+
+  isLongCutOff(): boolean {
+    return this.host.isLongCutOff?.() === true
   }
 
   allows(waiter: OwnershipWaiter): boolean {
