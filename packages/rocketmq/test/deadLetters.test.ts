@@ -4,6 +4,8 @@ import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type Cursor, Cursors, moveCursor } from "../src/consumers/Cursors.js"
 import { SharedReader } from "../src/consumers/SharedReader.js"
+import { sendBack } from "../src/internal/remoting/produce.js"
+import { Request, success } from "../src/internal/remoting/Request.js"
 
 const topic = { tenant: "default", name: "orders", topicId: 7, createdAtMs: 1, partitions: 1 }
 const place = { group: "billing", topic: "orders", topicId: 7, partition: 0 }
@@ -46,4 +48,23 @@ it("a record that a group gives up again has the same source id after a crash, a
   moveCursor(after.find(place) as Cursor, 0)
   await giveUp(after)
   expect(sourceIds.map((sourceId) => sourceId && sourceIds.indexOf(sourceId))).toEqual([0, 0, 2])
+})
+
+it.each([
+  ["answers", Effect.succeed({ cursors: [{ ...place, pass: 1 }] }), "string"],
+  ["is down", Effect.fail("unavailable"), "undefined"],
+  ["is silent", Effect.never, "undefined"]
+])("a send-back stores its dead letter if the group's coordinator %s", async (_, described, idType) => {
+  const builder = new RecordBatchBuilder()
+  builder.append(1, undefined, Buffer.from("x"))
+  const idTypes: Array<string> = []
+  const broker = {
+    topics: { readable: () => topic, checkRetry: () => {} },
+    consumers: { Read: () => Effect.succeed({ batches: [builder.finish()] }), Describe: () => described },
+    rules: { deadLetter: (...given: Array<unknown>) => Effect.sync(() => idTypes.push(typeof given[3])) }
+  }
+  const sender = { current: () => ({ tenant: "default", group: (name: string) => name }) }
+  const fields = { group: "billing", originTopic: "orders", offset: "0", delayLevel: "-1" }
+  const request = new Request(broker as never, {} as never, sender as never, { fields } as never)
+  expect([await Effect.runPromise(sendBack(request) as Effect.Effect<unknown>), idTypes]).toEqual([success, [idType]])
 })

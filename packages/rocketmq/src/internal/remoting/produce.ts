@@ -3,6 +3,7 @@
  */
 import { placeOf } from "../../consumers/ConsumerPorts.js"
 import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -24,6 +25,8 @@ import { type Handler, type Request, success } from "./Request.js"
 export const sendCode = { long: 10, short: 310, batch: 320 } as const
 
 const checkTransactionCode = 39
+/** Clients wait five seconds for the answer to a send-back. */
+const describeMsMax = 1000
 const systemFlag = { compressed: 1, commit: 8, rollback: 12 } as const
 
 export const longNames = {
@@ -144,8 +147,10 @@ export const sendBack: Handler = (request) =>
     const again = toRecord(message, nowMs)
     if (isGivenUp) {
       // Without the group's pass, a repeat cannot be told from a record that the group reads again after a reset.
-      const { cursors } = yield* broker.consumers.Describe({ tenant: client.tenant, group })
-      const pass = cursors.find((one) => one.topicId === topic.topicId && one.partition === partition)?.pass
+      // While the group's coordinator is down, the dead letter is therefore stored without a source id.
+      const describe = Timeouts.timeout(broker.consumers.Describe({ tenant: client.tenant, group }), describeMsMax)
+      const described = yield* Effect.orElseSucceed(describe, () => undefined)
+      const pass = described?.cursors.find((one) => one.topicId === topic.topicId && one.partition === partition)?.pass
       const sourceId = pass === undefined ? undefined : deadLetterIdOf(topic, { partition, offset, pass }, record)
       yield* broker.rules.deadLetter(topic, group, again, sourceId)
     } else {
