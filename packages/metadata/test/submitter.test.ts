@@ -81,8 +81,8 @@ const setup = () => {
     deadlines: new Deadlines((effect) => void running.push(Effect.runFork(effect))),
     options: { submitMsMax, commandsWaitingMax }
   })
-  const submit = async () => {
-    const fiber = Effect.runFork(Effect.either(controller.submit(command("CreateTopic", { tenant, name: "a" }))))
+  const submit = async (given: Try["command"] = command("CreateTopic", { tenant, name: "a" })) => {
+    const fiber = Effect.runFork(Effect.either(controller.submit(given)))
     running.push(fiber)
     await passes(0)
     const outcome = async () => {
@@ -161,6 +161,17 @@ describe("a change", () => {
     ])
     expect(new Set(tries.map((one) => one.command.commandId)).size).toBe(1)
     expect(new Set(tries.map((one) => one.deadlineMs)).size).toBe(1)
+  })
+
+  it("that is submitted again with its id starts above its last attempt", async () => {
+    const { answers, submit, tries } = setup()
+    const { outcome } = await submit()
+    await answers(leaderLost, submitMsMax)
+    await answers(leaderLost, pauseMs)
+    expect(await outcome()).toMatchObject({ reason: "unknown" })
+    await submit(tries[0]?.command)
+    await submit()
+    expect(tries.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 1])
   })
 
   it("is taken back where nobody waits for it any more", async () => {

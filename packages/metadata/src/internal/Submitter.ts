@@ -52,6 +52,8 @@ type Resume = (outcome: Effect.Effect<MetadataReply, MetadataError>) => void
 /** Between two tries where nothing is known to have changed; drawn anew each time. */
 const pauseMsMin = 20
 const pauseMsMax = 100
+/** The leader remembers no more retried commands than this either. */
+const retriedCommandsMax = 8192
 
 const noLeader = new MetadataUnavailable({
   reason: "no-leader",
@@ -77,6 +79,14 @@ const notShown = new MetadataUnavailable({
 export const make = (parts: SubmitterParts): ControllerService => {
   const { view, machine, leaders, forwarder, deadlines, options } = parts
   let underWay = 0
+  /** The leader rejects an attempt below the highest that it has seen, so a command that is submitted again continues its count. */
+  const lastAttemptsById = new Map<string, number>()
+  const noteAttempt = ({ attempt, command: { commandId } }: Try): void => {
+    if (attempt === 1) return
+    lastAttemptsById.delete(commandId)
+    lastAttemptsById.set(commandId, attempt)
+    if (lastAttemptsById.size > retriedCommandsMax) lastAttemptsById.delete(lastAttemptsById.keys().next().value as string)
+  }
   parts.noSpace?.onBegin(() => deadlines.expireAll())
 
   const pause = Effect.suspend(() => Effect.sleep(pauseMsMin + Math.random() * (pauseMsMax - pauseMsMin)))
@@ -111,6 +121,7 @@ export const make = (parts: SubmitterParts): ControllerService => {
       if (fault !== undefined) return resume(Effect.fail(isUnknown ? unknownStopped : fault))
       const noSpace = parts.noSpace?.now()
       if (noSpace !== undefined) return resume(Effect.fail(isUnknown ? unknownHere : noSpace))
+      noteAttempt(one)
       const leader = leaders.now()
       let stop: (() => void) | undefined
       const answer = (outcome: SubmitOutcome) => {
@@ -167,8 +178,9 @@ export const make = (parts: SubmitterParts): ControllerService => {
       }
       underWay++
       const basisVersion = view.image().version
+      const first = (lastAttemptsById.get(command.commandId) ?? 0) + 1
       return Effect.ensuring(
-        attempt({ command, basisVersion, attempt: 1, deadlineMs: now + options.submitMsMax }, false),
+        attempt({ command, basisVersion, attempt: first, deadlineMs: now + options.submitMsMax }, false),
         Effect.sync(() => underWay--)
       )
     })
