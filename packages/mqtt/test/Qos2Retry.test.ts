@@ -175,6 +175,19 @@ it.each([
   expect([sourceIds.length, sourceIds.at(-1) === sourceIds[0]]).toEqual([ids.length + 1, isRetry])
 })
 
+it("a refused message that is sent again without DUP does not make the next retry a new message", async () => {
+  const sourceIds: Array<string | undefined> = []
+  bindQueue(world, sourceIds, false)
+  world.connect("p", persistent).publish("queued", "x", { qos: 2, messageId: 7 })
+  const again = await world.crash()
+  bindQueue(again, sourceIds, true)
+  again.tenant.space.routes.bindStream({ topic: "full", filter: "full", taker: { take: (_, pending) => pending?.done(refusal) } })
+  const client = again.connect("p", persistent)
+  expect(client.publish("full", "x", { qos: 2, messageId: 6 })).toMatchObject([{ cmd: "pubrec", reasonCode: 0x83 }])
+  client.publish("queued", "x", { qos: 2, messageId: 7 })
+  expect(sourceIds).toEqual([sourceIds[0], sourceIds[0]])
+})
+
 it("no queue gets a message before its origin is durable, or a later message of its publisher before it", () => {
   const sourceIds: Array<string | undefined> = []
   bindQueue(world, sourceIds, true)

@@ -24,6 +24,8 @@ export interface StoredUse {
 export interface InboundUse extends StoredUse {
   received: boolean
   settled: boolean
+  /** The PUBLISH had no DUP flag and continued no interrupted use. */
+  readonly isNew?: boolean | undefined
   /** Of the payload. It is not stored. */
   readonly checksum?: number | undefined
   /**
@@ -63,7 +65,7 @@ export class InboundQos2 {
   private interruptedByPacketId: Map<number, InboundUse> | undefined
   /** When the client last continued one of them. */
   private continuedAtMs = 0
-  /** The client has published a new message since the restart. It sends retries before new messages [MQTT-4.6.0-1]. */
+  /** A new message has been accepted since the restart. A client sends retries before new messages [MQTT-4.6.0-1]. */
   private hasMovedOn = false
   /** Writes that wait until their use is durable, in order. */
   private readonly waitingWrites = new Fifo<() => void>()
@@ -96,6 +98,7 @@ export class InboundQos2 {
     const use: InboundUse = {
       packetId,
       use: isStoredInPart ? failed.use : (interrupted?.use ?? this.next++),
+      isNew: !isDuplicate && interrupted === undefined,
       isStoredInPart,
       checksum,
       received: false,
@@ -107,7 +110,7 @@ export class InboundQos2 {
 
   /**
    * Some clients do not set DUP on a retry. But a client that has lost its own state can also use the identifier for a new message with the
-   * same content. So a PUBLISH without DUP is a retry only if it comes right after the connection, and before any new message.
+   * same content. So a PUBLISH without DUP is a retry only if it comes right after the connection, and before a new message is accepted.
    */
   private takeInterrupted(packetId: number, isDuplicate: boolean, nowMs: number, connectedAtMs: number): InboundUse | undefined {
     if (this.interruptedByPacketId === undefined) return undefined
@@ -115,10 +118,14 @@ export class InboundQos2 {
     const use = isDuplicate || !(isLate || this.hasMovedOn) ? this.interruptedByPacketId.get(packetId) : undefined
     this.releaseInterrupted(packetId)
     if (use !== undefined) this.continuedAtMs = nowMs
-    else if (isDuplicate) return undefined
-    else if (isLate) this.interruptedByPacketId = undefined
-    else this.hasMovedOn = true
+    else if (isLate && !isDuplicate) this.interruptedByPacketId = undefined
     return use
+  }
+
+  /** The message is where it must be. A refused message may be the repeat of an earlier refused one, so it does not end the retries. */
+  accept(use: InboundUse): void {
+    use.received = true
+    if (use.isNew === true) this.hasMovedOn = true
   }
 
   /** Returns whether a use of the identifier was pending at the restart. */

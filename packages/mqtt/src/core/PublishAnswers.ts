@@ -180,7 +180,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
       finish()
       return
     }
-    if (use !== undefined) use.received = true
+    if (use !== undefined) session.inbound.accept(use)
     // In the log its origin says that it was received; else progress has to, before anybody hears of it [MQTT-4.3.3-9].
     if (session.durable && !isLogged && !session.ended) {
       session.whenDurable(finish)
