@@ -61,18 +61,24 @@ const findBatch = (shard: Shard, fromOffset: number, crc: number): Effect.Effect
     return undefined
   }).pipe(Effect.catchTag("OffsetOutOfRange", () => Effect.succeed(undefined)))
 
-/** Whether other records have taken the offsets of a batch that was stored. Retention, compaction and damage leave no such evidence. */
-const isOverwritten = (shard: Shard, { crc, offset }: SourceBatch): Effect.Effect<boolean, StorageError> =>
+/**
+ * Whether other records have taken the offsets of a batch that was stored. Compaction and damage leave no evidence either way.
+ * A batch before the start of the shard counts as kept, because only the end of a shard can be lost.
+ */
+const fateOf = (shard: Shard, { crc, offset }: SourceBatch): Effect.Effect<"kept" | "overwritten" | "unknown", StorageError> =>
   Effect.gen(function* () {
-    if (offset <= Math.max(shard.startOffset(), shard.localStartOffset?.() ?? 0)) return false
+    if (offset <= Math.max(shard.startOffset(), shard.localStartOffset?.() ?? 0)) return "kept"
     const [found] = (yield* shard.read(offset - 1, { bytesMax: 1 })).batches
-    if (found === undefined) return false
+    if (found === undefined) return "unknown"
     const header = readBatchHeader(found)
-    if (batchEndOffset(found) !== offset) return header.baseOffset < offset
+    if (batchEndOffset(found) !== offset) return header.baseOffset < offset ? "overwritten" : "unknown"
+    if (header.crc === crc) return "kept"
     const isCompacted = header.recordCount <= header.lastOffsetDelta || batchDeleteHorizonMs(found) !== undefined
-    return header.crc !== crc && !isCompacted
+    return isCompacted ? "unknown" : "overwritten"
   }).pipe(
-    Effect.catchAll((error) => (error._tag === "OffsetOutOfRange" || error.reason === "corrupt" ? Effect.succeed(false) : error))
+    Effect.catchAll((error) =>
+      error._tag === "OffsetOutOfRange" || error.reason === "corrupt" ? Effect.succeed("unknown" as const) : error
+    )
   )
 
 export class DestinationSources {
@@ -198,13 +204,14 @@ export class DestinationSources {
     })
   }
 
-  /** A shard loses only its end, so the search goes backwards and stops at the first batch that is still there. */
+  /** A shard loses only its end, so the search goes backwards and stops at the first batch that is known to be kept. */
   private removeOverwritten(shard: Shard): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       const stored = [...this.batchesByNumber].filter(([, { state }]) => state === "stored")
       for (const [number, batch] of stored.sort(([left], [right]) => right - left)) {
-        if (!(yield* isOverwritten(shard, batch))) return
-        this.remove(number)
+        const fate = yield* fateOf(shard, batch)
+        if (fate === "kept") return
+        if (fate === "overwritten") this.remove(number)
       }
     })
   }

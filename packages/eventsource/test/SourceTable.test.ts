@@ -4,11 +4,11 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { DeduplicatingShard } from "../src/DeduplicatingShard.js"
 import { sourceIdOf } from "../src/SourceId.js"
 import { type SourceLimits, SourceTable } from "../src/SourceTable.js"
@@ -129,6 +129,22 @@ it.each([
   after.append("abc")
   await after.settle()
   expect(after.values()).toBe("aXYZbc")
+})
+
+it("a damaged batch does not hide that an older one was overwritten", async () => {
+  const before = await open(undefined, undefined, "rocksdb")
+  for (const value of "ab") before.append(value)
+  await before.settle()
+  const other = await open(undefined, undefined, "rocksdb")
+  for (const value of "XY") other.append(value)
+  await other.settle()
+  vi.spyOn(other.data, "read").mockReturnValueOnce(
+    Effect.fail(new StorageError({ reason: "corrupt", message: "damaged" })) as never
+  )
+  const after = await open(before.ids.afterCrash(0), other.data, "rocksdb")
+  after.append("a")
+  await after.settle()
+  expect(after.values()).toBe("XYa")
 })
 
 it("a lost batch does not pass for an earlier one with the same bytes after the ids were compacted", async () => {
