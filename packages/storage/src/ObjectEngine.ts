@@ -135,7 +135,7 @@ const service = (
     unsupported: ({ durability }) =>
       durability === "fsync" ? undefined : `acknowledges only stored writes: durability ${durability} is not supported`,
     fenced: () => log.fault(),
-    mergeBacklog: () => ({ bytes: log.backlog.bytes, load: log.backlogLoad() }),
+    mergeBacklog: () => ({ bytes: log.unmergedBytes, load: log.backlogLoad() }),
     definitions: storedDefinitions(log.calls),
     keys: storedKeys(log.calls),
     rewrite: (rewrite) =>
@@ -193,7 +193,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
     const upkeep = new Upkeep(log, now)
     if (Option.isSome(meters)) {
       const help = `Bytes in the log of engine ${options.name} that are not merged yet`
-      meters.value.gauge(`effectmq_${options.name}_unmerged_bytes`, help, () => log.backlog.bytes)
+      meters.value.gauge(`effectmq_${options.name}_unmerged_bytes`, help, () => log.unmergedBytes)
     }
     const regularly = (action: string, intervalMs: number, run: () => Promise<unknown>) =>
       Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) }).pipe(
@@ -204,6 +204,7 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       )
     const { cleanIntervalMs = 10_000 } = options
     yield* regularly("merging the log in the object store", cleanIntervalMs, upkeep.merger.mergeDue)
+    yield* regularly("storing a manifest in the object store", cleanIntervalMs, upkeep.resolveDoubts)
     yield* regularly("cleaning topics in the object store", cleanIntervalMs, () => upkeep.clean("due"))
     yield* regularly("deleting earlier logs from the object store", cleanIntervalMs, upkeep.sweepEarlierLogs)
     yield* regularly("sweeping the object store", options.sweepIntervalMs ?? 6 * 3_600_000, upkeep.sweep)

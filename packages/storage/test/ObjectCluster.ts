@@ -3,17 +3,19 @@
  * it has lost a topic only from the store.
  */
 import type * as ObjectEngine from "@effectmq/storage/ObjectEngine"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { expect } from "vitest"
 import { type ObjectNode, type ObjectWorld, quickMerges } from "./ObjectWorld.js"
-import { append, idOf, readAll, run, type StoredRecord } from "./Support.js"
+import { append, idOf, plainOptions, readAll, run, type StoredRecord } from "./Support.js"
 
 interface Topic {
   readonly name: string
   /** The size of its values. Only large topics get segments before their batches are old. */
   readonly valueBytes: number
+  /** Every fourth topic is compacted. Its keys are unique, so that a compaction must keep every record. */
+  readonly options: ShardOptions
   owner: ObjectNode
   readonly acknowledged: Map<number, string>
   /** The highest offset that a trim has asked for. */
@@ -58,7 +60,8 @@ export class ObjectCluster {
 
   addTopic(owner: ObjectNode, valueBytes: number): void {
     const name = `t${this.topics.length}`
-    const topic: Topic = { name, valueBytes, owner, acknowledged: new Map(), trimmedTo: 0, isDeleted: false }
+    const options: ShardOptions = this.topics.length % 4 === 3 ? { ...plainOptions, cleanup: "compact" } : plainOptions
+    const topic: Topic = { name, valueBytes, options, owner, acknowledged: new Map(), trimmedTo: 0, isDeleted: false }
     this.topics.push(topic)
     this.give(topic, owner)
   }
@@ -90,12 +93,12 @@ export class ObjectCluster {
     let shard: Shard | undefined
     // A former owner goes on until the store fences it.
     while (!topic.isDeleted && (topic.owner === node || (shard !== undefined && this.isWriting))) {
-      shard ??= await node.open(topic.name).catch(tolerate)
+      shard ??= await node.open(topic.name, topic.options).catch(tolerate)
       const current = shard
       if (current !== undefined && !this.isWriting) return
       if (current !== undefined) {
         const value = `<${topic.name}:${++this.lastValue}>`
-        append(current, [{ key: "k", value: value.padEnd(topic.valueBytes) }]).then(
+        append(current, [{ key: `k${this.lastValue}`, value: value.padEnd(topic.valueBytes) }]).then(
           (offset) => {
             expect(topic.acknowledged.get(offset), `offset ${offset} of ${topic.name} was given twice`).toBeUndefined()
             topic.acknowledged.set(offset, value)
@@ -128,7 +131,7 @@ export class ObjectCluster {
       const records = await owner.run(async () => {
         // A former owner may have taken the topic back. A released shard is checked against its manifest.
         owner.engine.release?.(idOf(name))
-        return readAll(await owner.open(name))
+        return readAll(await owner.open(name, topic.options))
       })
       this.checkRecords(topic, records)
       const offsets = new Set(records.map(({ offset }) => offset))

@@ -238,3 +238,112 @@ simulated("keeps merged log objects until a checkpoint that was made after their
   objects.treat = () => undefined
   await expectValues(await objects.start(), "a", 2)
 })
+
+const failures = {
+  "manifest is garbage": () => void Effect.runSync(objects.inner.put(objects.keys(/manifests.*bad/)[0], Buffer.from("garbage"))),
+  "manifest cannot be stored": () => failPuts(/manifests.*bad/),
+  "segments cannot be stored": () => failPuts(/segments.*bad/)
+}
+
+const failPuts = (pattern: RegExp) => {
+  objects.treat = ({ key, verb }) => (verb === "put" && pattern.test(key) ? "error" : undefined)
+}
+
+for (const [name, fail] of Object.entries(failures)) {
+  simulated(`refuses only the writers of a shard whose ${name}`, async () => {
+    const { node, shards } = await started(["bad", "good"], { unmergedBytesMax: 20_000 })
+    const [bad, good] = shards
+    fail()
+    await expect(write(node, [bad], 50, 1000)).rejects.toMatchObject({ reason: "full" })
+    const segments = objects.keys(/segments.*bad/)
+    for (let round = 0; round < 12; round++) {
+      await write(node, [good], 5, 1000)
+      await sleep(1000)
+      expect([bad.isCongested?.(), good.isCongested?.()]).toEqual([true, false])
+    }
+    expect(objects.keys(/segments.*bad/)).toEqual(segments)
+    expect(objects.holding("<good:0>")).toEqual([expect.stringMatching(/^segments/)])
+    expect(node.engine.mergeBacklog?.().load).toBeGreaterThanOrEqual(2)
+    await expect(node.run(() => run(node.engine.clean))).rejects.toBeDefined()
+    if (name === "manifest is garbage") return node.run(() => run(node.engine.remove(idOf("bad"))))
+    objects.treat = () => undefined
+    await sleep(10_000 + mergedMs)
+    expect([bad.isCongested?.(), node.engine.mergeBacklog?.().bytes]).toEqual([false, 0])
+    await expectValues(node, "bad", bad.endOffset())
+  })
+}
+
+simulated("goes on in a new log without a shard whose manifest is garbage", async () => {
+  const { node, shards } = await started(["bad", "good", "moved"])
+  failures["manifest is garbage"]()
+  await started(["moved"])
+  await write(node, [shards[1]], 2)
+  await expect(write(node, [shards[0]], 1)).rejects.toMatchObject({ reason: "corrupt" })
+})
+
+simulated("merges the new appends of a shard during its compaction", async () => {
+  const { node, shards } = await started(["compacted", "other"], { unmergedBytesMax: 20_000 })
+  const writeKeys = (count: number) =>
+    node.run(async () => {
+      for (let round = 0; round < count; round++) {
+        await append(shards[0], [{ key: `k${Math.max(1, shards[0].endOffset())}`, value: "v".repeat(1000) }])
+        await node.process.sleep(30)
+      }
+    })
+  await writeKeys(10)
+  await sleep(mergedMs)
+  let isCompacting = false
+  objects.treat = ({ key, verb }) => {
+    if (isCompacting || verb !== "put" || !key.startsWith("segments")) return undefined
+    isCompacting = true
+    return 8000
+  }
+  await openAll(node, ["compacted"], { ...plainOptions, cleanup: "compact" })
+  while (!isCompacting) await sleep(50)
+  await writeKeys(60)
+  expect(shards.map((shard) => shard.isCongested?.())).toEqual([false, false])
+  await sleep(8000)
+  node.process.kill()
+  const next = await objects.start()
+  const records = await next.run(async () => readAll(await next.open("compacted")))
+  expect(records.map(({ offset }) => offset)).toEqual(Array.from({ length: 69 }, (_, index) => index + 1))
+})
+
+simulated("finishes a key rotation that the former owner of a shard has left half done", async () => {
+  const options = { purgeAfterMs: 3_600_000, sharedMsMax: 3_600_000 }
+  const [node, next] = [await objects.start(options), await objects.start(options)]
+  const encrypted = { ...plainOptions, cipher: { generation: 1 } as NonNullable<ShardOptions["cipher"]> }
+  await write(node, [...(await openAll(node, ["old"])), ...(await openAll(node, ["current"], encrypted))], 2)
+  await sleep(mergedMs)
+  const rotate = ({ engine }: ObjectNode, isRepeated: boolean) => {
+    const rewrite = { generation: 1, isRepeated, isStale: () => true, plan: () => {}, advance: async () => {} }
+    return run(engine.rewrite?.({ ...rewrite, convert: async (_, batch) => batch }) ?? Effect.die("no rewrite"))
+  }
+  await next.run(() => rotate(next, false))
+  objects.treat = ({ key, verb }) => {
+    if (verb !== "put" || !/segments.*current/.test(key)) return undefined
+    node.process.kill()
+    return "error"
+  }
+  await expect(node.run(() => rotate(node, false))).rejects.toThrow("killed")
+  objects.treat = (request) => void requests.push(request)
+  await openAll(next, ["old", "current"], encrypted)
+  await next.run(() => rotate(next, true))
+  expect(objects.holding("<old:")).toEqual([expect.stringMatching(/^segments/)])
+  await expectValues(next, "current", 2)
+  requests.length = 0
+  await next.run(() => rotate(next, true))
+  expect(requests).toEqual([])
+})
+
+simulated("removes the records of a deleted topic that its new owner never opened", async () => {
+  const { node, shards } = await started(["deleted", "kept"])
+  const next = await objects.start()
+  await write(node, shards, 2)
+  node.engine.release?.(idOf("deleted"))
+  await next.run(() => run(next.engine.remove(idOf("deleted"))))
+  await write(node, [shards[1]], 1)
+  await sleep(purgeAfterMs + mergedMs)
+  expect(objects.holding("<deleted:")).toEqual([])
+  await expectValues(node, "kept", 3)
+})

@@ -1,6 +1,7 @@
 /**
  * The batches that are stored in the log and not merged yet. Each of their runs takes memory, and lengthens a takeover.
  */
+import { type Run, runBytes } from "./Run.js"
 
 /** The limit on runs, which matters where batches are very small. They take about 100 MiB of memory. */
 const runsMax = 1_000_000
@@ -9,6 +10,11 @@ export class Backlog {
   bytes = 0
   runCount = 0
   objectCount = 0
+
+  addRun(run: Run): void {
+    this.bytes += runBytes(run)
+    this.runCount++
+  }
 
   addObject(bytes: number, runCount: number): void {
     this.bytes += bytes

@@ -32,7 +32,8 @@ export interface MergeJob<S> {
 export interface Selection {
   /** Called only for runs in log objects and shared objects. */
   readonly includes: (run: Run) => boolean
-  readonly isDamaged: (run: Run) => boolean
+  /** Whether a run must stay as it is, because it is damaged or reserved. */
+  readonly isSkipped: (run: Run) => boolean
   readonly mayShare: boolean
 }
 
@@ -78,7 +79,7 @@ export const planShard = <S extends PlannedShard>(
 ): Array<MergeJob<S>> => {
   const { runs } = shard
   const jobs: Array<MergeJob<S>> = []
-  const isLoose = (run: Run) => isOfLog(run.object) && !selection.isDamaged(run)
+  const isLoose = (run: Run) => isOfLog(run.object) && !selection.isSkipped(run)
   const isSelected = (run: Run) => isLoose(run) && selection.includes(run)
   const segmentBytes = segmentBytesOf(shard.options, limits)
   const spanMs = spanMsOf(shard.options)
@@ -101,7 +102,7 @@ export const planShard = <S extends PlannedShard>(
         runBytes(run) <= Math.min(bytes, segmentBytes - bytes) &&
         (runBytes(run) < ownBytes || runs.length > manifestRunsMany) &&
         run.maxTimestampMs >= oldestMs &&
-        !selection.isDamaged(run)
+        !selection.isSkipped(run)
       while (from > plannedEnd && joins(runs[from - 1], totalBytes(first))) first.unshift(runs[--from])
       for (const sources of groups) jobs.push({ shard, sources, target: "segment" })
     }

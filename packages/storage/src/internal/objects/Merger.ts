@@ -6,11 +6,13 @@
  * - The log is merged between the steps of longer merges. Those advance too, so that a node that cannot keep up slows its writers and does
  *   not collect ever more shared runs.
  * - A damaged run is left in place and does not count as backlog, so it holds up no other run.
+ * - A shard whose segment or manifest cannot be stored is left out for a while, and its backlog slows only the writers of such shards.
  */
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import { definiteError } from "../../WriteOutcome.js"
 import { Backlog } from "./Backlog.js"
-import { isLevelDue, type MergeJob, planShard, stepsOf } from "./MergePlan.js"
+import { isLevelDue, type MergeJob, planShard, type Selection, stepsOf } from "./MergePlan.js"
 import { mergeStep } from "./mergeStep.js"
 import type { ObjectLog } from "./ObjectLog.js"
 import { levelMax, levelOf, sharedTimesOf } from "./ObjectNames.js"
@@ -35,6 +37,8 @@ interface ObjectRuns {
 const stepsPerWindow = 3
 /** From this share of its limit on, the backlog is merged whatever else would delay that. */
 const urgentLoad = 0.25
+/** How long merges leave a shard out after it has failed. */
+const retryAfterMs = 10_000
 
 const count = (runsByObject: Map<string, ObjectRuns>, run: Run): void => {
   const known = runsByObject.get(run.object)
@@ -59,6 +63,7 @@ export class Merger {
   /** The part of the backlog that can be merged now. */
   private mergeable = new Backlog()
   private damaged = new WeakSet<Run>()
+  private failedAtMsByShard = new WeakMap<ObjectShard, number>()
   private damage: { readonly error: unknown; readonly atMs: number } | undefined
 
   constructor(private readonly log: ObjectLog) {
@@ -77,28 +82,36 @@ export class Merger {
     return this.running
   }
 
-  /** Runs a task that replaces runs of the shard, or deletes its segments. Merges skip the shard meanwhile. Calls must not overlap. */
+  /** Runs a task that replaces runs of the shard, or deletes its segments. Merges skip its present runs meanwhile. Calls must not overlap. */
   async reserve<A>(shard: ObjectShard, run: () => Promise<A>): Promise<A> {
     await this.turns.take(() => {
-      shard.isReserved = true
+      shard.reservedEnd = shard.committedOffset()
     })
     try {
       return await run()
     } finally {
-      shard.isReserved = false
+      shard.reservedEnd = 0
     }
   }
 
-  /** Moves the batches before these offsets out of the log and the shared objects, to segments. Returns the first damage that it finds. */
+  /** Moves the batches before these offsets out of the log and the shared objects, to segments. Returns an error if some are left. */
   async moveToSegments(endByShard: ReadonlyMap<ObjectShard, number>): Promise<unknown> {
     this.forgetDamage()
+    this.failedAtMsByShard = new WeakMap()
+    const isWanted = (run: Run, shard: ObjectShard) => run.firstOffset < (endByShard.get(shard) ?? 0)
     // Other merges run between the steps, and a job is skipped if they have changed its runs.
     for (;;) {
-      const jobs = this.plan((run, shard) => run.firstOffset < (endByShard.get(shard) ?? 0), false)
-      for (const step of this.stepsFor(jobs, 1)) await this.turns.take(() => this.execute(step))
+      const jobs = this.plan(isWanted, false)
+      const errors: Array<unknown> = []
+      for (const step of this.stepsFor(jobs, 1)) errors.push(...(await this.turns.take(() => this.execute(step))))
       this.survey()
-      if (jobs.length === 0 || this.damage !== undefined) return this.damage?.error
+      if (this.damage !== undefined || errors.length > 0) return this.damage?.error ?? errors[0]
+      if (jobs.length === 0) break
     }
+    const left = [...endByShard.keys()].find(
+      (shard) => this.log.mayChange(shard) && shard.runs.some((run) => levelOf(run.object) >= 0 && isWanted(run, shard))
+    )
+    return left && definiteError({ reason: "io", message: `${shardIdToString(left.id)} cannot be merged at the moment` })
   }
 
   /** Stores a checkpoint if that allows deletions, or in any case with `now`, and deletes unused objects. Returns false if the log is sealed. */
@@ -127,25 +140,48 @@ export class Merger {
     this.damage = undefined
   }
 
-  private async execute({ jobs, level }: Step): Promise<void> {
-    const damageByRun = await mergeStep(this.log, jobs, level)
+  /** Returns the errors of the shards that have failed. */
+  private async execute({ jobs, level }: Step): Promise<ReadonlyArray<unknown>> {
+    const { log } = this
+    const { damageByRun, errorByShard } = await mergeStep(log, jobs, level)
     for (const run of damageByRun.keys()) this.damaged.add(run)
     const [error] = damageByRun.values()
-    if (error === undefined) return
-    this.damage ??= { error, atMs: this.log.nowMs() }
-    this.log.calls.tell(Effect.logWarning("damaged batches in the object store are left out of merges", error))
+    if (error !== undefined) {
+      this.damage ??= { error, atMs: log.nowMs() }
+      log.calls.tell(Effect.logWarning("damaged batches in the object store are left out of merges", error))
+    }
+    for (const shard of errorByShard.keys()) this.failedAtMsByShard.set(shard, log.nowMs())
+    const [failed] = errorByShard
+    if (failed !== undefined) {
+      const warning = Effect.logWarning("merging partitions in the object store failed; retrying", failed[1])
+      log.calls.tell(Effect.annotateLogs(warning, { first: shardIdToString(failed[0].id), count: errorByShard.size }))
+    }
+    return [...errorByShard.values()]
+  }
+
+  private isFailing(shard: ObjectShard): boolean {
+    const failedAtMs = this.failedAtMsByShard.get(shard) ?? Number.NEGATIVE_INFINITY
+    return shard.doubtfulRuns.length > 0 || Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
+  }
+
+  private isSkipped(run: Run, shard: ObjectShard): boolean {
+    return run.firstOffset < shard.reservedEnd || this.damaged.has(run)
   }
 
   private shards(): ReadonlyArray<ObjectShard> {
-    return [...this.log.shardsByName.values()].filter((shard) => this.log.mayChange(shard) && !shard.isReserved)
+    return [...this.log.shardsByName.values()].filter((shard) => this.log.mayChange(shard) && !this.isFailing(shard))
   }
 
   /** The jobs for the selected runs, sorted by topic and partition. */
   private plan(includes: (run: Run, shard: ObjectShard) => boolean, mayShare = this.log.mayShare()): ReadonlyArray<Job> {
     const limits = this.log.options()
-    const isDamaged = (run: Run) => this.damaged.has(run)
+    const selectionOf = (shard: ObjectShard): Selection => ({
+      includes: (run) => includes(run, shard),
+      isSkipped: (run) => this.isSkipped(run, shard),
+      mayShare
+    })
     return this.shards()
-      .map((shard) => planShard(shard, { includes: (run) => includes(run, shard), isDamaged, mayShare }, limits))
+      .map((shard) => planShard(shard, selectionOf(shard), limits))
       .filter((jobs) => jobs.length > 0)
       .map((jobs) => ({ jobs, topic: shardIdToString({ ...jobs[0].shard.id, partition: 0 }), id: jobs[0].shard.id }))
       .sort((one, other) =>
@@ -163,16 +199,30 @@ export class Merger {
   /** Counts the backlog again. Returns the log objects that have runs to merge. */
   private survey(): ReadonlyMap<string, ObjectRuns> {
     const { log } = this
-    const [mergeable, waiting] = [new Map<string, ObjectRuns>(), new Map<string, ObjectRuns>()]
+    const mergeable = new Map<string, ObjectRuns>()
+    const [backlog, held] = [new Backlog(), new Backlog()]
     for (const shard of log.shardsByName.values()) {
       if (!shard.isOwned) continue
-      const runsByObject = log.mayChange(shard) && !shard.isReserved ? mergeable : waiting
-      for (const run of shard.runs) if (levelOf(run.object) === 0 && !this.damaged.has(run)) count(runsByObject, run)
+      const runs = shard.runs.filter((run) => levelOf(run.object) === 0 && !this.damaged.has(run))
+      const isFailing = this.isFailing(shard)
+      shard.isStalled = isFailing || (shard.isStalled && this.isUrgent(runs))
+      for (const run of runs) {
+        const isReserved = run.firstOffset < shard.reservedEnd
+        const counted = shard.isStalled || isReserved ? held : backlog
+        counted.addRun(run)
+        if (log.mayChange(shard) && !isFailing && !isReserved) count(mergeable, run)
+      }
     }
     this.mergeable = backlogOf(mergeable)
-    log.backlog = backlogOf(waiting)
-    log.backlog.addObject(this.mergeable.bytes, this.mergeable.runCount)
+    log.backlog = backlog
+    log.heldBacklog = held
     return mergeable
+  }
+
+  private isUrgent(runs: ReadonlyArray<Run>): boolean {
+    const backlog = new Backlog()
+    for (const run of runs) backlog.addRun(run)
+    return backlog.load(this.log.options().unmergedBytesMax) >= urgentLoad
   }
 
   private isWindowFull(): boolean {
@@ -220,14 +270,14 @@ export class Merger {
     const limits = this.log.options()
     const nowMs = this.log.nowMs()
     const found = new Set<string>()
-    for (const { runs } of this.shards())
-      for (const run of runs) if (levelOf(run.object) > 0 && !this.damaged.has(run)) found.add(run.object)
+    for (const shard of this.shards())
+      for (const run of shard.runs) if (levelOf(run.object) > 0 && !this.isSkipped(run, shard)) found.add(run.object)
     const objects = [...found]
 
     const old = new Set(objects.filter((object) => (sharedTimesOf(object)?.oldestMs ?? nowMs) <= nowMs - limits.sharedMsMax))
     if (old.size > 0) {
       const shards = new Set(
-        this.shards().filter(({ runs }) => runs.some((run) => old.has(run.object) && !this.damaged.has(run)))
+        this.shards().filter((shard) => shard.runs.some((run) => old.has(run.object) && !this.isSkipped(run, shard)))
       )
       const jobs = this.plan((run, shard) => shards.has(shard) && levelOf(run.object) > 0, false)
       return this.stepsFor(jobs, 1)

@@ -26,9 +26,9 @@ import type { ObjectLogOptions } from "./ObjectLogOptions.js"
 import { isOfLog, logObject, manifestKey, objectKey } from "./ObjectNames.js"
 import { ObjectShard, type ShardHost } from "./ObjectShard.js"
 import { reopenWaitMs } from "./reopenWait.js"
-import { type Run, runBytes } from "./Run.js"
+import type { Run } from "./Run.js"
 import { ShardReader } from "./ShardReader.js"
-import { closedError, hasReason, type StoreCalls } from "./StoreCalls.js"
+import { closedError, hasReason, isDamage, type StoreCalls, toStorageError } from "./StoreCalls.js"
 import { deleteShard, storeManifest } from "./StoredShards.js"
 
 /** Of an engine whose store other nodes use too. */
@@ -68,7 +68,10 @@ export class ObjectLog implements ShardHost, GroupHost {
   readonly blocks: BlockReader
   /** Belongs to the current log. */
   ledger!: LogLedger
+  /** Slows the writers of all shards. */
   backlog = new Backlog()
+  /** The runs of stalled shards, and reserved runs. They slow only the writers of stalled shards. */
+  heldBacklog = new Backlog()
   /** Called for each log object with batches. Returns whether a merge is running, which stores a checkpoint when it ends. */
   onLogged = (_bytes: number, _runCount: number): boolean => false
   /** Since when objects of earlier logs may be unused. Only a sweep can tell, because other nodes may need them. */
@@ -146,23 +149,29 @@ export class ObjectLog implements ShardHost, GroupHost {
 
   // --- appends
 
-  refusal(sizeBytes: number): StorageError | undefined {
+  refusal(shard: ObjectShard, sizeBytes: number): StorageError | undefined {
     if (this.isClosed) return closedError()
     const { gatheredBytesMax } = this.options()
     if (sizeBytes === 0) return undefined
-    if (this.backlogLoad() >= 2)
-      return definiteError({ reason: "full", message: `${this.backlog.bytes} bytes in the object store wait to be merged` })
+    if (this.backlogLoad(shard) >= 2)
+      return definiteError({ reason: "full", message: `${this.unmergedBytes} bytes in the object store wait to be merged` })
     if (this.writer.waitingBytes + sizeBytes <= gatheredBytesMax) return undefined
     const why = this.trouble === undefined ? "" : `; ${this.trouble.message}`
     return definiteError({ reason: "full", message: `${gatheredBytesMax} bytes wait to be stored${why}` })
   }
 
-  backlogLoad(): number {
-    return this.backlog.load(this.options().unmergedBytesMax)
+  get unmergedBytes(): number {
+    return this.backlog.bytes + this.heldBacklog.bytes
   }
 
-  isCongested(): boolean {
-    return this.isWriterCongested() || this.backlogLoad() >= 1
+  /** The load that the writers of a shard are subject to. Without a shard, the load of the whole backlog. */
+  backlogLoad(shard?: ObjectShard): number {
+    const { unmergedBytesMax } = this.options()
+    return this.backlog.load(unmergedBytesMax) + (shard?.isStalled === false ? 0 : this.heldBacklog.load(unmergedBytesMax))
+  }
+
+  isCongested(shard: ObjectShard): boolean {
+    return this.isWriterCongested() || this.backlogLoad(shard) >= 1
   }
 
   private isWriterCongested(): boolean {
@@ -199,17 +208,19 @@ export class ObjectLog implements ShardHost, GroupHost {
       this.calls.tell(Effect.logInfo("the object store accepts writes again"))
     }
     this.writtenAtMs = this.hooks.now()
-    let [count, bytes] = [0, 0]
+    const [added, held] = [new Backlog(), new Backlog()]
     for (const { shard, batches, part } of group.parts) {
       if (part.run === undefined || shard.removed) continue
       shard.commit(part.run)
       this.blocks.keep(shard.id, part.run, batches)
-      count++
-      bytes += runBytes(part.run)
+      const backlog = shard.isStalled ? held : added
+      backlog.addRun(part.run)
     }
+    const count = added.runCount + held.runCount
     const hasWaste = group.parts.some(({ shard, part }) => shard.removed && part.run !== undefined)
     this.ledger.add(logObject(this.writer.log, group.number), count, hasWaste)
-    this.backlog.addObject(bytes, count)
+    this.backlog.addObject(added.bytes, added.runCount)
+    this.heldBacklog.addObject(held.bytes, held.runCount)
     for (const { shard, baseOffset, done } of group.entries)
       guard(() => (shard.removed ? done(closedError(), -1) : done(undefined, baseOffset)))
     for (const { shard, part } of group.parts) {
@@ -218,7 +229,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       shard.forgetBefore(part.startOffset)
     }
     this.hooks.stored(group.bytes.length)
-    const isMerging = count > 0 && this.onLogged(bytes, count)
+    const isMerging = added.runCount > 0 && this.onLogged(added.bytes, added.runCount)
     if (!isMerging && this.ledger.isCheckpointDue(this.options().checkpointObjects))
       this.checkpoint().catch((error) => this.calls.isStopped || this.troubled(error))
   }
@@ -307,6 +318,11 @@ export class ObjectLog implements ShardHost, GroupHost {
     })
   }
 
+  /** Stores a manifest if the outcome of the last one is unknown. Nothing is uploaded for the shard until that has succeeded. */
+  async resolveDoubt(shard: ObjectShard): Promise<void> {
+    if (shard.doubtfulRuns.length > 0) await this.store(shard, () => shard.nextManifest())
+  }
+
   /** Gives a shard new runs in place of old ones. Returns false, and releases the new runs, if the shard may not be changed any more. */
   async replace(shard: ObjectShard, { logName, sources, outputs, cleanEnd }: Replacement): Promise<boolean> {
     const isAllowed = () => this.writer.log === logName && this.mayChange(shard)
@@ -334,18 +350,32 @@ export class ObjectLog implements ShardHost, GroupHost {
     const name = shardIdToString(id)
     await this.opening.get(name)?.catch(() => {})
     const shard = this.shardsByName.get(name) ?? this.removing.get(name)
+    const isOwned = shard?.isOwned === true
     this.shardsByName.delete(name)
-    if (shard === undefined) this.wantSweep()
-    else {
+    if (shard !== undefined) {
       shard.removed = true
       this.removing.set(name, shard)
       await shard.turns.take(() => {})
     }
+    if (!isOwned) await this.endLogOf(id)
     await deleteShard(this.calls, id)
+    if (!isOwned) this.wantSweep()
     if (shard === undefined || this.removing.get(name) !== shard) return
     this.removing.delete(name)
     const shared = [...shard.runs, ...shard.doubtfulRuns].filter(({ object }) => isOfLog(object))
     this.release(shard, shared)
+  }
+
+  /** Ends the log of the shard's last owner, which would otherwise keep the shard's runs for as long as it writes that log. */
+  private async endLogOf(id: ShardId): Promise<void> {
+    if (keyProblem(manifestKey(id)) !== undefined) return
+    try {
+      const log = (await readManifest(this.calls, id))?.manifest.log
+      if (log !== undefined && log !== this.writer.log) await this.endedLogs.end(log, this.writer.log)
+    } catch (error) {
+      // A damaged shard can be removed too.
+      if (!isDamage(error)) throw error
+    }
   }
 
   // --- what nobody needs any more
@@ -429,9 +459,16 @@ export class ObjectLog implements ShardHost, GroupHost {
     writer.begin()
   }
 
-  private renew(shard: ObjectShard, log: string): Promise<boolean> {
+  private async renew(shard: ObjectShard, log: string): Promise<void> {
     const claim = ++this.lastClaim
-    return this.store(shard, () => shard.nextManifest({ log, claim, endOffset: shard.committedOffset() }))
+    try {
+      await this.store(shard, () => shard.nextManifest({ log, claim, endOffset: shard.committedOffset() }))
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      // The new log starts without this shard. The ended log keeps its runs.
+      shard.fault ??= toStorageError("renewing a manifest", error)
+      this.calls.tell(Effect.logWarning("a partition in the object store has a damaged manifest and refuses appends", error))
+    }
   }
 
   // --- the end

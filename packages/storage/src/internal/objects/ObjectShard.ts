@@ -28,6 +28,7 @@ import { definiteError } from "../../WriteOutcome.js"
 import { BaseShard, removedError } from "../BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest } from "./Manifest.js"
+import { isOfLog } from "./ObjectNames.js"
 import { type Run, runBytes, runIndexOf, totalBytes } from "./Run.js"
 import { hasReason, toReadError, toStorageError } from "./StoreCalls.js"
 import { Turns } from "./Turns.js"
@@ -35,8 +36,8 @@ import { Turns } from "./Turns.js"
 export interface ShardHost {
   readonly batchBytesMax: number
   /** Why an append of so many bytes is not taken now; 0: why the shard cannot change at all. */
-  refusal(sizeBytes: number): StorageError | undefined
-  isCongested(): boolean
+  refusal(shard: ObjectShard, sizeBytes: number): StorageError | undefined
+  isCongested(shard: ObjectShard): boolean
   log(entry: Entry): void
   read(shard: ObjectShard, fromOffset: number, options: ReadOptions): Promise<ReadResult>
   offsetForTimestamp(shard: ObjectShard, timestampMs: number): Promise<number | undefined>
@@ -52,8 +53,12 @@ export class ObjectShard extends BaseShard implements Shard {
   isReleased = false
   /** Set once another owner has taken the shard over. */
   fault: StorageError | undefined
-  /** Set while a compaction, a key rotation or a sweep works on the shard. Merges skip it meanwhile. */
-  isReserved = false
+  /** Merges skip the runs before this offset, because a compaction, a key rotation or a sweep works on them. The task may lower it. */
+  reservedEnd = 0
+  /** Set from a failed merge of this shard until it has caught up. Its backlog does not slow the writers of other shards meanwhile. */
+  isStalled = false
+  /** The end of the runs that an earlier owner left in its log. A key rotation sets it to 0 once it has moved them. */
+  inheritedEnd: number
   /** The highest end offset of all manifests that this owner has tried to store. */
   manifestEnd: number
   /** New runs that a manifest with an unknown outcome lists. Their objects are kept until another manifest is stored. */
@@ -81,6 +86,7 @@ export class ObjectShard extends BaseShard implements Shard {
     this.end = manifest.endOffset
     this.manifestEnd = manifest.endOffset
     this.runs = [...manifest.runs]
+    this.inheritedEnd = this.runs.reduce((end, run) => (isOfLog(run.object) ? run.endOffset : end), 0)
     this.bytes = totalBytes(this.runs)
   }
 
@@ -131,11 +137,11 @@ export class ObjectShard extends BaseShard implements Shard {
   }
 
   isCongested(): boolean {
-    return this.host.isCongested()
+    return this.host.isCongested(this)
   }
 
   protected refusal(sizeBytes: number): StorageError | undefined {
-    return this.fault ?? this.host.refusal(sizeBytes)
+    return this.fault ?? this.host.refusal(this, sizeBytes)
   }
 
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {

@@ -69,6 +69,10 @@ export const hasReason = (error: unknown, reason: ObjectStoreErrorReason): boole
 export const isDamage = (error: unknown): boolean =>
   hasReason(error, "absent") || (error instanceof StorageError && error.reason === "corrupt")
 
+/** Whether a request or an object has failed, which may concern only one shard. A bug and the closing of the engine concern all. */
+export const isStoreFailure = (error: unknown): boolean =>
+  error instanceof ObjectStoreError || (error instanceof StorageError && error.reason !== "closed")
+
 /** Anything but an error of the object store or the port is a bug, and is thrown on. */
 export const toStorageError = (action: string, cause: unknown): StorageError => {
   if (cause instanceof StorageError) return cause

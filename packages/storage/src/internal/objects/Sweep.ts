@@ -22,7 +22,7 @@ import { listShards, visitObjects } from "./StoredShards.js"
 const sealsKeptMs = 30 * 24 * 60 * 60 * 1000
 const readsAtOnce = 16
 
-/** Runs a task while nothing else writes segments of the shard. */
+/** Runs a task once every segment that was being written for the shard is named or given up, and keeps merges off the shard's runs. */
 export type Reserve = <A>(shard: ObjectShard, run: () => Promise<A>) => Promise<A>
 
 const remove = async (log: ObjectLog, keys: ReadonlyArray<string>): Promise<number> => {

@@ -3,7 +3,7 @@
  *
  * Invariants
  * - New segments are stored before a manifest names them, and the old are removed after. A crash in between leaves objects to sweep.
- * - One shard is rewritten at a time, in the order of the requests. Merges of the other shards do not wait for that.
+ * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
 import type { Rewrite } from "../../Rewrite.js"
 import { retains } from "../../Shard.js"
@@ -13,6 +13,7 @@ import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
 import { type RetainedRun, retentionCut } from "../Retention.js"
 import { hasBatch } from "./BlockReader.js"
+import { inParallel } from "./inParallel.js"
 import { groupsOf, segmentBytesOf } from "./MergePlan.js"
 import { Merger } from "./Merger.js"
 import type { ObjectLog } from "./ObjectLog.js"
@@ -20,13 +21,14 @@ import { isOfLog } from "./ObjectNames.js"
 import type { ObjectShard } from "./ObjectShard.js"
 import { type Run, runBytes, runIndexOf, totalBytes } from "./Run.js"
 import type { Block } from "./Segment.js"
-import { isDamage } from "./StoreCalls.js"
+import { isDamage, isStoreFailure } from "./StoreCalls.js"
 import { type Reserve, sweep, sweepLogs } from "./Sweep.js"
 import { Turns } from "./Turns.js"
 import { type BatchFilter, type BatchVisitor, writeSegments } from "./writeSegments.js"
 
 /** Blocks that are on their way while one is worked on. */
 const blocksAhead = 3
+const manifestsAtOnce = 16
 
 function* sized(runs: ReadonlyArray<Run>): Iterable<RetainedRun> {
   for (const run of runs) yield { endOffset: run.endOffset, maxTimestampMs: run.maxTimestampMs, sizeBytes: runBytes(run) }
@@ -51,8 +53,20 @@ export class Upkeep {
     return new Map([...this.log.shardsByName.values()].map((shard) => [shard, shard.committedOffset()]))
   }
 
-  private moveToSegments(ends: ReadonlyMap<ObjectShard, number>): Promise<unknown> {
-    return this.turns.take(() => this.merger.moveToSegments(ends))
+  /** Returns an error if some batches are left. */
+  private async moveToSegments(ends: ReadonlyMap<ObjectShard, number>): Promise<unknown> {
+    const failure = await this.resolveDoubts().catch((error: unknown) => error)
+    const left = await this.turns.take(() => this.merger.moveToSegments(ends))
+    return failure ?? left
+  }
+
+  /** Stores a manifest for each shard whose last one has an unknown outcome. Throws the first error after it has tried them all. */
+  readonly resolveDoubts = async (): Promise<void> => {
+    const { log } = this
+    const shards = [...log.shardsByName.values()].filter((shard) => shard.doubtfulRuns.length > 0 && log.mayChange(shard))
+    const errors: Array<unknown> = []
+    await inParallel(shards, manifestsAtOnce, (shard) => log.resolveDoubt(shard).catch((error) => errors.push(error)))
+    if (errors.length > 0) throw errors[0]
   }
 
   /** `all` does at once what would be due later, and sweeps. */
@@ -60,21 +74,20 @@ export class Upkeep {
     const { log, merger } = this
     log.endedLogs.forgetUnused()
     await this.retain()
-    let damage: unknown
+    let failure: unknown
     for (const shard of [...log.shardsByName.values()]) {
       if (!log.mayChange(shard)) continue
       try {
-        if (shard.doubtfulRuns.length > 0) await log.store(shard, () => shard.nextManifest())
         if (shard.compacts() && (which === "all" || this.mayCompact(shard))) await this.compactIfDue(shard, which)
       } catch (error) {
-        // A damaged shard holds up no other.
-        if (!isDamage(error)) throw error
-        damage ??= error
+        // A shard that fails holds up no other.
+        if (!isStoreFailure(error)) throw error
+        failure ??= error
       }
     }
-    const mergeDamage = which === "all" ? await this.moveToSegments(this.committedEnds()) : undefined
+    const mergeFailure = which === "all" ? await this.moveToSegments(this.committedEnds()) : undefined
     await merger.collectGarbage(which === "all" ? "now" : "due")
-    if ((damage ?? mergeDamage) !== undefined) throw damage ?? mergeDamage
+    if ((failure ?? mergeFailure) !== undefined) throw failure ?? mergeFailure
     if (which === "all") await this.sweep()
   }
 
@@ -100,7 +113,10 @@ export class Upkeep {
     const due = [...log.shardsByName.values()]
       .filter((shard) => shard.isOwned && (shard.manifest.keyGeneration ?? 0) < rewrite.generation)
       .map((shard) => ({ shard, end: shard.endOffset() }))
-    if (due.length === 0 && rewrite.isRepeated && this.staleEnds === undefined) return false
+    // An earlier owner may have stopped before it had moved these shards out of objects that hold stale batches of other shards.
+    const inherited = [...log.shardsByName.values()].filter((shard) => shard.isOwned && shard.inheritedEnd > 0)
+    const hasOwnWork = due.length > 0 || !rewrite.isRepeated
+    if (!hasOwnWork && inherited.length === 0 && this.staleEnds === undefined) return false
     rewrite.plan(due.reduce((bytes, { shard }) => bytes + shard.sizeBytes(), 0))
     let damage: unknown
     for (const { end, shard } of due) {
@@ -115,28 +131,32 @@ export class Upkeep {
       }
     }
     // An object that held stale batches stays as long as any shard has a run in it.
-    if (this.staleEnds === undefined || (due.length > 0 && damage === undefined)) this.staleEnds = this.committedEnds()
+    if (this.staleEnds === undefined ? hasOwnWork : due.length > 0 && damage === undefined) this.staleEnds = this.committedEnds()
+    const ends = new Map(this.staleEnds)
+    for (const shard of inherited) ends.set(shard, Math.max(shard.inheritedEnd, ends.get(shard) ?? 0))
     const { logName } = log
     const isRenewing = [...log.shardsByName.values()].some((shard) => shard.isOwned && !log.mayChange(shard))
-    const mergeDamage = await this.moveToSegments(this.staleEnds)
+    const mergeFailure = await this.moveToSegments(ends)
     const isCollected = await merger.collectGarbage("now")
     await this.sweep()
-    if ((damage ?? mergeDamage) !== undefined) throw damage ?? mergeDamage
+    if ((damage ?? mergeFailure) !== undefined) throw damage ?? mergeFailure
     if (!isCollected || isRenewing || log.logName !== logName)
       throw definiteError({ reason: "io", message: "the log was ended before its old objects were deleted" })
     this.staleEnds = undefined
+    for (const shard of inherited) shard.inheritedEnd = 0
     return true
   }
 
   /** A segment, or as much of the log as fills one. Answers where to go on. */
   private async convertNext(shard: ObjectShard, offset: number, rewrite: Rewrite): Promise<number> {
     const { log } = this
-    const rest = shard.runs.slice(runIndexOf(shard.runs, offset))
+    const rest = shard.runs.slice(runIndexOf(shard.runs, offset), runIndexOf(shard.runs, shard.reservedEnd))
     if (rest.length === 0) return Number.POSITIVE_INFINITY
     const isLoose = isOfLog(rest[0].object)
     const sources = isLoose
       ? groupsOf(rest, segmentBytesOf(shard.options, log.options()), Number.POSITIVE_INFINITY)[0]
       : [rest[0]]
+    shard.reservedEnd = sources[sources.length - 1].endOffset
     const filter = (batch: Uint8Array) => rewrite.convert(shard.id, batch)
     try {
       const isStale = isLoose || (await hasBatch(log.blocks, shard.id, sources[0], rewrite.isStale))
@@ -158,8 +178,8 @@ export class Upkeep {
     const nowMs = this.now()
     const moving = [...this.log.shardsByName.values()].map((shard) => {
       const { retentionMs, retentionBytes, cleanup } = shard.options
-      if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined) || shard.removed) return undefined
-      if (shard.isReleased) return undefined
+      if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return undefined
+      if (!shard.isOwned) return undefined
       const cut = retentionCut(sized(shard.runs), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs }, shard.keptFrom?.())
       if (cut === undefined) return undefined
       return new Promise<StorageError | undefined>((resolve) => shard.moveStart(cut, resolve))
@@ -177,6 +197,7 @@ export class Upkeep {
 
   private async compactIfDue(shard: ObjectShard, which: "due" | "all"): Promise<void> {
     if ((await dueCompactionEnd(shard, sized(shard.runs), which, this.now())) === undefined) return
+    await this.log.resolveDoubt(shard)
     const startOffset = shard.startOffset()
     await this.reserve(shard, () => this.compact(shard, which)).catch((error) => {
       // Retention or a removal may have deleted a source meanwhile.
@@ -187,8 +208,10 @@ export class Upkeep {
   private async compact(shard: ObjectShard, which: "due" | "all"): Promise<void> {
     const { cleanEnd } = shard
     const nowMs = this.now()
-    const limit = await dueCompactionEnd(shard, sized(shard.runs), which, nowMs)
+    const reserved = shard.runs.slice(0, runIndexOf(shard.runs, shard.reservedEnd))
+    const limit = await dueCompactionEnd(shard, sized(reserved), which, nowMs)
     if (limit === undefined) return
+    shard.reservedEnd = limit
     shard.compactedAtMs = nowMs
     const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
     const pass = new CompactionPass({ cleanEnd, nowMs: this.now(), tombstoneRetentionMs, cipher: shard.options.cipher })
@@ -199,7 +222,8 @@ export class Upkeep {
     if (sources.length > 0 && (await this.rewrite(shard, sources, pass))) shard.tombstonesDueMs = pass.tombstonesDueMs
   }
 
-  private rewrite(shard: ObjectShard, sources: ReadonlyArray<Run>, pass: BatchFilter): Promise<boolean> {
+  private async rewrite(shard: ObjectShard, sources: ReadonlyArray<Run>, pass: BatchFilter): Promise<boolean> {
+    await this.log.resolveDoubt(shard)
     return writeSegments(this.log, shard, sources, (visit) => this.each(shard, sources, visit), pass)
   }
 

@@ -13,10 +13,13 @@ import type { ObjectLog } from "./ObjectLog.js"
 import { logFolder, sharedObject, sharedTimesOf } from "./ObjectNames.js"
 import type { ObjectShard } from "./ObjectShard.js"
 import type { Run } from "./Run.js"
+import { isStoreFailure } from "./StoreCalls.js"
 import { type BatchSource, writeSegments } from "./writeSegments.js"
 
 type Job = MergeJob<ObjectShard>
 type BatchesOf = (job: Job) => ReadonlyArray<Uint8Array>
+/** Waits until the job's shard has its new runs. A failure of that does not affect the other jobs. */
+type Finish = (job: Job, replacing: Promise<boolean>) => Promise<void>
 
 const sharedObjectBytes = 16 * 1024 * 1024
 const sharedObjectsAtOnce = 4
@@ -42,9 +45,18 @@ interface StepInput {
   readonly batchesOf: BatchesOf
   /** Whether all batches were in the cache. They stay there then, for readers that are a little behind. */
   readonly isCached: boolean
+  readonly finish: Finish
 }
 
-const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, { batchesOf, isCached, level, logName }: StepInput) => {
+export interface StepResult {
+  /** Runs that are missing or corrupt. Their jobs were skipped. */
+  readonly damageByRun: ReadonlyMap<Run, unknown>
+  /** Shards whose segment or manifest could not be stored. */
+  readonly errorByShard: ReadonlyMap<ObjectShard, unknown>
+}
+
+const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, input: StepInput) => {
+  const { batchesOf, finish, isCached, level, logName } = input
   if (log.logName !== logName) return
   const createdAtMs = log.nowMs()
   let oldestMs = createdAtMs
@@ -65,7 +77,7 @@ const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, { batchesOf
     await inParallel(results, shardsAtOnce, async (result) => {
       const { shard, sources, outputs } = result
       unsettled.delete(result)
-      if (await log.replace(shard, { logName, sources, outputs })) log.blocks.forget(shard.id, sources)
+      await finish(result, log.replace(shard, { logName, sources, outputs }))
     })
     if (isCached) log.blocks.keepPages(`${logFolder}${object}`, bytes)
   } finally {
@@ -74,14 +86,23 @@ const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, { batchesOf
   }
 }
 
-/** Skips jobs whose runs have changed since they were planned. Returns the runs that are missing or corrupt, whose jobs it skips too. */
-export const mergeStep = async (
-  log: ObjectLog,
-  planned: ReadonlyArray<Job>,
-  level: number
-): Promise<ReadonlyMap<Run, unknown>> => {
+/** Skips jobs whose runs have changed since they were planned. */
+export const mergeStep = async (log: ObjectLog, planned: ReadonlyArray<Job>, level: number): Promise<StepResult> => {
   const { logName } = log
-  const current = planned.filter(({ shard, sources }) => log.mayChange(shard) && !shard.isReserved && shard.has(sources))
+  const errorByShard = new Map<ObjectShard, unknown>()
+  const mayUpload = (shard: ObjectShard) => shard.doubtfulRuns.length === 0 && !errorByShard.has(shard)
+  const finish: Finish = async ({ shard, sources }, replacing) => {
+    try {
+      if (await replacing) log.blocks.forget(shard.id, sources)
+    } catch (error) {
+      if (!isStoreFailure(error)) throw error
+      errorByShard.set(shard, error)
+    }
+  }
+  const current = planned.filter(
+    ({ shard, sources }) =>
+      log.mayChange(shard) && mayUpload(shard) && sources[0].firstOffset >= shard.reservedEnd && shard.has(sources)
+  )
   const { batchesByRun, damageByRun, isCached } = await loadRuns(log.calls, log.blocks, current)
   for (const { shard, sources } of current) if (!log.mayChange(shard)) for (const run of sources) damageByRun.delete(run)
   const jobs = current.filter(({ shard, sources }) => log.mayChange(shard) && sources.every((run) => batchesByRun.has(run)))
@@ -95,7 +116,7 @@ export const mergeStep = async (
   }
   const jobsFor = (wanted: Job["target"]) => jobs.filter(({ target }) => target === wanted)
   await inParallel(stepsOf(jobsFor("shared"), sharedObjectBytes), sharedObjectsAtOnce, (some) =>
-    writeShared(log, some, { logName, level, batchesOf, isCached })
+    writeShared(log, some, { logName, level, batchesOf, isCached, finish })
   )
   await inParallel(jobsFor("segment"), shardsAtOnce, async (job) => {
     const batches: BatchSource = async (visit) => {
@@ -106,7 +127,7 @@ export const mergeStep = async (
         if (uploading !== undefined) await uploading
       }
     }
-    if (await writeSegments(log, job.shard, job.sources, batches)) log.blocks.forget(job.shard.id, job.sources)
+    if (mayUpload(job.shard)) await finish(job, writeSegments(log, job.shard, job.sources, batches))
   })
-  return damageByRun
+  return { damageByRun, errorByShard }
 }
