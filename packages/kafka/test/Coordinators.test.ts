@@ -1,6 +1,7 @@
 /**
  * Offsets that are being written when their topic is deleted or their shard group leaves, and the producer ids of a group that begins anew.
  */
+import { liveOf } from "@effectmq/schemas/config/Live"
 import { soleOwnership } from "@effectmq/cluster/Ownership"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -13,6 +14,7 @@ import { expect, it } from "vitest"
 import { defaultGroupLimits, type Group, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
 import { Coordinators } from "../src/internal/Coordinators.js"
 import { activatePartitions } from "../src/internal/PartitionGroup.js"
+import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
 const nobody = { memberId: "", instanceId: undefined, generation: -1 }
 const commits = [{ topic: "t", partition: 0, committed: { offset: 1000, leaderEpoch: -1, metadata: "", committedMs: 1 } }]
@@ -72,7 +74,7 @@ it("every request that waits for a write is answered once when the shard group l
 
 it("a shard group that has lost its data does not give its former producer ids again", async () => {
   const firstIdIn = (epoch: number) =>
-    activatePartitions({ groupId: 2, epoch } as ActiveGroup, "memory").pipe(
+    activatePartitions({ groupId: 2, epoch } as ActiveGroup, "memory", liveOf(defaultProducerLimits)).pipe(
       Effect.flatMap((group) => group.producers("default")),
       Effect.flatMap((store) => store.giveProducerId),
       Effect.scoped,

@@ -23,9 +23,8 @@ const sourceIdsOf = async (
   const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
   const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
   const batch = { name: "in", logId, partition: 0, from: offset, records: [record] }
-  await Effect.runPromise(
-    rule.connector([], () => false).sink?.send(batch, { skipped: () => undefined } as unknown as Outcomes) ?? Effect.void
-  )
+  const { sink } = rule.connector([], () => false)
+  if (sink !== undefined) await Effect.runPromise(sink.send(batch, { skipped: () => undefined } as unknown as Outcomes))
   return sourceIds
 }
 
