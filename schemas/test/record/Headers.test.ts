@@ -31,6 +31,7 @@ it("keeps the names it froze", () => {
     "emq-retain",
     "emq-publisher",
     "emq-origin",
+    "emq-source",
     "emq-topic",
     "emq-user",
     "emq-received",
