@@ -219,7 +219,7 @@ export const mutants = {
     path: "packages/metadata/src/core/decide.ts",
     find: "if (earlier !== undefined) {",
     replace: "if (earlier !== undefined && image.version < 0) {",
-    seed: 2
+    seed: 4
   },
   "a snapshot forgets which commands were carried out": {
     suite: "metadata",
@@ -274,7 +274,7 @@ export const mutants = {
     path: "packages/raft/src/internal/store/StoreFiles.ts",
     find: "testimony !== undefined && testimony.sequence > head.sequence",
     replace: "testimony !== undefined && testimony.sequence > head.sequence + 1_000_000",
-    seed: 304
+    seed: 53
   },
   "a change is answered before it is committed": {
     suite: "metadata",
@@ -302,14 +302,14 @@ export const mutants = {
     path: driver,
     find: "if (ready.write !== undefined) yield* persist(store, meters, ready.write, this.noSpace)",
     replace: "if (ready.write !== undefined) yield* Effect.ignore(persist(store, meters, ready.write, this.noSpace))",
-    seed: 18
+    seed: 6
   },
   "a node that is heard of again stays fenced": {
     suite: "metadata",
     path: liveness,
     find: "isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)",
     replace: "isFenced && nodeLiveness.isThere(node.nodeId, now, -1)",
-    seed: 12
+    seed: 3
   },
   "an entry is committed when one replica has it": {
     suite: "journal",
@@ -344,14 +344,14 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 92
+    seed: 21
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
     path: "packages/journal/src/internal/JournalStore.ts",
     find: 'durability: "fsync", cleanup: "delete"',
     replace: 'durability: "os", cleanup: "delete"',
-    seed: 1
+    seed: 2
   },
   "a lost disk answers that it is empty": {
     suite: "journal",
@@ -365,14 +365,14 @@ export const mutants = {
     path: "packages/journal/src/Replica.ts",
     find: "Math.min(this.committed, this.synced), roundBytesMax",
     replace: "this.synced, roundBytesMax",
-    seed: 2
+    seed: 1
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 11
+    seed: 2
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
@@ -419,7 +419,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 5
+    seed: 13
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
@@ -433,7 +433,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/GroupOwnership.ts",
     find: "this.proof.request(done)",
     replace: "queueMicrotask(() => done(undefined))",
-    seed: 2
+    seed: 1
   },
   "a former owner delivers the messages of its queues": {
     suite: "owners",
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 12
+    seed: 115
   }
 }
