@@ -120,7 +120,7 @@ export interface Queue {
   totals?(): QueueTotals
   /** Calls back, perhaps at once, when limits, expiry and consumers have acted on all that the queue was given; after a second at the latest. */
   whenCurrent?(callback: () => void): void
-  /** Of a queue elsewhere: as the function `whenConfirmed`, with a proof by the queue's own shard group. */
+  /** A remote queue implements the function `whenConfirmed` here, with a proof by its own shard group. */
   whenConfirmed?(callback: () => void): void
   /** Of a stream whose topic is bound to one: its consumers must be allowed to subscribe to this MQTT filter. */
   mqttFilter?(): string | undefined

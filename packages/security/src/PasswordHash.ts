@@ -274,7 +274,7 @@ const atCost = (
       const imported = verifyImported(password, text)
       if (imported !== undefined) {
         return Effect.flatMap(imported, (right) => {
-          // As slow as a hash of ours: how long it takes says nothing of the user to whoever guesses.
+          // A wrong password takes as long as with our own hashes, so the time reveals nothing about the user.
           if (!right) return verifyNobody(password)
           remembered.remember(password, text)
           return Effect.succeed(true)

@@ -91,7 +91,7 @@ export class ObjectCluster {
       return undefined
     }
     let shard: Shard | undefined
-    // A former owner goes on until the store fences it.
+    // A former owner keeps writing until the store fences it.
     while (!topic.isDeleted && (topic.owner === node || (shard !== undefined && this.isWriting))) {
       shard ??= await node.open(topic.name, topic.options).catch(tolerate)
       const current = shard

@@ -51,7 +51,7 @@ export class ObjectNode {
 
   constructor(readonly process: VirtualProcess) {}
 
-  /** Runs a task in the node's process. The driver goes on in its own. */
+  /** Runs a task in the node's process. The driver continues in its own process. */
   async run<A>(task: () => Promise<A>): Promise<A> {
     const exit = await this.process.run(Effect.either(Effect.tryPromise({ try: task, catch: (error) => error })))
     if (Exit.isFailure(exit)) throw new Error(`${this.process.name} was killed`)

@@ -35,7 +35,7 @@ import { ServedProtocols } from "@effectmq/admin/Protocol"
 export interface AlarmSources {
   storageError(): StorageError | undefined
   sharedStoreError?(): StorageError | undefined
-  /** Of the engine that is closest to its limit. */
+  /** The merge backlog of the engine that is closest to its limit. */
   mergeBacklog?(): { readonly bytes: number; readonly load: number } | undefined
   tierFault(): string | undefined
   connections(): number

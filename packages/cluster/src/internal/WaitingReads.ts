@@ -66,7 +66,7 @@ export class WaitingReads {
     for (const read of this.waiting.splice(0)) read()
   }
 
-  /** The loop goes on after the reads have been answered, in order to notice the end of the outage. */
+  /** The loop continues after the reads have been answered, in order to notice the end of the outage. */
   private get isUnproven(): boolean {
     return this.isProving || this.hasFailed
   }

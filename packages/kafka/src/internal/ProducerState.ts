@@ -9,7 +9,7 @@ export interface SequencedBatch {
   readonly firstSequence: number
   readonly lastSequence: number
   readonly baseOffset: number
-  /** Of its last record. */
+  /** The offset of the producer's last record. */
   readonly lastOffset: number
 }
 
@@ -22,7 +22,7 @@ export interface ProducerState {
   firstSequence: number
   /** Oldest first. */
   batches: Array<SequencedBatch>
-  /** Of its last marker, if that came since the partition was opened. It is not encoded. */
+  /** The epoch in the producer's last marker, if one arrived since the partition was opened. It is not encoded. */
   coordinatorEpoch?: number
 }
 

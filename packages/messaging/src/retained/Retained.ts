@@ -63,7 +63,7 @@ export class Retained {
   private sizeBytes = 0
   /** Of those below `$SYS/`. */
   private volatileBytes = 0
-  /** Of the entries that count against the limits. */
+  /** The memory overhead of the entries that count against the limits. */
   private overheadBytes = 0
   /** The part of the index that the entries below `$SYS/` have added. */
   private volatileIndexBytes = 0

@@ -21,7 +21,7 @@ export interface Commit {
   readonly metadata: string
 }
 
-/** What is known at the local partition that has the copied records. */
+/** The state of the local partition that stores the copied records. */
 export interface Destination {
   /** Names the local partition, whatever its history. */
   readonly log: string

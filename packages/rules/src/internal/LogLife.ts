@@ -2,7 +2,7 @@
  * The history of a partition's log, as all rules and connectors of a shard group see it: the life of the log, and the forks within it.
  *
  * A log that has lost its end forks, which `PartitionHistory` records. A log in memory begins a new life when a restart or a failover empties it.
- * A drain or a reassignment copies it, and its life goes on.
+ * A drain or a reassignment copies the log, which keeps its identity.
  *
  * Beside the readers' positions stand the id of the life and an anchor: the end of the log and the checksum of the batch there. A log
  * that has the anchored batch is the same log. Any other gets a new id and is read from its start. That is exact also where retention took

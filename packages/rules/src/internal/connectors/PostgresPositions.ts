@@ -36,7 +36,7 @@ export const preparePositions = async (client: pg.Client, table: string): Promis
   return positions
 }
 
-/** Identifies the server, the database and the table. Of the URL's parameters only `options` counts, because it can set `search_path`. */
+/** Identifies the server, the database and the table. The only URL parameter that counts is `options`, because it can set `search_path`. */
 export const targetIdOf = ({ table, url }: OptionsOf<"postgres">): number => {
   const database = url.replace(/\?.*/s, "").replace(/^.*(@|\/\/)/s, "")
   const options = new URLSearchParams(url.replace(/^[^?]*/, "")).get("options")
