@@ -98,6 +98,31 @@ it("a client that has missed the refusal reaches each destination once", () => {
   expect([publishAgain(world, "in/a"), storedCounts()]).toEqual([["pubrec"], [1, 1]])
 })
 
+it("a refusal that never left is repeated, so that the message does not follow a later one", () => {
+  const held: Array<() => void> = []
+  world.tenant.space.routes.bindStream({
+    topic: "queue",
+    filter: "slow",
+    taker: { take: (_, pending) => void held.push(() => pending?.done(undefined)) }
+  })
+  const first = world.connect("p", persistent)
+  first.publish("slow", "1", { qos: 2, messageId: 1 })
+  fail("first", refusal)
+  fail("second", refusal)
+  first.publish("in/a", "2", { qos: 2, messageId: 2 })
+  fail("first", undefined)
+  fail("second", undefined)
+  expect(first.publish("in/a", "3", { qos: 2, messageId: 3 })).toEqual([])
+
+  const second = world.connect("p", persistent)
+  for (const release of held) release()
+  const repeat = () => second.publish("in/a", "2", { qos: 2, messageId: 2, dup: true })
+  expect(repeat()).toMatchObject([{ cmd: "pubrec", messageId: 2, reasonCode: 0x83 }])
+  expect(storedCounts()).toEqual([1, 1])
+  // The client has now heard the refusal, so it knows that a further attempt is a new message.
+  expect(repeat()).toMatchObject([{ cmd: "pubrec", messageId: 2, reasonCode: 0 }])
+})
+
 it("a restart recognizes the retry of a refused message that was stored nowhere", async () => {
   world.connect("durable", persistent).subscribe("plain", { qos: 2 })
   const loggedCount = (of: MqttWorld) => of.shard("__mqtt/0").committedOffset() + of.shard("__mqtt/1").committedOffset()

@@ -45,12 +45,21 @@ export interface InboundUse extends StoredUse {
   whenReceived?: ((reasonCode: number) => void) | undefined
 }
 
+interface UnsentRefusal extends Pick<InboundUse, "use" | "checksum"> {
+  readonly reasonCode: number
+}
+
 /** Only the last answers can be lost with a connection. */
 const failedUsesMax = 1024
 /** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. After such a pause, its messages are new ones. */
 const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
 const usesPerMs = 1000
+
+const remember = <A>(byPacketId: Map<number, A>, packetId: number, value: A): void => {
+  byPacketId.set(packetId, value)
+  if (byPacketId.size > failedUsesMax) byPacketId.delete(byPacketId.keys().next().value as number)
+}
 
 export class InboundQos2 {
   /** How often a publish has failed that the client will send again. */
@@ -61,6 +70,10 @@ export class InboundQos2 {
   private next = 1
   /** Uses that were answered with a failure, although some places have stored their message. */
   private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
+  /** Refusals that still wait behind the answers to earlier messages. */
+  private unsentRefusalsByPacketId: Map<number, UnsentRefusal> | undefined
+  /** The use that began last. */
+  private latestAttempt = 0
   /** The uses that were pending at a restart. They do not count towards the receive maximum. */
   private interruptedByPacketId: Map<number, InboundUse> | undefined
   /** When the client last continued one of them. */
@@ -105,7 +118,22 @@ export class InboundQos2 {
       settled: false
     }
     this.usesByPacketId.set(packetId, use)
+    this.unsentRefusalsByPacketId?.delete(packetId)
+    this.latestAttempt = use.use
     return use
+  }
+
+  /**
+   * The reason code with which a repeated PUBLISH must be refused again. The client has missed the first refusal, and a later message
+   * has been taken since, so storing this one now would change their order [MQTT-4.6.0-5].
+   */
+  missedRefusal(packetId: number, checksum: number): number | undefined {
+    const refusal = this.unsentRefusalsByPacketId?.get(packetId)
+    return refusal?.checksum === checksum && refusal.use !== this.latestAttempt ? refusal.reasonCode : undefined
+  }
+
+  refusalSent(packetId: number): void {
+    this.unsentRefusalsByPacketId?.delete(packetId)
   }
 
   /**
@@ -159,13 +187,13 @@ export class InboundQos2 {
    * Frees the packet identifier when a failure is reported to the client. If no destination has stored the message, this use of the identifier
    * is forgotten, and a retry gets a new use number. If the retry kept the old number, a restarted broker could treat it as already released.
    */
-  fail(packetId: number): void {
-    const use = this.usesByPacketId.get(packetId)
-    if (use === undefined) return
+  fail(packetId: number, reasonCode?: number): void {
+    const failed = this.usesByPacketId.get(packetId)
+    if (failed === undefined) return
     this.release(packetId)
-    if (use.isStoredInPart !== true) return
-    const failed = (this.failedUsesByPacketId ??= new Map()).set(packetId, { use: use.use, checksum: use.checksum })
-    if (failed.size > failedUsesMax) failed.delete(failed.keys().next().value as number)
+    const { checksum, isStoredInPart, use } = failed
+    if (reasonCode !== undefined) remember((this.unsentRefusalsByPacketId ??= new Map()), packetId, { use, checksum, reasonCode })
+    if (isStoredInPart === true) remember((this.failedUsesByPacketId ??= new Map()), packetId, { use, checksum })
   }
 
   /** Puts back what the last durable progress knew; `fold` and `settle` follow. */

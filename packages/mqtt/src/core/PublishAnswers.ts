@@ -176,7 +176,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
       use.whenReceived = undefined
     }
     if (reasonCode >= 0x80) {
-      if (use?.awaitsRetry !== true) session.inbound.fail(packetId)
+      if (use?.awaitsRetry !== true) session.inbound.fail(packetId, session.durable ? reasonCode : undefined)
       finish()
       return
     }
@@ -202,6 +202,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
   sendPubrec(packetId: number, reasonCode: number, token: number): void {
     const { connection, context, version } = this.publisher
     context.counters.acknowledgementsSent++
+    if (reasonCode >= 0x80) this.publisher.owner?.inbound.refusalSent(packetId)
     encodePubrec(connection, version, packetId, reasonCode, this.diagnosticsOf(token), this.publisher.packetSizeMax)
   }
 }
