@@ -32,6 +32,7 @@ it.each(cases)("an operator frees the disks that %s has filled", async (cause, s
   const { counts, trace, violations } = await simulateCluster(server, { seed, nodes, faults }, { protocols: ["kafka"] })
   expect(violations, trace.slice(-50).join("\n")).toEqual([])
   expect(counts).toMatchObject({ [`disks filled by ${cause}`]: 1, "deletions on full disks": 1 })
+  expect(counts["segments to free"]).toBeGreaterThanOrEqual(9)
 })
 
 it.each([

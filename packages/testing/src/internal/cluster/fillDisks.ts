@@ -25,17 +25,13 @@ const storageError = 56
 /** No other client writes this much to one partition. */
 const largeSegmentBytes = 200 * kibibyte
 
-const largeSegmentBytesOf = ({ disk }: ClusterNode): number =>
-  disk
-    .paths()
-    .map((path) => (path.endsWith(".log") ? disk.sizeOf(path) : 0))
-    .reduce((sum, bytes) => sum + (bytes >= largeSegmentBytes ? bytes : 0), 0)
-
-const largeFilesOf = ({ disk }: ClusterNode): string =>
-  disk
-    .paths()
-    .flatMap((path) => (disk.sizeOf(path) >= largeSegmentBytes ? `${path.split("/").at(-1)} ${disk.sizeOf(path)}` : []))
-    .join(", ")
+/** The segments that hold the topic's records. Journals hold them too and may stay, but their entries name the topic. */
+const topicSegmentsOf = ({ disk }: ClusterNode): ReadonlyArray<string> =>
+  disk.paths().filter((path) => {
+    if (!path.endsWith(".log") || disk.sizeOf(path) < largeSegmentBytes) return false
+    const content = disk.content(path)
+    return content.includes("x".repeat(kibibyte)) && !content.includes(topic)
+  })
 
 /** Runs the steps of a Kafka client until they succeed. */
 const attempt = async (run: Run, what: string, steps: (client: Client) => Promise<void>): Promise<void> => {
@@ -121,14 +117,13 @@ export const fillDisks = async (run: Run): Promise<void> => {
     for (const node of nodes) node.start()
     await run.until("the nodes start with full disks", () => nodes.flatMap((node) => node.problem ?? []))
   }
-  const before = new Map(nodes.map((node) => [node, largeSegmentBytesOf(node)]))
+  const segments = new Map(nodes.map((node) => [node, topicSegmentsOf(node)]))
+  for (const _ of [...segments.values()].flat()) run.count("segments to free")
   await attempt(run, "deletes a topic on full disks", (client) => new KafkaConnection(client).deleteTopic(topic))
   await run.until("the deletion frees space", () =>
-    nodes.flatMap((node) => {
-      const bytes = largeSegmentBytesOf(node)
-      // The logs of journals can be large too, and may stay.
-      const isFreed = bytes <= Math.max((before.get(node) ?? 0) / 2, kibibyte * kibibyte)
-      return isFreed ? [] : `node ${node.nodeId} still has ${bytes} of ${before.get(node)} bytes: ${largeFilesOf(node)}`
+    [...segments].flatMap(([{ disk, nodeId }, paths]) => {
+      const remaining = disk.paths().filter((path) => paths.includes(path) && disk.sizeOf(path) >= largeSegmentBytes)
+      return remaining.length === 0 ? [] : `node ${nodeId} still has ${remaining.join(", ")}`
     })
   )
   run.count("deletions on full disks")
