@@ -62,6 +62,7 @@ export const layer = (
 ): Layer.Layer<ShardEngines | Metadata | Controller | ClusterControl, StorageError | ClusterStartError, Meters | NodeState> => {
   const settings = live.current
   const nodeId = settings["node.id"]
+  // Damaged shards are not an empty data directory. A lost Raft store is rebuilt first, and `requireSoundCopies` then protects the shards.
   const afterDamage = (damage: StorageError) =>
     Effect.gen(function* () {
       yield* requireOtherReplicas(nodeId, damage)
@@ -70,7 +71,7 @@ export const layer = (
         isReplicated: true,
         requireSoundCopies: (engine, found) => Effect.provide(requireSoundCopies(nodeId, engine, found), context)
       })
-    }).pipe(Layer.unwrapEffect, Layer.provideMerge(Cluster.layer(settings)))
+    }).pipe(Layer.unwrapEffect, Layer.provideMerge(Cluster.layer(settings, { keepsShards: true })))
   return Layer.match(Storage.layer(live, shared), {
     onSuccess: (storage) =>
       Layer.provideMerge(
