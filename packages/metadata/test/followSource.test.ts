@@ -100,7 +100,7 @@ describe("a follower is sent", () => {
   })
 
   it("where the source stands every second while nothing comes", async () => {
-    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
     const source = sourceWith(0)
     const { next } = followed(source)
     await next()
@@ -111,9 +111,22 @@ describe("a follower is sent", () => {
       })
       await vi.advanceTimersByTimeAsync(900)
       expect(item).toBeUndefined()
-      await vi.advanceTimersByTimeAsync(200)
+      await vi.advanceTimersByTimeAsync(110)
       expect(item).toEqual(positionOf(source))
     }
+  })
+
+  it("where the source stands every second, even if the metadata never stop changing", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
+    const source = sourceWith(0)
+    const { next } = followed(source)
+    const tags = [(await next())._tag]
+    for (let round = 0; round < 4; round++) {
+      await vi.advanceTimersByTimeAsync(400)
+      source.applies()
+      tags.push((await next())._tag)
+    }
+    expect(tags).toEqual(["Position", "Entries", "Entries", "Position", "Entries"])
   })
 
   it("one snapshot where entries are gone, and then what came while it was sent", async () => {

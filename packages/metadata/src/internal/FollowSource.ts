@@ -1,6 +1,9 @@
 /**
- * What a follower is sent: the entries behind where it stands, a snapshot where they are gone, and now and then where this node
- * stands itself. One item at a time, so that a slow follower costs no memory but the image it is being sent.
+ * The stream that a follower receives: the entries after its position, or a snapshot if they are gone. Items are produced one at a time, so
+ * a slow follower costs no memory except for the image that it is being sent.
+ *
+ * Invariant: a follower that keeps up gets a `Position` every second, however often the metadata change. It has no other way to learn
+ * whether this node knows a leader.
  */
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
@@ -11,6 +14,7 @@ import { hashOfHex, hashToHex, sameHash } from "../core/EntryChain.js"
 import type { Replica } from "../core/Replica.js"
 import { writeSnapshot } from "../core/SnapshotFormat.js"
 import type { ImageView } from "./ImageView.js"
+import { uptimeMsNow } from "./uptime.js"
 
 export interface FollowSourceParts {
   readonly replica: Replica
@@ -52,7 +56,9 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
     let index = from.index
     let snapshot: Generator<Uint8Array | undefined> | undefined
     let pending: Uint8Array | undefined
-    let isFirst = true
+    /** Whether the last item brought the follower to the end of the log. Until then, its metadata count as stale. */
+    let wasCaughtUp = false
+    let positionDueAtMs = Number.NEGATIVE_INFINITY
 
     /** A chunk is sent when the next one is known, or that there is none. */
     const chunk = (writing: Generator<Uint8Array | undefined>): Effect.Effect<Followed> =>
@@ -66,11 +72,9 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
         return Effect.succeed<Followed>({ _tag: "SnapshotChunk", data, last: done === true })
       })
 
-    const position = (): Followed => ({
-      _tag: "Position",
-      index: replica.point.index,
-      hash: hashToHex(replica.point.hash),
-      ...standing()
+    const position = Effect.sync((): Followed => {
+      positionDueAtMs = uptimeMsNow() + positionMs
+      return { _tag: "Position", index: replica.point.index, hash: hashToHex(replica.point.hash), ...standing() }
     })
 
     const next: Effect.Effect<Followed, FollowRefused> = Effect.suspend((): Effect.Effect<Followed, FollowRefused> => {
@@ -82,21 +86,20 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
         snapshot = writeSnapshot(content, bytesMax)
         return chunk(snapshot)
       }
+      const waitMs = positionDueAtMs - uptimeMsNow()
+      if (waitMs <= 0 && (entries.length === 0 || wasCaughtUp)) return position
       if (entries.length > 0) {
         index = entries[entries.length - 1]?.index as number
+        wasCaughtUp = index >= replica.point.index
         return Effect.succeed<Followed>({
           _tag: "Entries",
           entries: entries.map((entry) => ({ index: entry.index, data: entry.data }))
         })
       }
-      if (isFirst) {
-        isFirst = false
-        return Effect.sync(position)
-      }
-      const more = Timeouts.timeoutOption(view.whenShown(replica.image.version + 1), positionMs)
+      const more = Timeouts.timeoutOption(view.whenShown(replica.image.version + 1), waitMs)
       return Effect.matchEffect(more, {
         onFailure: (stopped) => refused("fenced", stopped.message),
-        onSuccess: (shown) => (shown._tag === "Some" ? next : Effect.sync(position))
+        onSuccess: (shown) => (shown._tag === "Some" ? next : position)
       })
     })
     return Stream.repeatEffect(next)
