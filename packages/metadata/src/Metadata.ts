@@ -21,6 +21,8 @@ export interface MetadataService {
   isStale(): boolean
   /** For how long `isStale` has been true, at most since the process started; 0 while it is false. */
   staleMs?(): number
+  /** True if the leader has accepted no recent heartbeat of this node, so that it may have fenced the node and moved its shard groups. */
+  mayBeFenced?(): boolean
   /**
    * What keeps this node from its part in the metadata, as the rest of a sentence about the node: damage, which ends with a new start of a
    * mended node, or a full disk, which ends with space. undefined while all is well.

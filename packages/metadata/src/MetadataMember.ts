@@ -33,6 +33,7 @@ import { Deadlines } from "./internal/Deadlines.js"
 import { Forwarder } from "./internal/Forwarder.js"
 import { type IntroductionError, type IntroductionParts, introduce, isEmpty } from "./internal/Introduction.js"
 import * as Leaders from "./internal/Leaders.js"
+import { HeartbeatLease } from "./internal/HeartbeatLease.js"
 import * as Liveness from "./internal/Liveness.js"
 import * as MemberPeer from "./internal/MemberPeer.js"
 import { MembershipState, type Problem } from "./internal/MembershipState.js"
@@ -244,17 +245,18 @@ export const make = (
       submit: (command) => Effect.mapError(submitter.submit(command), toldOutside(problemNow))
     }
     const readable = metadataOf(machine, raft, membershipState, problemNow)
-    const metadata: MetadataService = { ...readable, staleMs: yield* staleClock(readable.isStale) }
+    const liveness = { ...Liveness.defaultOptions, ...options.liveness }
+    const lease = new HeartbeatLease(liveness.silentMsMax)
+    const metadata: MetadataService = { ...readable, staleMs: yield* staleClock(readable.isStale), mayBeFenced: lease.hasEnded }
     const membership = () => raft.status().membership
     const local = { report: MemberPeer.report(raft, machine, membershipState) }
     const status = clusterStatus({ nodeId, local, peers, membership, metadata })
     const peer = MemberPeer.make({ raft, machine, nodeLiveness, peers, time, report: local.report, status })
     yield* localPeer.install(peer)
 
-    const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const { replica } = machine
     const diverged = (problem: string) => machine.fail(problem)
-    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, time, diverged }, liveness))
+    yield* Effect.forkScoped(Liveness.heartbeats({ nodeId, storeId, replica, leaders, peers, time, lease, diverged }, liveness))
 
     const transport = Option.getOrUndefined(yield* Effect.serviceOption(NodeTransport))
     const isRefused = transport === undefined ? undefined : refusalOf(transport)

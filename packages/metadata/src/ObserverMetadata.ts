@@ -28,6 +28,7 @@ import { Forwarder } from "./internal/Forwarder.js"
 import { ImageView } from "./internal/ImageView.js"
 import { makeImageHash } from "./internal/imageHash.js"
 import * as Leaders from "./internal/Leaders.js"
+import { HeartbeatLease } from "./internal/HeartbeatLease.js"
 import * as Liveness from "./internal/Liveness.js"
 import { notLeader } from "./internal/Outcomes.js"
 import { register, usable } from "./internal/Registration.js"
@@ -167,6 +168,8 @@ export const make = (
       askAny((peer) => peer.readBarrier),
       ({ version }) => view.whenShown(version)
     ).pipe(Timeouts.timeoutFail({ duration: waitMsMax, onTimeout: () => noMajority }))
+    const liveness = { ...Liveness.defaultOptions, ...options.liveness }
+    const lease = new HeartbeatLease(liveness.silentMsMax)
     const metadata: MetadataService = {
       image: () => view.image(),
       sync: Effect.map(
@@ -178,6 +181,7 @@ export const make = (
       ),
       isStale: () => following.isStale,
       staleMs: yield* staleClock(() => following.isStale),
+      mayBeFenced: lease.hasEnded,
       fault: () => problemFound,
       changes: view.changes,
       onChange: (listener) => view.onChange(listener)
@@ -237,10 +241,9 @@ export const make = (
     yield* localPeer.install(local)
 
     const time = yield* keepTime(yield* nodeClock, nodeId)
-    const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const diverged = (problem: string) => following.stop(problem)
     yield* Effect.forkScoped(
-      Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, time, diverged }, liveness)
+      Liveness.heartbeats({ nodeId, storeId: undefined, replica, leaders, peers, time, lease, diverged }, liveness)
     )
     yield* watchOwnFencing(nodeId, view)
 

@@ -3,12 +3,13 @@ import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { expect, it } from "vitest"
+import { afterEach, expect, it, vi } from "vitest"
 import type { ClusterPeersService } from "../src/ClusterPeers.js"
 import { hashToHex } from "../src/core/EntryChain.js"
 import { emptyImage, type Image } from "../src/core/Image.js"
 import { Replica } from "../src/core/Replica.js"
 import { Table } from "../src/core/Table.js"
+import { HeartbeatLease } from "../src/internal/HeartbeatLease.js"
 import { ImageView } from "../src/internal/ImageView.js"
 import type { Leaders } from "../src/internal/Leaders.js"
 import * as Liveness from "../src/internal/Liveness.js"
@@ -80,4 +81,32 @@ it("a node finds that it has something else than the leader from the leader alon
   expect(await divergence(2, other)).toBeUndefined()
   expect(await divergence(1, undefined)).toBeUndefined()
   expect(await divergence(1, hashToHex(new Replica().point.hash))).toBeUndefined()
+})
+
+afterEach(() => void vi.useRealTimers())
+
+it("the lease ends before the leader fences a silent node, and at once if the node is fenced or its leader is gone", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
+  const { heartbeatMs, silentMsMax } = Liveness.defaultOptions
+  const accepted = { leaderId: 1, registered: true, fenced: false }
+  let answer: Effect.Effect<typeof accepted> = Effect.succeed(accepted)
+  const peers = { at: () => ({ heartbeat: () => answer }) } as unknown as ClusterPeersService
+  const leaders = { now: () => ({ member: memberOf(1), term: 1 }), silent: () => undefined } as unknown as Leaders
+  const lease = new HeartbeatLease(silentMsMax)
+  const parts = { nodeId: 3, storeId: undefined, replica: new Replica(), leaders, peers, lease, diverged: () => undefined }
+  const beating = Effect.runFork(Liveness.heartbeats(parts, Liveness.defaultOptions))
+  const hasEndedAfter = async (next: typeof answer, durationMs: number) => {
+    answer = next
+    await vi.advanceTimersByTimeAsync(durationMs)
+    return lease.hasEnded()
+  }
+  for (const [trouble, durationMs] of [
+    [Effect.never, silentMsMax - heartbeatMs],
+    [Effect.succeed({ ...accepted, fenced: true }), 2 * heartbeatMs],
+    [Effect.succeed({ ...accepted, leaderId: 0 }), 2 * heartbeatMs]
+  ] as const) {
+    expect(await hasEndedAfter(Effect.succeed(accepted), 2 * silentMsMax)).toBe(false)
+    expect(await hasEndedAfter(trouble, durationMs)).toBe(true)
+  }
+  await Effect.runPromise(Fiber.interrupt(beating))
 })

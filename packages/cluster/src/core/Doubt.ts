@@ -1,6 +1,6 @@
 /**
- * Detects the times in which a node may have lost its shard groups without knowing it: while it is cut off from the metadata leader, and after
- * a pause of its process. Doubt outlasts its cause, because the news of a failover may still be on its way.
+ * Detects the times in which a node may have lost its shard groups without knowing it: while it is cut off from the metadata leader or
+ * its heartbeats go unanswered, and after a pause of its process. Doubt outlasts its cause, because the news of a failover may still be on its way.
  */
 
 /** How often `observe` must be called. */

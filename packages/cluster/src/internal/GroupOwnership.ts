@@ -42,7 +42,7 @@ export const makeOwnershipHost = (metadata: MetadataService): Effect.Effect<Owne
   Effect.gen(function* () {
     const run = Runtime.runPromise(yield* Effect.runtime<never>())
     const doubt = new Doubt(performance.now())
-    const observe = () => doubt.observe(performance.now(), metadata.isStale())
+    const observe = () => doubt.observe(performance.now(), metadata.isStale() || metadata.mayBeFenced?.() === true)
     let cutOffTicks = 0
     const ticker = new Ticker(observeMs, () => {
       cutOffTicks = isCutOff(metadata) ? cutOffTicks + 1 : 0

@@ -17,6 +17,7 @@ import { stamp } from "../Controller.js"
 import { hashToHex } from "../core/EntryChain.js"
 import type { Replica } from "../core/Replica.js"
 import { FencingPatience } from "./FencingPatience.js"
+import type { HeartbeatLease } from "./HeartbeatLease.js"
 import type { Leaders } from "./Leaders.js"
 import type { NodeLiveness } from "./NodeLiveness.js"
 import type { TimeKeeper } from "./TimeKeeper.js"
@@ -44,6 +45,7 @@ export interface HeartbeatParts {
   readonly leaders: Leaders
   readonly peers: ClusterPeersService
   readonly time?: Pick<TimeKeeper, "answered">
+  readonly lease?: HeartbeatLease
   /** This node has applied something else than the leader. */
   readonly diverged: (problem: string) => void
 }
@@ -53,10 +55,11 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
   Effect.flatMap(Clock.currentTimeMillis, (clockMs) => {
     const { nodeId, storeId, replica, leaders, peers } = parts
     const leader = leaders.now()
-    if (leader === undefined || leader.member.nodeId === nodeId) return Effect.void
+    if (leader === undefined) return Effect.void
+    const askedAtMs = uptimeMsNow()
+    if (leader.member.nodeId === nodeId) return Effect.sync(() => parts.lease?.renew(askedAtMs))
     const { index, hash } = replica.point
     const request = { nodeId, index, clockMs, ...(storeId === undefined ? {} : { storeId }) }
-    const askedAtMs = uptimeMsNow()
     return peers
       .at(leader.member)
       .heartbeat(request)
@@ -66,7 +69,10 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
           onFailure: () => Effect.sync(() => leaders.silent(leader)),
           onSuccess: (found) => {
             if (found._tag === "None") return Effect.sync(() => leaders.silent(leader))
-            if (found.value.leaderId === leader.member.nodeId) parts.time?.answered(found.value.time, askedAtMs)
+            const { fenced, leaderId, time } = found.value
+            if (leaderId === leader.member.nodeId) parts.time?.answered(time, askedAtMs)
+            if (leaderId === leader.member.nodeId && !fenced) parts.lease?.renew(askedAtMs)
+            else if (fenced || leaderId === 0) parts.lease?.end()
             return answered(parts, leader.member.nodeId, { index, hash: hashToHex(hash) }, found.value, told)
           }
         })
