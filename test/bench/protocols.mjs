@@ -2,7 +2,7 @@
  * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. `--cases mqtt,kafka,amqp,replicas` chooses
  * among these parts, and `--peers mosquitto` adds that column. EffectMQ has its default durability in every case.
  *
- * `--write` replaces a part's table in docs/benchmarks.md and its line in the README, as soon as all runs of that part have succeeded.
+ * `--write` replaces a part's table in docs/benchmarks.md and its row in the README, as soon as all runs of that part have succeeded.
  */
 import { benchAmqp } from "./amqp/main.mjs"
 import { peers as amqpPeers } from "./amqp/peers.mjs"
@@ -11,8 +11,8 @@ import { brokers } from "./kafka/brokers.mjs"
 import { benchKafka } from "./kafka/main.mjs"
 import { benchMqtt } from "./mqtt.mjs"
 import { peers as mqttPeers } from "./peers.mjs"
-import { replaceListItem, replaceSection, table, today } from "./report.mjs"
-import { compare, extremesOf, figureOf } from "./verdict.mjs"
+import { replaceRow, replaceSection, table, today } from "./report.mjs"
+import { bestAndWorstOf, compare, extremesOf, figureOf } from "./verdict.mjs"
 
 const page = new URL("../../docs/benchmarks.md", import.meta.url)
 const readme = new URL("../../README.md", import.meta.url)
@@ -21,8 +21,8 @@ const runsMin = 3
 const secondsMin = 3
 
 /**
- * `of` is the case, `figure` the field of a run that is shown, and `name` what the README calls the row. `work` gives the broker's processor
- * time for one unit of the load. All rates compete for the best and the worst case; of the other rows, those with a `name` are in the README.
+ * `of` is the case, `figure` the field of a run that is shown, and `name` what the summary calls the row. `work` gives the broker's processor
+ * time for one unit of the load. All rates compete for the best and the worst case; of the other rows, those with a `name` are in the summary.
  */
 const rate = (of, what, name, more) => ({
   of,
@@ -106,7 +106,7 @@ const parts = {
     ]
   },
   replicas: {
-    title: "Three replicas",
+    title: "Kafka and AMQP, three replicas",
     bench: benchReplication,
     peers: ["kafka", "rabbitmq"],
     durability: "EffectMQ and RabbitMQ sync to disk on a majority before they acknowledge. Apache Kafka does not sync.",
@@ -137,6 +137,7 @@ const reportOf = (part, present, resultsByCase) => {
   return {
     table: table(cells),
     summary: `${part.title}, ${against}: ${[extremesOf(rates), ...others].join("; ")}.`,
+    readmeRow: [part.title, part.peers.map((peer) => peers[peer].label).join(", "), ...bestAndWorstOf(rates)],
     hasAllRows: part.rows.every((row) => !Number.isNaN(compared(row).lead))
   }
 }
@@ -174,7 +175,7 @@ const benchPart = async (name, { asked = [], machine, runs, say, seconds, write 
     part.durability
   ]
   replaceSection(page, name, `${report.table}\n\n${about.join("\n")}`)
-  replaceListItem(readme, "speed", `${part.title},`, report.summary)
+  replaceRow(readme, "speed", report.readmeRow)
   return true
 }
 

@@ -105,12 +105,12 @@ export const replaceSection = (path, section, text) => {
   writeFileSync(path, `${head}\n\n${text}\n\n${tail}`)
 }
 
-/** Replaces the item that begins with `prefix` in a section that is a list, or adds it at the end. */
-export const replaceListItem = (path, section, prefix, text) => {
-  const items = sectionOf(path, section).body.trim().split("\n")
-  const index = items.findIndex((item) => item.startsWith(`- ${prefix}`))
-  items[index < 0 ? items.length : index] = `- ${text}`
-  replaceSection(path, section, items.join("\n"))
+/** Replaces the row with the same first cell in a section that is a table, or adds it at the end. */
+export const replaceRow = (path, section, cells) => {
+  const rows = sectionOf(path, section).body.trim().split("\n")
+  const index = rows.findIndex((row) => row.startsWith(line(cells.slice(0, 1))))
+  rows[index < 0 ? rows.length : index] = line(cells)
+  replaceSection(path, section, rows.join("\n"))
 }
 
 /** Replaces a section of `page` with `lines`, followed by the version, the date and the machine. */

@@ -26,8 +26,12 @@ export const compare = (ours, theirs, { isLower = false, words: [better, worse] 
 }
 
 /** The best and the worst of some comparisons, each with its `name`. */
-export const extremesOf = (comparisons) => {
+export const bestAndWorstOf = (comparisons) => {
   const sorted = comparisons.toSorted((one, other) => other.lead - one.lead)
-  const [best, worst] = [sorted[0], sorted.at(-1)]
-  return `at best ${best.text} (${best.name}), at worst ${worst.text} (${worst.name})`
+  return [sorted[0], sorted.at(-1)].map(({ name, text }) => `${text} (${name})`)
+}
+
+export const extremesOf = (comparisons) => {
+  const [best, worst] = bestAndWorstOf(comparisons)
+  return `at best ${best}, at worst ${worst}`
 }
