@@ -86,6 +86,16 @@ it.each(apis.flatMap(({ reads, table }) => (reads?.consistency === "confirmed" ?
   }
 )
 
+it("a former coordinator marks the partitions of an OffsetFetch as unstable, which makes librdkafka ask again", async () => {
+  node.isOwner = false
+  const unstable = { committedOffset: -1, errorCode: ErrorCode.unstableOffsetCommit }
+  const refusal = { errorCode: ErrorCode.notCoordinator, topics: [{ name: "t", partitions: [unstable, unstable] }] }
+  expect(await client.call("OffsetFetch", 7, { groupId: "g", topics, requireStable: true })).toMatchObject(refusal)
+  const groups = [{ groupId: "g", topics }]
+  expect(await client.call("OffsetFetch", 8, { groups, requireStable: true })).toMatchObject({ groups: [refusal] })
+  expect(await client.call("OffsetFetch", 7, { groupId: "g", topics })).toMatchObject({ ...refusal, topics: [] })
+})
+
 it.each([
   ["Heartbeat", 3, member],
   ["OffsetCommit", 7, { groupId: "g", generationIdOrMemberEpoch: 1, memberId: "m", topics }]

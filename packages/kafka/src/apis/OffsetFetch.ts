@@ -153,13 +153,27 @@ const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call:
     : { groupId, topics: [], errorCode }
 }
 
+const unstable = { committedOffset: -1, committedLeaderEpoch: -1, metadata: "", errorCode: ErrorCode.unstableOffsetCommit }
+
+/**
+ * After a bare NOT_COORDINATOR, librdkafka finds the new coordinator but never asks it, so a consumer that uses `assign()` waits for ever.
+ * It does ask again for partitions that are marked as unstable. Other clients read the error of the group first.
+ */
+const withRetriedPartitions = (answer: GroupAnswer, topics: ReadonlyArray<Wanted> | null): GroupAnswer => ({
+  ...answer,
+  topics: merged(topics ?? []).map(({ name, partitionIndexes, topicId }) => ({
+    name,
+    topicId,
+    partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...unstable }))
+  }))
+})
+
 /** Offsets that a transaction may be about to replace are held back [KIP-447]. The consumer asks again. */
 const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { client, version }: Call): GroupAnswer => {
   const { tenant } = client.principal
   const host = transactions.hostOf(tenant, answer.groupId)
   const isLoading = host?.isLoading(tenant) !== false
   const pending = host?.openByTenant.get(tenant)?.pending
-  const unstable = { committedOffset: -1, committedLeaderEpoch: -1, metadata: "", errorCode: ErrorCode.unstableOffsetCommit }
   const topics = answer.topics.map((topic) => {
     const name = version >= byIdSince ? (client.topics.byUuid(topic.topicId)?.name ?? "") : topic.name
     const isUnstable = (index: number) => isLoading || pending?.has(answer.groupId, name, index) === true
@@ -172,17 +186,21 @@ const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { cl
 }
 
 export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requireStable, topics }, call, transactions) => {
-  const shown = (answer: GroupAnswer) => (requireStable ? stableOnly(transactions, answer, call) : answer)
+  const shown = (answer: GroupAnswer, wanted: ReadonlyArray<Wanted> | null): GroupAnswer => {
+    if (!requireStable) return answer
+    const hasMoved = answer.errorCode === ErrorCode.notCoordinator
+    return hasMoved ? withRetriedPartitions(answer, wanted) : stableOnly(transactions, answer, call)
+  }
   if (call.version >= 8) {
     return answerList(call, table, {
       field: "groups",
       rest: {},
       items: groups,
-      each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one))
+      each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one), one.topics)
     })
   }
   const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
-  const answer = shown(fetchGroup(groupId, wanted, call))
+  const answer = shown(fetchGroup(groupId, wanted, call), wanted)
   const { errorCode } = answer
   if (errorCode === undefined || call.version >= 2) return answer
   // Version 1 has no field for the error of a group.
