@@ -218,7 +218,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   submit(operation: Operation | undefined, done: Done): void {
     const { failure } = this
     if (failure !== undefined) return queueMicrotask(() => done(failure))
-    this.callbacks.push(operation?.kind === "remove" ? this.afterRemoval(done) : done)
+    this.callbacks.push(done)
     if (operation !== undefined) {
       this.operations.push(operation)
       this.gatheredBytes += operation.key.length + operation.payload.length
@@ -287,13 +287,6 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private unsyncedBytes({ synced }: Follower): number {
     const { tail } = this.replica
     return this.gatheredBytes + tail.bytesBetween(synced, tail.last)
-  }
-
-  private afterRemoval(done: Done): Done {
-    return (error) => {
-      if (error === undefined) for (const follower of this.followers.values()) follower.removalCommitted(this.replica.committed)
-      done(error)
-    }
   }
 
   private get pendingBytes(): number {

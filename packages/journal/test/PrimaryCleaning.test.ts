@@ -1,22 +1,42 @@
 import type { NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { append, idOf, readAll, run, start } from "@effectmq/testing/EngineHarness"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { acceptOwner } from "../src/acceptOwner.js"
+import { Follower } from "../src/internal/Follower.js"
+import { isEntryLog, journalTopic } from "../src/internal/JournalStore.js"
 import { Owner } from "../src/Owner.js"
 import { Replica } from "../src/Replica.js"
 
 const until = (condition: () => Promise<boolean> | boolean) => vi.waitUntil(condition, { timeout: 20_000 })
 
+const noSpace = definiteError({ reason: "full", message: "no space" })
+
 /** A primary and a follower with one shard of three records of the same key. Their engines clean only when the test says so. */
 const replicated = async (options: ShardOptions) => {
   const nodeOf = async () => {
     const { close, engine: memory } = await start(MemoryEngine.layer({ cleanIntervalMs: 3_600_000 }))
-    const disk = { isFull: false }
+    const disk = { isFull: false, refusesEntries: false }
     const space = { roomBytes: () => Number.POSITIVE_INFINITY, isExhausted: () => disk.isFull, expectRemoval: () => {} }
-    const engine = { ...memory, space }
+    const guarded = (shard: Shard): Shard =>
+      new Proxy(shard, {
+        get: (_, name) => {
+          const member = Reflect.get(shard, name)
+          if (name !== "append" || !disk.refusesEntries) return typeof member === "function" ? member.bind(shard) : member
+          return (...[, done]: Parameters<Shard["append"]>) => {
+            setImmediate(() => done(noSpace, -1))
+            return -1
+          }
+        }
+      })
+    const open: ShardEngineService["open"] = (id, wanted) =>
+      Effect.map(memory.open(id, wanted), (shard) => (id.topic === journalTopic && isEntryLog(id) ? guarded(shard) : shard))
+    const engine = { ...memory, open, space }
     const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: () => {} })
     onTestFinished(() => replica.close().then(close))
     const shard = () => [...replica.shards.held.values()][0]?.shard as Shard
@@ -47,7 +67,7 @@ const replicated = async (options: ShardOptions) => {
   const shard = await run((owner.engines[0] as ShardEngineService).open(idOf("topic"), options))
   for (const value of ["a", "b", "c"]) await append(shard, [{ key: "key", value, timestampMs: Date.now() }])
   await until(() => follower.shard()?.committedOffset() === 3)
-  return { follower, owner, primary, shard }
+  return { connect, follower, owner, primary, shard }
 }
 
 it("a follower applies no retention of its own, and trims to the start of its primary", { timeout: 60_000 }, async () => {
@@ -79,4 +99,28 @@ it("a follower whose disk is too full for a copy trims to the start of its prima
   await until(() => follower.shard().startOffset() === 3)
   follower.disk.isFull = false
   await until(async () => (await follower.count()) === 1)
+})
+
+it("a follower that cannot store a removal is copied, also by an owner that did not commit it", { timeout: 60_000 }, async () => {
+  const { connect, follower, owner, primary } = await replicated({ durability: "fsync", cleanup: "delete" })
+  const { replica } = primary
+  owner.close()
+  Object.assign(follower.disk, { isFull: true, refusesEntries: true })
+  const [key = ""] = replica.shards.held.keys()
+  const index = replica.tail.last + 1
+  await replica.admit({ epoch: 3, progressed: () => {}, evicted: () => {} })
+  replica.append(encodeEntry(index, 3, [{ kind: "remove", key, payload: Buffer.from("null") }]))
+  replica.commit(index, 0)
+  await until(() => replica.applied === index)
+
+  vi.useFakeTimers({ toFake: ["performance"] })
+  onTestFinished(() => void vi.useRealTimers())
+  const ignored = { progressed: () => {}, answeredPing: () => {}, superseded: () => {}, damaged: () => {} }
+  const link = new Follower(2, { groupId: 1, epoch: 4, replica, connect, opened: Promise.resolve(), ...ignored })
+  onTestFinished(() => link.close())
+  await until(() => {
+    link.tick()
+    vi.advanceTimersByTime(1000)
+    return follower.replica.shards.held.size === 0
+  })
 })

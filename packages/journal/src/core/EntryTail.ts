@@ -60,10 +60,10 @@ export class EntryTail {
     return entries
   }
 
-  /** Whether one of the entries from `from` through `to` removes the shard. */
-  removes(key: string, from: number, to: number): boolean {
+  /** Whether one of the entries from `from` through `to` removes the shard, or any shard if `key` is undefined. */
+  removes(key: string | undefined, from: number, to: number): boolean {
     return this.slice(from - 1, Math.min(to, this.last), Number.POSITIVE_INFINITY).some(({ bytes }) =>
-      entryOperations(bytes).some((operation) => operation.kind === "remove" && operation.key === key)
+      entryOperations(bytes).some((operation) => operation.kind === "remove" && (key === undefined || operation.key === key))
     )
   }
 

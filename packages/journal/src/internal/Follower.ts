@@ -73,8 +73,8 @@ export class Follower implements PingedReplica {
   private linkedAtMs = 0
   private isClosed = false
   private isCopyWanted = false
-  /** The latest removal that the replica may lack; -1 if there is none. */
-  private removalIndex = -1
+  /** The entries up to this one have been searched for removals that the replica lacks. */
+  private searchedIndex = 0
   /** The last commit that was sent on the current link; undefined if the next one must be sent in any case. */
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
@@ -141,11 +141,6 @@ export class Follower implements PingedReplica {
     this.link?.send({ is: "ping", number })
   }
 
-  /** The group has committed the removal of a shard, in this entry or before. */
-  removalCommitted(index: number): void {
-    this.removalIndex = index
-  }
-
   async sendVolatile(): Promise<void> {
     const { volatile } = this.parts.replica
     await volatile.adopt()
@@ -165,11 +160,16 @@ export class Follower implements PingedReplica {
     this.link?.close("the owner needs the link no more")
   }
 
-  /** A replica that cannot store the entries before a removal would never free its space. A copy begins by removing what the group has removed. */
+  /**
+   * A replica that cannot store the entries before a removal would never free its space. A copy begins by removing what the group has removed.
+   * The removal is looked up in the log, because an earlier owner may have committed it.
+   */
   private skipEntriesIfFull(): void {
-    if (this.synced >= this.removalIndex) this.removalIndex = -1
-    if (this.removalIndex < 0 || !this.room.isExhausted || this.canOwn || this.isInSync) return
-    this.removalIndex = -1
+    if (!this.room.isExhausted || this.canOwn || this.isInSync) return
+    const { committed, tail } = this.parts.replica
+    const after = Math.max(this.searchedIndex, this.needsAfter, tail.base)
+    this.searchedIndex = committed
+    if (!tail.removes(undefined, after + 1, committed)) return
     this.isCopyWanted = true
     this.link?.close("the replica has no space for the entries before a removal")
   }
