@@ -16,6 +16,7 @@ import { Replica } from "../src/Replica.js"
 const until = (condition: () => Promise<boolean> | boolean) => vi.waitUntil(condition, { timeout: 20_000 })
 
 const noSpace = definiteError({ reason: "full", message: "no space" })
+const isAppend = (name: string | symbol) => name === "append" || name === "appendStored"
 
 /** A primary and a follower with one shard of three records of the same key. Their engines clean only when the test says so. */
 const replicated = async (options: ShardOptions) => {
@@ -27,7 +28,7 @@ const replicated = async (options: ShardOptions) => {
       new Proxy(shard, {
         get: (_, name) => {
           const member = Reflect.get(shard, name)
-          if (name !== "append" || !disk.refusesEntries) return typeof member === "function" ? member.bind(shard) : member
+          if (!isAppend(name) || !disk.refusesEntries) return typeof member === "function" ? member.bind(shard) : member
           return (...[, done]: Parameters<Shard["append"]>) => {
             setImmediate(() => done(noSpace, -1))
             return -1
