@@ -34,7 +34,22 @@ export interface AdminTarget {
   readonly admin: Option.Option<string>
   readonly token: Option.Option<Redacted.Redacted>
   readonly tenant?: string
+  /** Refuses a request whose token the broker does not know, also where the broker trusts all programs on its own machine. */
+  readonly isTokenRequired?: boolean
+  /** Receives the reason why an answer may be stale. By default, the reason is printed on standard error. */
+  readonly onStale?: (reason: string) => void
 }
+
+export const adminToken = (target: Pick<AdminTarget, "token">): string | undefined =>
+  Option.getOrElse(Option.map(target.token, Redacted.value), () => process.env["EFFECTMQ_ADMIN_TOKEN"])
+
+/**
+ * A broker without `admin.token` gives all rights to a local request with an expired token. It never gives them to a request from another
+ * origin, and it ignores the origin of a request with a valid token.
+ */
+const tokenOnlyHeaders = { origin: "null" }
+
+const printStale = (reason: string): void => void process.stderr.write(`effectmq: this result may be stale: ${reason}\n`)
 
 export const adminUrl = (target: Pick<AdminTarget, "admin">): string =>
   Option.getOrElse(
@@ -89,16 +104,18 @@ const request = <A>(
     const waitMsMax = answerMsMax ?? answerMsMaxDefault
     const base = adminUrl(target)
     const parameters = new URLSearchParams()
-    const { tenant = "default" } = target
+    const { onStale = printStale, tenant = "default" } = target
     if (tenant !== "default") parameters.set("tenant", tenant)
     if (path.includes("")) return yield* Effect.fail(usage("the name must not be empty"))
+    // A URL resolves these two segments even if they are encoded, so the request would reach another route.
+    if (path.includes(".") || path.includes("..")) return yield* Effect.fail(usage('the name must not be "." or ".."'))
     for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) parameters.set(name, String(value))
     const below = path.map(encodeURIComponent).join("/")
     const url = yield* Effect.try({
       try: () => new URL(`${base}/api/v1/${below}${parameters.size === 0 ? "" : `?${parameters}`}`),
       catch: () => usage(`invalid URL: ${base}`)
     })
-    const token = Option.getOrElse(Option.map(target.token, Redacted.value), () => process.env["EFFECTMQ_ADMIN_TOKEN"])
+    const token = adminToken(target)
     const answer = yield* Effect.tryPromise({
       try: async (signal) => {
         const response = await fetch(url, {
@@ -108,6 +125,7 @@ const request = <A>(
             ...(mustBeNew === true ? { "if-none-match": "*" } : {}),
             ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
             ...(prefer === undefined ? {} : { prefer }),
+            ...(target.isTokenRequired === true ? tokenOnlyHeaders : {}),
             ...(token === undefined ? {} : { authorization: `Bearer ${token}` })
           },
           ...(body === undefined ? {} : { body: stringifyWithBigInts(body) }),
@@ -126,7 +144,7 @@ const request = <A>(
             )
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
-    if (answer.stale !== null) process.stderr.write(`effectmq: this result may be stale: ${answer.stale}\n`)
+    if (answer.stale !== null) onStale(answer.stale)
     return answer.read
   })
 

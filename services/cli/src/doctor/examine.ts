@@ -1,0 +1,37 @@
+/**
+ * Collects the facts for the checks of `effectmq doctor` from the admin API, and runs the checks.
+ */
+import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import { type AdminTarget, call } from "../AdminClient.js"
+import { type CliFailure, failed } from "../CliFailure.js"
+import { diagnose, type Report } from "./diagnose.js"
+import type { CheckName } from "./Finding.js"
+
+export const backupAgeMsDefault = 2 * 86_400_000
+
+export interface ExamineOptions {
+  readonly backupAgeMsMax?: number
+  readonly skip?: ReadonlyArray<CheckName>
+}
+
+export const examine = (
+  target: AdminTarget,
+  { backupAgeMsMax = backupAgeMsDefault, skip }: ExamineOptions = {}
+): Effect.Effect<Report, CliFailure> =>
+  Effect.gen(function* () {
+    // This call comes first so that the next one, whose duration limits the precision of the clock check, has an open connection.
+    const cluster = yield* call(target, { path: ["cluster"] }, ClusterStatus)
+    const askedAtMs = yield* Clock.currentTimeMillis
+    const all = yield* Effect.mapError(call(target, { path: ["diagnostics"] }, Diagnostics), (failure) =>
+      failure.message.startsWith("there is no GET")
+        ? failed("this node runs a release without doctor: upgrade it first")
+        : failure
+    )
+    const answeredAtMs = yield* Clock.currentTimeMillis
+    const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)
+    const nodes = all.filter((one) => !isProcess(one))
+    return diagnose({ nodes, processes: all.filter(isProcess), cluster, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
+  })
