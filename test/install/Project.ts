@@ -1,7 +1,7 @@
 /**
  * A project of somebody else: an empty folder far from this repository, with what npm installs into it. There is no compiler of C in it.
  */
-import { execFile, spawnSync } from "node:child_process"
+import { execFile, execFileSync, spawnSync } from "node:child_process"
 import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -91,6 +91,14 @@ export class Project {
     const subscriber = this.effectmq("sub", ...broker, "--topic", "greeting", "--count", "1")
     if ((await subscriber.exited) !== 0) throw new Error(subscriber.stderr)
     return subscriber.stdout.trim()
+  }
+
+  /** The names of the tools that the installed `effectmq mcp` lists. This needs no broker. */
+  mcpTools(): ReadonlyArray<string> {
+    const input = `${JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/list" })}\n`
+    const command = join(this.folder, "node_modules", "effectmq", "dist", "effectmq.js")
+    const output = execFileSync(execPath, [command, "mcp"], { env: environment, input, encoding: "utf8" })
+    return JSON.parse(output).result.tools.map(({ name }: { readonly name: string }) => name)
   }
 
   remove(): void {

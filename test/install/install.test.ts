@@ -43,6 +43,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   it("one tarball gives a broker that delivers, and compiles and runs the code of the manual", async () => {
     await project.install(tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
+    expect(project.mcpTools()).toContain("doctor")
     await checkManual(project)
   })
 

@@ -31,6 +31,7 @@ export const extended = [
   "packages/storage/test/TieredEngine.test.ts",
   "services/cli/test/Backup.test.ts",
   "services/cli/test/Broker.test.ts",
+  "services/cli/test/Mcp.test.ts",
   "services/cli/test/Tenant.test.ts",
   "services/operator/test/reconcileCluster.test.ts",
   "test/chaos/",

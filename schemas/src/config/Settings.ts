@@ -43,6 +43,7 @@ const keyByEnvironmentName: ReadonlyMap<string, KeyName> = new Map(keyNames.map(
 export const reservedEnvironmentNames: Readonly<Record<string, string>> = {
   EFFECTMQ_CONFIG: "path of the configuration file, where `--config` is not given",
   EFFECTMQ_ADMIN_URL: "admin API URL for the command line, such as http://127.0.0.1:9644",
+  EFFECTMQ_ADMIN_PASSWORD: "password of the user that `effectmq mcp --user` signs in as",
   EFFECTMQ_MQTT_URL: "broker URL for `effectmq pub` and `effectmq sub`, such as mqtt://127.0.0.1:1883"
 }
 

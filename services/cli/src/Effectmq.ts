@@ -16,6 +16,7 @@ import { connector } from "./commands/Connector.js"
 import { doctor } from "./commands/Doctor.js"
 import { encryption } from "./commands/Encryption.js"
 import { group } from "./commands/Group.js"
+import { mcp } from "./commands/Mcp.js"
 import { rocketmq } from "./commands/RocketMq.js"
 import { delayed, retained } from "./commands/Message.js"
 import { pub } from "./commands/Pub.js"
@@ -72,6 +73,7 @@ export const commands = [
   encryption,
   sealed,
   audit,
+  mcp,
   config
 ] as const
 

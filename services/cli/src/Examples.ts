@@ -164,6 +164,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "sealed remove": ["topic payments"],
   "audit search": ["--since 24h --kind login-failed"],
   "audit verify": [""],
+  mcp: ["--user agent", "--admin https://mq-1:9643 --user agent --allow-publish"],
 
   "config show": ["--config effectmq.yaml", "log.level --running"],
   "config set": ["log.level debug", "mqtt.maxPacketSizeBytes 4MiB"],

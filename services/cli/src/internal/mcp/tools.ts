@@ -1,0 +1,272 @@
+/**
+ * The tools of the MCP server. Each calls fixed routes of the admin API, and the broker checks the rights of the login.
+ */
+import { AclVerdict, TryAclBody } from "@effectmq/schemas/admin/Acl"
+import { AlarmList } from "@effectmq/schemas/admin/Alarms"
+import { AmqpBindingList, AmqpQueueList } from "@effectmq/schemas/admin/Amqp"
+import { AmqpMessageView, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import { Backlog } from "@effectmq/schemas/admin/Backlog"
+import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import { GroupList, GroupView } from "@effectmq/schemas/admin/Groups"
+import { RecordPage } from "@effectmq/schemas/admin/Records"
+import { RouteTrial, TryRouteBody } from "@effectmq/schemas/admin/Routing"
+import { ClientErrorList } from "@effectmq/schemas/admin/Sessions"
+import { Status } from "@effectmq/schemas/admin/Status"
+import { TopicList, TopicPartitionList } from "@effectmq/schemas/admin/Topics"
+import { stringifyExact } from "@effectmq/schemas/ExactJson"
+import { Topic } from "@effectmq/schemas/metadata/Topic"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { type AdminTarget, call } from "../../AdminClient.js"
+import { type CliFailure, usage } from "../../CliFailure.js"
+import { examine } from "../../doctor/examine.js"
+import { makeTool, type Tool } from "./Tool.js"
+
+const limitDefault = 20
+const payloadCharactersMax = 1024 * 1024
+
+const required = <A>(schema: Schema.Schema<A>, description: string) =>
+  Schema.propertySignature(schema).annotations({ description })
+
+const optional = <A>(schema: Schema.Schema<A>, description: string) =>
+  Schema.optionalWith(schema, { exact: true }).annotations({ description })
+
+const integer = (min: number, max = Number.MAX_SAFE_INTEGER) => Schema.Number.pipe(Schema.int(), Schema.between(min, max))
+
+/** UTF-8 cannot encode half of a surrogate pair. */
+const text = (charactersMax: number) =>
+  Schema.String.pipe(
+    Schema.maxLength(charactersMax, { message: () => `expected at most ${charactersMax} characters` }),
+    Schema.filter((value) => !/\p{Surrogate}/u.test(value) || "expected valid Unicode")
+  )
+
+const shortText = text(1024)
+const noArguments = Schema.Record({ key: Schema.String, value: Schema.Never })
+const limitField = optional(integer(1, 100), `The most items to return. Default: ${limitDefault}.`)
+
+/** A tool that lists objects page by page, or shows one object in detail. */
+const catalogTool = <A, I>(definition: {
+  readonly name: string
+  readonly description: string
+  readonly path: ReadonlyArray<string>
+  readonly list: Schema.Schema<ReadonlyArray<A>, I>
+  readonly show: (target: AdminTarget, name: string) => Effect.Effect<object, CliFailure>
+}): Tool =>
+  makeTool({
+    name: definition.name,
+    description: definition.description,
+    input: Schema.Struct({
+      name: optional(shortText, "Show this one in detail. It cannot be combined with other arguments."),
+      contains: optional(shortText, "List only names that contain this text."),
+      after: optional(shortText, "The last name of the previous page."),
+      limit: limitField
+    }),
+    run: (target, { name, ...page }) => {
+      if (name !== undefined) {
+        return Object.keys(page).length > 0
+          ? usage("name cannot be combined with other arguments")
+          : definition.show(target, name)
+      }
+      const { limit = limitDefault } = page
+      return Effect.map(
+        call(target, { path: definition.path, query: { ...page, limit: limit + 1 } }, definition.list),
+        (all) => ({
+          [definition.name]: all.slice(0, limit),
+          more: all.length > limit
+        })
+      )
+    }
+  })
+
+/** The admin API returns only the beginning of a long payload, which may end inside a character. */
+const payloadView = (base64: string | null, payloadBytes: number) => {
+  if (base64 === null) return { payload: null }
+  const bytes = Buffer.from(base64, "base64")
+  const isPartial = bytes.length < payloadBytes
+  const size = { payloadBytes, ...(isPartial && { isPartial }) }
+  try {
+    return { ...size, payload: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isPartial }) }
+  } catch {
+    return { ...size, payloadBase64: base64 }
+  }
+}
+
+const health = makeTool({
+  name: "health",
+  description: "Shows the state of the node, its active alarms, and the nodes of its cluster.",
+  input: noArguments,
+  run: (target) =>
+    Effect.all({
+      node: call(target, { path: ["status"] }, Status.omit("meters")),
+      alarms: Effect.map(call(target, { path: ["alarms"] }, AlarmList), ({ active }) => active),
+      cluster: call(target, { path: ["cluster"] }, ClusterStatus)
+    })
+})
+
+const doctor = makeTool({
+  name: "doctor",
+  description: "Checks limits, disks, replicas, clocks, certificates, listeners and backups, and gives advice for each problem.",
+  input: noArguments,
+  run: (target) => examine(target)
+})
+
+const topics = catalogTool({
+  name: "topics",
+  description: "Lists stored topics, or shows one with the offsets and the size of each partition.",
+  path: ["topics"],
+  list: TopicList,
+  show: (target, name) =>
+    Effect.all({
+      topic: call(target, { path: ["topics", name] }, Topic),
+      partitions: call(target, { path: ["topics", name, "partitions"] }, TopicPartitionList)
+    })
+})
+
+const queues = catalogTool({
+  name: "queues",
+  description: "Lists AMQP queues with their numbers of messages and consumers, or shows one with its policy and bindings.",
+  path: ["amqp", "queues"],
+  list: AmqpQueueList,
+  show: (target, name) =>
+    Effect.all({
+      queue: call(target, { path: ["amqp", "details", "queues", name] }, AmqpQueueDetails),
+      bindings: Effect.map(call(target, { path: ["amqp", "bindings"], query: { destination: name } }, AmqpBindingList), (all) =>
+        all.filter(({ destinationKind }) => destinationKind === "queue")
+      )
+    })
+})
+
+const groups = catalogTool({
+  name: "groups",
+  description: "Lists Kafka consumer groups with their lag, or shows one with its members and the lag of each partition.",
+  path: ["groups"],
+  list: GroupList,
+  show: (target, name) => call(target, { path: ["groups", name] }, GroupView)
+})
+
+const backlog = makeTool({
+  name: "backlog",
+  description: "Lists the MQTT sessions, AMQP queues, and Kafka and RocketMQ consumer groups with the most waiting messages.",
+  input: Schema.Struct({ limit: limitField }),
+  run: (target, { limit = limitDefault }) =>
+    Effect.all({ backlog: call(target, { path: ["backlog"], query: { limit } }, Backlog) })
+})
+
+const readRecords = makeTool({
+  name: "read_records",
+  description:
+    "Reads the newest records of a stored topic, newest first. With offset or sinceMs, reads forward from there, oldest first. " +
+    "It moves no consumer's position. A search reads a limited number of records, which the answer gives as scanned.",
+  input: Schema.Struct({
+    topic: required(shortText, "The name of the stored topic."),
+    partition: optional(integer(0), "Default: all partitions."),
+    offset: optional(integer(0), "The first offset to read."),
+    sinceMs: optional(integer(0), "The earliest time to read, in milliseconds since 1970."),
+    contains: optional(shortText, "Return only records with this text in the key, a header or the payload."),
+    limit: limitField
+  }),
+  run: (target, { topic, ...range }) =>
+    Effect.gen(function* () {
+      const isForward = range.offset !== undefined || range.sinceMs !== undefined
+      const query = { limit: limitDefault, ...range, end: isForward ? "oldest" : "newest" }
+      const { records, ...page } = yield* call(target, { path: ["records", topic], query }, RecordPage.omit("from", "to"))
+      const views = records.map(({ valueBase64, valueBytes, ...record }) => ({
+        ...record,
+        ...payloadView(valueBase64, valueBytes)
+      }))
+      // A long list is cut at its end, which must be the end that is furthest from the requested position.
+      return { ...page, records: isForward ? views.reverse() : views }
+    })
+})
+
+const queueMessageView = ({
+  payload,
+  payloadBytes,
+  properties: { headers = {}, ...properties },
+  ...message
+}: AmqpMessageView) => ({
+  ...message,
+  properties,
+  // A publisher can nest tables to any size. As a list of strings, they can be cut to fit into an answer.
+  headers: Object.entries(headers).map(([name, value]) => ({
+    name,
+    value: typeof value === "string" ? value : stringifyExact(value)
+  })),
+  ...payloadView(payload, payloadBytes)
+})
+
+const peekQueue = makeTool({
+  name: "peek_queue",
+  description: "Reads the next messages of an AMQP queue without changing the queue.",
+  input: Schema.Struct({ queue: required(shortText, "The name of the queue."), limit: limitField }),
+  run: (target, { limit = limitDefault, queue }) =>
+    Effect.map(
+      call(target, { path: ["amqp", "queues", queue, "messages"], query: { limit } }, Schema.Array(AmqpMessageView)),
+      (messages) => ({ messages: messages.map(queueMessageView) })
+    )
+})
+
+const route = makeTool({
+  name: "route",
+  description:
+    "Shows where a message would go and what would stop it. It publishes nothing. destination is a topic, or for amqp an exchange " +
+    '("" is the default exchange). key is the record key or routing key. user, groups, clientId and address describe the publisher, ' +
+    "which is anonymous by default. Schemas and SQL rules are checked only if there is a payload.",
+  input: TryRouteBody,
+  run: (target, body) => call(target, { method: "POST", path: ["routing", "try"], body }, RouteTrial)
+})
+
+const clientErrors = makeTool({
+  name: "client_errors",
+  description: "Shows why clients were recently refused, denied an action or disconnected, newest first.",
+  input: Schema.Struct({ contains: optional(shortText, "List only client ids that contain this text."), limit: limitField }),
+  run: (target, query) => call(target, { path: ["client-errors"], query: { limit: limitDefault, ...query } }, ClientErrorList)
+})
+
+const checkAccess = makeTool({
+  name: "check_access",
+  description:
+    "Shows whether the ACL allows an action, and which rule decides. target is a topic or a topic filter, or with isName the name of " +
+    "an AMQP exchange or queue. Without user, it checks an anonymous client.",
+  input: TryAclBody,
+  run: (target, body) => call(target, { method: "POST", path: ["acl", "try"], body }, AclVerdict)
+})
+
+export const readingTools: ReadonlyArray<Tool> = [
+  health,
+  doctor,
+  topics,
+  queues,
+  groups,
+  backlog,
+  readRecords,
+  peekQueue,
+  route,
+  clientErrors,
+  checkAccess
+]
+
+const base64 = text(payloadCharactersMax).pipe(
+  Schema.filter((value) => Buffer.from(value, "base64").toString("base64") === value || "expected Base64 with padding")
+)
+
+export const publishTool: Tool = makeTool({
+  name: "publish_record",
+  description:
+    "Publishes one record to a stored topic. Consumers act on it, and it cannot be withdrawn. " +
+    "After a timeout or a lost connection the record may have been stored, so read the topic before you retry.",
+  isReadOnly: false,
+  input: Schema.Struct({
+    topic: required(shortText, "The name of the stored topic."),
+    key: optional(shortText, "The key, which chooses the partition."),
+    payload: optional(text(payloadCharactersMax), "The payload as text."),
+    payloadBase64: optional(base64, "A binary payload, in place of payload."),
+    headers: optional(Schema.Record({ key: Schema.String, value: shortText }), "Header values by name."),
+    subject: optional(shortText, "Encode the payload, which must be JSON, with the latest schema of this subject.")
+  }),
+  run: (target, { topic, ...body }) =>
+    // The admin API takes a record without a payload for a tombstone, which would delete the key from a compacted topic.
+    body.payload === undefined && body.payloadBase64 === undefined
+      ? usage("give either payload or payloadBase64")
+      : Effect.as(call(target, { method: "POST", path: ["records", topic], body }, Schema.Unknown), { published: true })
+})
