@@ -311,4 +311,13 @@ describe.runIf(canRun)("the dashboard's detail pages", () => {
     await page.getByText("user vera is not authorized to read the topic orders").waitFor()
     expect(await page.getByText("Produce a record").count()).toBe(0)
   })
+
+  it("asks for a new sign-in when one has ended, and forgets the token", async () => {
+    await open("")
+    await page.evaluate(`sessionStorage.setItem("effectmq-token", "emq_${"a".repeat(43)}")`)
+    await page.reload()
+    await page.getByRole("region", { name: "Sign in as a user" }).waitFor()
+    await page.reload()
+    await page.getByText("Messages per second").waitFor()
+  })
 })

@@ -150,7 +150,8 @@ const identify = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Req
     return Effect.flatMap(gate.signIns.refresh(given), () => {
       const signedIn = gate.signIns.find(given, Date.now())
       if (signedIn !== undefined) return Effect.succeed(signedIn)
-      const isChecked = gate.token !== undefined || (gate.tokens !== undefined && !isSignInToken(given))
+      // A local user whose sign-in has ended must not gain the rights of the machine.
+      const isChecked = isSignInToken(given) || gate.token !== undefined || gate.tokens !== undefined
       return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
     })
   })

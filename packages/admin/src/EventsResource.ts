@@ -11,10 +11,11 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { AdminCaller, mayAs } from "./AdminCaller.js"
-import { bearerOf, disconnect } from "./AdminGuard.js"
+import { bearerOf, disconnect, sameText } from "./AdminGuard.js"
 import { AdminError, query } from "./AdminRequest.js"
 import { AdminServer } from "./AdminServer.js"
 import { EventsQuery } from "./Queries.js"
+import { isSignInToken } from "./SignIns.js"
 import { type Answer, Watches } from "./Watches.js"
 
 /** Something is sent so often, that proxies keep the connection and both sides notice its end. */
@@ -42,7 +43,9 @@ const stillSignedIn = Effect.gen(function* () {
     // The right to payloads depends on the groups, and a watch keeps those that it began with.
     return now?.role === caller.role && sameData(now?.external, caller.external)
   }
-  if (gate === undefined || bearer === undefined || gate.signIns.find(bearer, Date.now()) === undefined) return () => true
+  // The token's form decides, because the sign-in may have ended since the guard admitted the request.
+  if (gate === undefined || bearer === undefined || !isSignInToken(bearer) || sameText(bearer, gate.token ?? ""))
+    return () => true
   // A stream may be all that a page still asks for.
   yield* gate.signIns.refresh(bearer).pipe(Effect.delay(refreshMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
   return isSignedIn

@@ -12,6 +12,11 @@ export const token = signal(sessionStorage.getItem(tokenKey) ?? "")
 /** True once the API has refused the token that there is, or the lack of one. */
 export const signInWanted = signal(false)
 
+// A reload must not send the refused token again, because a broker without `admin.token` admits a local page only without it.
+signInWanted.subscribe((isWanted) => {
+  if (isWanted) sessionStorage.removeItem(tokenKey)
+})
+
 export const tenant = signal("default")
 
 export const keepToken = (given: string): void => {

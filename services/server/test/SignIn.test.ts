@@ -13,7 +13,9 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
+import { AdminCaller, administrator } from "@effectmq/admin/AdminCaller"
 import { guard } from "@effectmq/admin/AdminGuard"
+import { stillIn } from "@effectmq/admin/EventsResource"
 import { SignIns } from "@effectmq/admin/SignIns"
 import { WrongGuesses } from "@effectmq/admin/WrongGuesses"
 import { api, layer, parts } from "./adminHarness.js"
@@ -85,6 +87,38 @@ describe("signing in", () => {
       expect((yield* api("/status", { headers: last })).status).toBe(401)
     }).pipe(Effect.provide(withToken))
   )
+
+  it.scoped("gives an ended or unknown sign-in no rights of the machine", () =>
+    Effect.gen(function* () {
+      const vera = yield* signInAs("vera", "viewer")
+      const statusOf = (headers: Record<string, string>) => Effect.map(api("/users", { headers }), ({ status }) => status)
+      expect((yield* api("/sign-in", { method: "DELETE", headers: vera })).status).toBe(204)
+      const expired = (yield* AdminServer.AdminServer).gate?.signIns.open({ caller: () => administrator, endsAtMs: 0 }) ?? ""
+      const unknown = [..."abcdef"].map((letter) => bearer(`emq_${letter.repeat(43)}`))
+      for (const headers of [vera, bearer(expired), ...unknown]) expect(yield* statusOf(headers)).toBe(401)
+      expect([yield* statusOf({}), yield* statusOf(bearer("of another broker"))]).toEqual([200, 200])
+      const again = yield* api("/sign-in", { method: "POST", body: { user: "vera", password: "vera-secret" }, headers: vera })
+      expect(again.status).toBe(200)
+    }).pipe(Effect.provide(layer()))
+  )
+
+  it.scoped("ends a stream also if the sign-in ended between the guard and the start of the stream", () => {
+    const adminToken = `emq_${"a".repeat(43)}`
+    const isAdmitted = (token: string) => {
+      const request = HttpServerRequest.fromWeb(new Request("http://localhost/api/v1/events", { headers: bearer(token) }))
+      return stillIn.pipe(
+        Effect.map((holds) => holds()),
+        Effect.provideService(HttpServerRequest.HttpServerRequest, request),
+        Effect.provideService(AdminCaller, administrator)
+      )
+    }
+    return Effect.gen(function* () {
+      const { token } = (yield* post({ token: adminToken })).body
+      expect(yield* isAdmitted(token)).toBe(true)
+      yield* api("/sign-in", { method: "DELETE", headers: bearer(token) })
+      expect([yield* isAdmitted(token), yield* isAdmitted(adminToken)]).toEqual([false, true])
+    }).pipe(Effect.provide(layer({ "admin.token": adminToken })))
+  })
 
   it.scoped("lets each role do its own, on the server", () =>
     Effect.gen(function* () {
