@@ -44,8 +44,8 @@ export const adminToken = (target: Pick<AdminTarget, "token">): string | undefin
   Option.getOrElse(Option.map(target.token, Redacted.value), () => process.env["EFFECTMQ_ADMIN_TOKEN"])
 
 /**
- * A broker without `admin.token` gives all rights to a local request with an expired token. It never gives them to a request from another
- * origin, and it ignores the origin of a request with a valid token.
+ * A broker without `admin.token` gives all rights to a local request with a mistyped token, and before release 0.7.1 also with an expired one.
+ * It never gives them to a request from another origin, and it ignores the origin of a request with a valid token.
  */
 const tokenOnlyHeaders = { origin: "null" }
 
@@ -103,6 +103,10 @@ const request = <A>(
   Effect.gen(function* () {
     const waitMsMax = answerMsMax ?? answerMsMaxDefault
     const base = adminUrl(target)
+    const token = adminToken(target)
+    // `fetch` refuses both with an error that quotes the secret, and the MCP server passes errors on to its agent.
+    if (/^[a-z]+:\/\/[^/]*@/i.test(base)) return yield* Effect.fail(usage("the admin URL must not contain a user or a password"))
+    if (/[\r\n]/.test(token?.trimEnd() ?? "")) return yield* Effect.fail(usage("the token must not contain a line break"))
     const parameters = new URLSearchParams()
     const { onStale = printStale, tenant = "default" } = target
     if (tenant !== "default") parameters.set("tenant", tenant)
@@ -115,7 +119,6 @@ const request = <A>(
       try: () => new URL(`${base}/api/v1/${below}${parameters.size === 0 ? "" : `?${parameters}`}`),
       catch: () => usage(`invalid URL: ${base}`)
     })
-    const token = adminToken(target)
     const answer = yield* Effect.tryPromise({
       try: async (signal) => {
         const response = await fetch(url, {

@@ -6,6 +6,7 @@ import type { AddressInfo } from "node:net"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { call } from "../src/AdminClient.js"
 
@@ -33,5 +34,18 @@ it.scoped("a call waits as long as its command says, and tells what that may mea
       kind: "unreachable",
       message: `the broker at ${url} did not answer within 0.05 s; the request may still take effect, so check before you retry`
     })
+  })
+)
+
+it.scoped.each([
+  { login: "agent:secret@", token: "" },
+  { login: "", token: "secret\nwrapped" }
+])("a failure does not quote a secret that cannot be sent: %j", ({ login, token }) =>
+  Effect.gen(function* () {
+    const { url } = yield* silent
+    const target = { admin: Option.some(url.replace("//", `//${login}`)), token: Option.some(Redacted.make(token)) }
+    const { kind, message } = yield* Effect.flip(call(target, { path: ["status"] }, Schema.Unknown))
+    expect(message).not.toContain("secret")
+    expect(kind).toBe("usage")
   })
 )

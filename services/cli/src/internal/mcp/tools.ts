@@ -156,7 +156,8 @@ const readRecords = makeTool({
   name: "read_records",
   description:
     "Reads the newest records of a stored topic, newest first. With offset or sinceMs, reads forward from there, oldest first. " +
-    "It moves no consumer's position. A search reads a limited number of records, which the answer gives as scanned.",
+    "It moves no consumer's position. A search reads a limited number of records, which the answer gives as scanned. " +
+    "Keys and decoded JSON are cut at 16 KiB, and headers at 32 items of 512 characters, without a mark.",
   input: Schema.Struct({
     topic: required(shortText, "The name of the stored topic."),
     partition: optional(integer(0), "Default: all partitions."),
