@@ -179,9 +179,12 @@ export class Replica {
     shards: ReadonlyArray<ShardState<ShardOptions>>
   ): Promise<ReadonlyArray<number>> {
     return this.exclusively(writer, async () => {
-      this.options.logEngine.space?.expectRemoval()
       await this.openStore()
-      await this.giveUpWhole()
+      // The owner repeats this call for as long as the disk is full, so the ballast is used only if that frees space.
+      const hasEntries = this.isWhole || this.state.offset !== this.store.endOffset
+      if (hasEntries || this.shards.hasRecordsOutside(shards)) await this.options.logEngine.space?.makeRoomForRemoval?.()
+      if (hasEntries) await this.giveUpWhole()
+      else this.resetToCheckpoint()
       if (this.state.lineage !== lineage) {
         await this.shards.clear()
         await this.save({ ...this.state, lineage, atMs: agreedNowMs() })

@@ -23,6 +23,11 @@ export interface EngineSpace {
   isExhausted(): boolean
   /** Records are about to be removed. If the disk is full, the engine may use more of the ballast for the writes that precede that. */
   expectRemoval(): void
+  /**
+   * Makes room for a few kilobytes of writes that lead to a removal, from the last part of the ballast if necessary. The caller must write
+   * at once, before other writers take the room.
+   */
+  makeRoomForRemoval?(): Promise<void>
   /** The chosen shards that have records. `trim` removes the records that a shard has now, and needs no free space. */
   prepareTrims?(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }>
 }

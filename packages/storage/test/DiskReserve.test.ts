@@ -154,6 +154,31 @@ describe("on a disk that another program keeps full", () => {
     await close()
   })
 
+  it("makes room for a removal after other writes have used up the files that were meant for it", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, engine, open, reserve } = await startOn(disk)
+    const offsets = await open("offsets")
+    const end = fillGreedily(() => disk)
+    try {
+      const writeForever = async () => {
+        for (;;) await write(offsets, 5_000)
+      }
+      while (reserve.ballast.sizeBytes > reserve.ballast.targetBytes / 8 + 256 * 1024) {
+        engine.space?.expectRemoval()
+        await until(() => engine.fenced() === undefined)
+        await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
+      }
+      for (let group = 0; group < 3; group++) {
+        await engine.space?.makeRoomForRemoval?.()
+        await write(offsets, 100)
+        await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
+      }
+    } finally {
+      end()
+    }
+    await close()
+  })
+
   it("a prepared trim frees a shard without a write to the log, and leaves later records", async () => {
     const disk = diskOf(64 * mebibyte)
     const { close, engine, open } = await startOn(disk)

@@ -165,6 +165,12 @@ export class ShardSet {
     return wanted.map(({ key }) => (this.held.get(key) as HeldShard).shard.endOffset())
   }
 
+  /** Whether a copy of these shards would begin by removing a shard of some size. */
+  hasRecordsOutside(wanted: ReadonlyArray<ShardState>): boolean {
+    const bornByKey = new Map(wanted.map(({ born, key }) => [key, born]))
+    return [...this.held].some(([key, { born, shard }]) => bornByKey.get(key) !== born && shard.sizeBytes() > smallBatchBytes)
+  }
+
   async markDamaged(key: string): Promise<void> {
     const held = this.held.get(key)
     if (held === undefined) return

@@ -409,6 +409,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     }
   }
 
+  /** Lets a log that was full take entries again, if it gets a file. */
+  async resume(): Promise<void> {
+    if (this.#areCutsSaved) await this.wal.resume()
+  }
+
   /** To be called every second or so: tries again what found no space. */
   async tick(): Promise<void> {
     this.readAhead.expire()
@@ -417,7 +422,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (removedPath !== undefined) this.wal.fence(new Error(`${removedPath} has been removed`))
     if (this.#retryCheckpoint) await this.checkpoint()
     if (this.#saveWanted) await this.#durably(() => this.#save())
-    if (this.#areCutsSaved) await this.wal.resume()
+    await this.resume()
     if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
   }
 

@@ -31,6 +31,11 @@ class LogSpace implements DiskUser, EngineSpace {
     this.log.files.isRemovalExpected = true
   }
 
+  makeRoomForRemoval(): Promise<void> {
+    this.log.files.mayMakeTinyFile = true
+    return this.log.resume()
+  }
+
   prepareTrims(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }> {
     return [...this.log.shardsByNumber.values()]
       .filter(({ committed, id, start }) => start < committed && isChosen(id))

@@ -16,6 +16,7 @@ import { recordSyncedEnd } from "./WalWitness.js"
 
 const zerosBytes = 1024 * 1024
 const smallFileBytes = 256 * 1024
+const tinyFileBytes = 16 * 1024
 /** With fewer files, a checkpoint could release none. */
 const filesMin = 2
 
@@ -65,6 +66,8 @@ export class WalFiles {
   last = { sequence: 0, end: 0 }
   /** Allows one small file from the part of the ballast that ordinary writes leave alone. An operator may restart a node to free space. */
   isRemovalExpected = true
+  /** Allows one tiny file after that part is used up. Other writers may fill a file that was made for a removal before the removal arrives. */
+  mayMakeTinyFile = false
   #preparing: Promise<void> | undefined
   /** Of the file that is being made. */
   #unwrittenBytes = 0
@@ -154,14 +157,24 @@ export class WalFiles {
     const { reserve } = this.options
     if (reserve === undefined || !isNoSpace(cause)) throw cause
     const { ballast } = reserve
-    const sizeBytes = this.#smallBytesFor(frameBytes)
-    const leftBytes = ballast.sizeBytes + (this.disk.space?.(this.options.directory)?.freeBytes ?? 0) - sizeBytes
-    if (leftBytes < ballast.targetBytes / 2) {
-      // The last part is for the catalog and the metadata.
-      if (!this.isRemovalExpected || sizeBytes > smallFileBytes || leftBytes < ballast.targetBytes / 8) throw cause
-      this.isRemovalExpected = false
-    }
+    const availableBytes = ballast.sizeBytes + (this.disk.space?.(this.options.directory)?.freeBytes ?? 0)
+    const sizeBytes = this.#takeAllowance(frameBytes, (bytes, share) => availableBytes - bytes >= ballast.targetBytes * share)
+    if (sizeBytes === undefined) throw cause
     await this.#prepareOnce(ballast.drawingDisk(), sizeBytes)
+  }
+
+  /** The size of the file that may be made from the ballast. The last sixteenth of the ballast is for the catalog and the metadata. */
+  #takeAllowance(frameBytes: number, leaves: (fileBytes: number, share: number) => boolean): number | undefined {
+    const sizeBytes = this.#smallBytesFor(frameBytes)
+    if (leaves(sizeBytes, 1 / 2)) return sizeBytes
+    if (this.isRemovalExpected && sizeBytes <= smallFileBytes && leaves(sizeBytes, 1 / 8)) {
+      this.isRemovalExpected = false
+      return sizeBytes
+    }
+    if (!this.mayMakeTinyFile || walHeaderSizeBytes + frameBytes > tinyFileBytes || !leaves(tinyFileBytes, 1 / 16))
+      return undefined
+    this.mayMakeTinyFile = false
+    return tinyFileBytes
   }
 
   /** Whether the disk is full, and neither the files nor the part of the ballast for ordinary writes can take a frame of this size. */

@@ -73,6 +73,7 @@ export class WriteAheadLog<E extends WalEntry> {
   /** Takes the cause if the checkpoint that the log waits for has found no space. */
   #wakeRoll: ((noSpace?: unknown) => void) | undefined
   #wakeClose: (() => void) | undefined
+  #resuming: Promise<void> | undefined
   #slab: Buffer
   readonly #pumpTask = () => {
     this.#scheduled = false
@@ -385,7 +386,11 @@ export class WriteAheadLog<E extends WalEntry> {
   }
 
   /** Tries to take entries again after the log was full. */
-  async resume(): Promise<void> {
+  resume(): Promise<void> {
+    return (this.#resuming ??= this.#resume().finally(() => (this.#resuming = undefined)))
+  }
+
+  async #resume(): Promise<void> {
     if (this.error?.reason !== "full" || this.#busy) return
     const { error: full, files } = this
     const { current } = files
