@@ -1,6 +1,6 @@
 /**
  * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
- * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost.
+ * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost, and the compatibility level stays.
  */
 import { expect, it } from "vitest"
 import { isFull } from "../support/Full.js"
@@ -8,7 +8,7 @@ import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
 import { RetainedLoad } from "./RetainedLoad.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
 
-const upgrade = async (version: string, options: Pick<LoadedClusterOptions, "bin" | "settings">) => {
+const upgrade = async (version: string, level: number, options: Pick<LoadedClusterOptions, "bin" | "settings">) => {
   const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, ...options })
   const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
   for (const nodeId of cluster.nodeIds) {
@@ -23,6 +23,9 @@ const upgrade = async (version: string, options: Pick<LoadedClusterOptions, "bin
       () => node.start()
     )
     await settled()
+    const compatibility = (method: string, body?: object) => cluster.call(nodeId, method, "cluster/compatibility", body)
+    expect((await compatibility("GET")).body).toMatchObject({ level })
+    if (nodeId < 3) expect((await compatibility("PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
     const other = (nodeId % 3) + 1
     await without(
       other,
@@ -37,11 +40,11 @@ const upgrade = async (version: string, options: Pick<LoadedClusterOptions, "bin
 
 it.runIf(hasRelease("e605bd8f"))("a cluster of 0.7.0 is upgraded, with failovers while both releases run", async () => {
   const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
-  await upgrade("0.7.0", { bin: await bundleRelease("e605bd8f"), settings })
+  await upgrade("0.7.0", 2, { bin: await bundleRelease("e605bd8f"), settings })
 })
 
 it.runIf(isFull && hasRelease("2d22d7e"))(
   "a cluster of 0.6.0 is upgraded, with failovers while both releases run",
   { timeout: 900_000 },
-  async () => upgrade("0.6.0", { bin: await buildRelease("2d22d7e") })
+  async () => upgrade("0.6.0", 1, { bin: await buildRelease("2d22d7e") })
 )

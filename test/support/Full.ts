@@ -59,6 +59,7 @@ export const extended = [
   "test/conformance/amqp/management.test.ts",
   "test/conformance/amqp/rabbitOperators.test.ts",
   "test/conformance/amqp10/rules.test.ts",
+  "test/conformance/compatibility.test.ts",
   "test/conformance/connectors.test.ts",
   "test/conformance/debugging.test.ts",
   "test/conformance/dynamic.test.ts",

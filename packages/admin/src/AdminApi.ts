@@ -45,6 +45,7 @@ import * as HistoryResource from "./HistoryResource.js"
 import { auditedRoute, auditWrongTokens } from "./internal/auditedRoute.js"
 import { checkRoute } from "./internal/checkRoute.js"
 import * as BackupParticipant from "./internal/backup/BackupParticipant.js"
+import * as CompatibilityResource from "./internal/CompatibilityResource.js"
 import * as DiagnosticsResource from "./internal/DiagnosticsResource.js"
 import { serveScrape } from "./internal/serveScrape.js"
 import { serveView } from "./internal/serveView.js"
@@ -77,6 +78,7 @@ const ownRouter = HttpRouter.concatAll(
   BrokersResource.router,
   DiagnosticsResource.router,
   ClusterResource.router,
+  CompatibilityResource.router,
   BackupResource.router,
   TenantsResource.router,
   UsersResource.router,

@@ -1,9 +1,11 @@
 /**
  * `/config`: what the node runs with; and what the cluster's metadata says over what its nodes were started with.
  */
+import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import { PutConfigBody } from "@effectmq/schemas/admin/Config"
 import { restartNote } from "@effectmq/schemas/config/AtStart"
+import { withDefaultsAt } from "@effectmq/schemas/config/Compatibility"
 import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { environmentNameOf } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -16,7 +18,9 @@ import { runningEntries } from "./ConfigEntries.js"
 import { clashes, configuredNow, ServerSettings } from "./ServerSettings.js"
 import { AdminError, audited, badRequest, body, notFound, ok, pathPart, readThenWrite } from "./AdminRequest.js"
 
-const entries = Effect.map(ServerSettings, (settings) => runningEntries(configuredNow(settings), settings.overlaid.current))
+const entries = Effect.zipWith(ServerSettings, Metadata, (settings, metadata) =>
+  runningEntries(withDefaultsAt(configuredNow(settings), levelOf(metadata.image())), settings.overlaid.current)
+)
 
 const entryOf = (name: string) => Effect.map(entries, (all) => all.find((each) => each.key === name))
 

@@ -10,6 +10,7 @@ import { Backlog } from "@effectmq/schemas/admin/Backlog"
 import * as Bans from "@effectmq/schemas/admin/Bans"
 import { ChangeList } from "@effectmq/schemas/admin/Changes"
 import * as Cluster from "@effectmq/schemas/admin/Cluster"
+import { CompatibilityStatus, RaiseLevelBody } from "@effectmq/schemas/admin/Compatibility"
 import * as Config from "@effectmq/schemas/admin/Config"
 import { CloseConnectionBody, ConnectionList } from "@effectmq/schemas/admin/Connections"
 import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
@@ -124,6 +125,13 @@ export const routes: Routes = {
   "POST /cluster/replicate": administrator("Sets the replicas of all shard groups", {
     body: ShardGroups.ReplicateBody,
     answer: ShardGroups.GroupMoves
+  }),
+  "GET /cluster/compatibility": viewer("The compatibility level, and what raising it would change", {
+    answer: CompatibilityStatus
+  }),
+  "PUT /cluster/compatibility": administrator("Raises the compatibility level", {
+    body: RaiseLevelBody,
+    answer: CompatibilityStatus
   }),
   "POST /cluster/leader": administrator("Transfers leadership", { body: Cluster.TransferBody }),
   "POST /cluster/snapshot": administrator("Writes a snapshot of the metadata on this node", { answer: Cluster.SnapshotTaken }),

@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { forgetEncryption } from "./core/admission.js"
 import { apply } from "./core/apply.js"
+import { keepLevel } from "./core/compatibility.js"
 import { chainAfter } from "./core/EntryChain.js"
 import { recordHistories, recordRewind } from "./core/histories.js"
 import type { Image } from "./core/Image.js"
@@ -114,7 +115,8 @@ export const restore = (
     const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) =>
       returns(nodeId) ? [] : forgetEncryption(image, nodeId)
     )
-    const events = [...forgotten, ...recordHistories(image), recordRewind(image)]
+    const level = keepLevel(image, { ...image, nodesById }, image.version)
+    const events = [...forgotten, ...recordHistories(image), recordRewind(image), ...level]
     const kept = events.reduce((after, event) => apply(after, event, image.version), image)
     // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
     const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()

@@ -2,7 +2,7 @@
  * The memory engine: shards of one process, gone with it. Bounded by each shard's retention and by one bound on all of them.
  *
  * At the bound, retention is applied to all shards; what does not fit then is refused as `full`, nothing else is dropped.
- * A tenant always leaves a part of the free space to the others.
+ * By default a tenant leaves a part of the free space to the others.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -21,6 +21,8 @@ import { definiteError } from "./WriteOutcome.js"
 export interface MemoryEngineOptions {
   /** Bytes that all shards may hold together; 256 MiB. */
   readonly bytesMax?: number | undefined
+  /** Whether a tenant must leave a part of the free space to the others; true. */
+  readonly hasFairShares?: boolean | undefined
   /** Largest batch; 16 MiB. */
   readonly batchBytesMax?: number | undefined
   /** How long compaction keeps the record that removes a key; 5 minutes. */
@@ -36,6 +38,7 @@ class MemoryLog implements MemoryHost {
   readonly shardsByName = new Map<string, MemoryShard>()
   bytesMax = 0
   readonly batchBytesMax: number
+  #hasFairShares = true
   #bytes = 0
   readonly #bytesByTenant = new Map<string, number>()
   closed = false
@@ -52,15 +55,16 @@ class MemoryLog implements MemoryHost {
   }
 
   /** What is held stays, also where that is more than may be taken now. */
-  configure({ bytesMax }: MemoryEngineOptions): void {
+  configure({ bytesMax, hasFairShares = true }: MemoryEngineOptions): void {
     this.bytesMax = bytesMax ?? 256 * 1024 * 1024
+    this.#hasFairShares = hasFairShares
   }
 
   shortage(tenant: string, sizeBytes: number): string | undefined {
     const freeBytes = this.bytesMax - this.#bytes - sizeBytes
     if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes`
     const heldBytes = this.#bytesByTenant.get(tenant) ?? 0
-    if (heldBytes <= heldPerFreeMax * freeBytes) return undefined
+    if (!this.#hasFairShares || heldBytes <= heldPerFreeMax * freeBytes) return undefined
     return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes`
   }
 
@@ -140,7 +144,7 @@ const service = (log: MemoryLog): ShardEngineService => ({
   fenced: () => (log.closed ? definiteError({ reason: "closed", message: "the storage engine was closed" }) : undefined)
 })
 
-/** `bytesMax` may change; the rest stays as it was first. */
+/** `bytesMax` and `hasFairShares` may change; the rest stays as it was first. */
 export const make = (given: Options<MemoryEngineOptions> = {}) =>
   Effect.gen(function* () {
     const live = liveOf(given)

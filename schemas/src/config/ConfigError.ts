@@ -3,7 +3,10 @@
  */
 import * as Data from "effect/Data"
 
-/** Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata. */
+/**
+ * Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata.
+ * A default has a name only if it is that of an earlier compatibility level.
+ */
 export interface Source {
   readonly kind: "default" | "file" | "environment" | "flag" | "dynamic"
   readonly name: string
@@ -11,7 +14,7 @@ export interface Source {
 
 export const sourceToString = (source: Source): string =>
   source.kind === "default" || source.kind === "dynamic"
-    ? source.kind
+    ? `${source.kind}${source.name === "" ? "" : ` of ${source.name}`}`
     : source.kind === "environment"
       ? `environment variable ${source.name}`
       : source.kind === "file"

@@ -75,11 +75,11 @@ export const mqttFeatureKeys = {
     doc: "Maximum number of pending delayed messages."
   }),
   "mqtt.delayed.bytesMax": integer({
-    fallback: 256 * 1024 * 1024,
+    fallback: 1024 * 1024 * 1024,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant",
-    doc: "Maximum memory for delayed messages, including their topics and properties. Above this limit, further messages are refused. The default is 1 GiB in a cluster that was created by release 0.7.1 or later."
+    doc: "Maximum memory for delayed messages, including their topics and properties. Above this limit, further messages are refused."
   }),
   "mqtt.flapping.enabled": flag({
     fallback: false,

@@ -46,8 +46,8 @@ export const mqttLogKeys = {
     doc: "Maximum memory for retained messages, including their topics and properties. At this limit, messages for new topics are not retained. Updates of existing topics can exceed the limit by one eighth."
   }),
   "mqtt.countMemoryOverhead": flag({
-    fallback: false,
-    doc: "Whether `mqtt.retained.bytesMax` and `mqtt.delayed.bytesMax` count all the memory of a message, which is 300 to 800 bytes more than its payload, topic and properties. The default is true in a cluster that was created by release 0.7.1 or later."
+    fallback: true,
+    doc: "Whether `mqtt.retained.bytesMax` and `mqtt.delayed.bytesMax` count all the memory of a message, which is 300 to 800 bytes more than its payload, topic and properties."
   }),
   "mqtt.retained.payloadBytesMax": integer({
     fallback: 1024 * 1024,

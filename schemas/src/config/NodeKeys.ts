@@ -90,6 +90,10 @@ export const nodeKeys = {
     unit: "bytes",
     doc: "Maximum total size of all topics with the engine `memory`."
   }),
+  "storage.memory.fairShares": flag({
+    fallback: true,
+    doc: "Whether a tenant must leave a part of the engine `memory` to the others. One tenant can then fill seven eighths of it."
+  }),
 
   "log.level": oneOf(["trace", "debug", "info", "warn", "error"], {
     fallback: "info",

@@ -48,7 +48,7 @@ export type Precondition = typeof Precondition.Type
 /** If one of these parts has changed, the refusal is an `InvalidField` for the field `expected`. Leaders before 0.7.1 ignore them. */
 const preconditions = Schema.optional(Schema.Array(Precondition))
 
-/** `release` is that of the node that creates the cluster. A leader of an earlier release ignores it. */
+/** `release` is that of the node that creates the cluster, and selects the compatibility level. A leader before 0.7.1 ignores it. */
 export const CreateCluster = command("CreateCluster", { clusterId: Schema.String, release: Schema.optional(Schema.String) })
 /** Registering a node again replaces what is known of it and ends its fencing; refused where it comes with another store. */
 export const RegisterNode = command("RegisterNode", {

@@ -145,6 +145,8 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "cluster remove": ["2 --dry-run"],
   "cluster replace": ["2 4 mq-4:9645"],
   "cluster transfer": ["3"],
+  "cluster compatibility show": [""],
+  "cluster compatibility raise": ["", "--to 2"],
   "cluster snapshot": [""],
   "cluster export": ["--file metadata.snapshot"],
   "cluster restore": ["--file metadata.snapshot --data-dir /var/lib/effectmq"],

@@ -71,7 +71,17 @@ const found = (facts: Facts) =>
 
 describe("doctor", () => {
   it("finds nothing in a healthy cluster", () => {
-    expect(diagnose(healthy)).toMatchObject({ errors: 0, warnings: 0, checks: Array(8).fill({ status: "ok" }) })
+    expect(diagnose(healthy)).toMatchObject({ errors: 0, warnings: 0, checks: Array(9).fill({ status: "ok" }) })
+  })
+
+  it("lists what raising the compatibility level would change, and does not warn of it", () => {
+    const defaults = [{ key: "a.b", before: 0, after: 1, isConfigured: true, needsRestart: false }]
+    const pending = [{ name: "one", level: 2, description: "It differs.", defaults }]
+    const report = diagnose({ ...healthy, compatibility: { level: 1, newestLevel: 2, pending } })
+    expect(report.warnings).toBe(0)
+    expect(reportText(report).replace(/\s+/g, " ")).toContain(
+      "Level 2: It differs. The default of a.b changes from 0 to 1, but this node keeps its configured value."
+    )
   })
 
   it.each<[string, Facts]>([

@@ -1,17 +1,22 @@
 /**
  * Brings what the cluster's metadata says into the settings of this node: once as it starts, and with every change from then on.
+ * The metadata hold dynamic settings, and the compatibility level that selects the defaults.
  *
  * What does not hold here (a key of a newer version, a value that does not fit what this node was started with) is left aside and
  * told in the log; see `schemas/config/DynamicSettings`.
  */
+import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { atStartReason } from "@effectmq/schemas/config/AtStart"
+import { withDefaultsAt } from "@effectmq/schemas/config/Compatibility"
 import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import { overlay } from "@effectmq/schemas/config/DynamicSettings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { clashes, configuredNow, ServerSettings } from "@effectmq/admin/ServerSettings"
-import { withClusterDefaults } from "./internal/withClusterDefaults.js"
+
+const isDynamic = (key: string): boolean => atStartReason(key) === undefined
 
 export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.scopedDiscard(
   Effect.gen(function* () {
@@ -19,10 +24,12 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
     const serverSettings = yield* ServerSettings
     const { configured, overlaid } = serverSettings
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const levelAtStart = levelOf(metadata.image())
     let told = new Set<string>()
     const follow = () => {
       const image = metadata.image()
-      const now = overlay(withClusterDefaults(configuredNow(serverSettings), image), image.configByKey.inOrder(), clashes)
+      const started = withDefaultsAt(configuredNow(serverSettings), levelAtStart, (key) => !isDynamic(key))
+      const now = overlay(withDefaultsAt(started, levelOf(image), isDynamic), image.configByKey.inOrder(), clashes)
       overlaid.set(now)
       const problems = new Set(now.ignored.map(problemToString))
       for (const problem of problems) {
@@ -31,8 +38,8 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
       }
       told = problems
     }
-    const stop = metadata.onChange((delta) => {
-      if (delta.before.configByKey !== delta.after.configByKey || delta.before.cluster !== delta.after.cluster) follow()
+    const stop = metadata.onChange(({ after, before }) => {
+      if (before.configByKey !== after.configByKey || levelOf(before) !== levelOf(after)) follow()
     })
     const stopFollowing = configured?.onChange(follow)
     yield* Effect.addFinalizer(() =>

@@ -59,7 +59,10 @@ const kafkaOf = (index: number): typeof Kafka.registration => ({
       const node = (yield* Metadata).image().nodesById.get(String(live.current["node.id"]))
       // A process that has served Kafka may lead partitions, so it must continue.
       const hasServed = node !== undefined && servesKafka(node)
-      const isLeftOut = index > 1 && !hasServed && mayBeUnreachable((yield* ServerSettings).atStart, live.current)
+      const { atStart } = yield* ServerSettings
+      // The listeners were chosen without the compatibility level, whose default for the step may be 0.
+      const isTurnedOff = live.current["kafka.processPortStep"] === 0
+      const isLeftOut = index > 1 && !hasServed && (isTurnedOff || mayBeUnreachable(atStart, live.current))
       if (isLeftOut && index === 2 && listeners.length > 0) {
         yield* Effect.logInfo(
           "only the first process serves Kafka: set kafka.processPortStep once clients can reach the ports of the others"
@@ -67,8 +70,8 @@ const kafkaOf = (index: number): typeof Kafka.registration => ({
       }
       const own = live.map((settings) => ({
         ...settings,
-        "kafka.advertised.port": portOf(settings["kafka.advertised.port"], index, settings),
-        "kafka.advertised.tlsPort": portOf(settings["kafka.advertised.tlsPort"], index, settings)
+        "kafka.advertised.port": portOf(settings["kafka.advertised.port"], index, atStart.settings),
+        "kafka.advertised.tlsPort": portOf(settings["kafka.advertised.tlsPort"], index, atStart.settings)
       }))
       return yield* Kafka.registration.start(own, isLeftOut ? [] : listeners)
     })

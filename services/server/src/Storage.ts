@@ -150,7 +150,10 @@ export const layer = (
   Layer.unwrapEffect(
     Effect.map(ExtraEngines, (extra) =>
       ShardEngines.layer({
-        memory: live.map((now) => ({ bytesMax: now["storage.memory.bytesMax"] })),
+        memory: live.map((now) => ({
+          bytesMax: now["storage.memory.bytesMax"],
+          hasFairShares: now["storage.memory.fairShares"]
+        })),
         others: [
           Encryption.engine(live.current, fileWithTier(live, options)),
           ...others(live, shared, options),

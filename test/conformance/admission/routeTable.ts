@@ -26,6 +26,7 @@ export const clusterRoutes = expand(`
   GET /cluster /cluster/groups /cluster/export /cluster/nodes/:nodeId/loss
   POST /cluster/nodes /cluster/drain /cluster/balance /cluster/replicate /cluster/leader /cluster/snapshot
   DELETE /cluster/nodes/:nodeId
+  GET|PUT /cluster/compatibility
   GET|PUT|DELETE /config/:key /amqp-users/:name
   PATCH /amqp-users/:name/permissions /amqp-users/:name/limits /amqp-limits
   GET /amqp-nodes /amqp-certificates /amqp-metrics /amqp-parameters

@@ -12,6 +12,8 @@ import type { MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/meta
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import * as Either from "effect/Either"
+import { apply } from "./apply.js"
+import { keepLevel } from "./compatibility.js"
 import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefault } from "./decideAccess.js"
 import { changeAccounts } from "./decideAccounts.js"
 import { changeAmqp } from "./decideAmqp.js"
@@ -73,6 +75,14 @@ const upgradeNeeded = (image: Image, events: ReadonlyArray<MetadataEvent>): Upgr
   return undefined
 }
 
+/** The compatibility level of an old cluster depends on its nodes until it is recorded, so the record goes with the change of the nodes. */
+const withLevelKept = (image: Image, events: ReadonlyArray<MetadataEvent>): ReadonlyArray<MetadataEvent> => {
+  const ofNodes = events.filter(({ _tag }) => _tag === "NodeRegistered" || _tag === "NodeUnregistered")
+  if (ofNodes.length === 0) return events
+  const after = ofNodes.reduce((changed, event) => apply(changed, event, image.version), image)
+  return [...events, ...keepLevel(image, after, image.version + events.length + 1)]
+}
+
 export const decide = (
   image: Image,
   command: MetadataCommand,
@@ -96,7 +106,8 @@ export const decide = (
   return Either.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
     const tooOld = upgradeNeeded(image, outcome.events)
     if (tooOld !== undefined) return Either.left(tooOld)
-    const reply = { ...outcome.reply, version: image.version + outcome.events.length + 1 } as MetadataReply
-    return Either.right({ events: [...outcome.events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
+    const events = withLevelKept(image, outcome.events)
+    const reply = { ...outcome.reply, version: image.version + events.length + 1 } as MetadataReply
+    return Either.right({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
   })
 }

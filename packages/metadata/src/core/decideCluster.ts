@@ -2,8 +2,7 @@
  * Commands on the cluster itself and its dynamic configuration.
  */
 import { ClusterExists, LimitReached, UnknownConfig } from "@effectmq/schemas/errors/MetadataError"
-import { defaultTenant } from "@effectmq/schemas/Ids"
-import { clusterOrigin, clusterOriginName } from "@effectmq/schemas/metadata/ClusterOrigin"
+import { newestLevelOf, recordLevel } from "./compatibility.js"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, put, refuse } from "./Outcome.js"
@@ -18,14 +17,7 @@ export const createCluster: DecideOne<"CreateCluster"> = (image, command) => {
   const { atMs, clusterId, release } = command
   const created = { _tag: "ClusterCreated", clusterId, createdAtMs: atMs } as const
   if (release === undefined) return done(created)
-  return done(created, {
-    _tag: "DefinitionPut",
-    tenant: defaultTenant,
-    kind: clusterOrigin.kind,
-    name: clusterOriginName,
-    revision: image.version + 2,
-    value: JSON.stringify({ release })
-  })
+  return done(created, recordLevel(newestLevelOf(release), image.version + 2))
 }
 
 const checkKey = (key: string) =>

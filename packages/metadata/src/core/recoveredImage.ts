@@ -12,6 +12,7 @@ import { lostNodes } from "@effectmq/schemas/metadata/NodeAdmission"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { forgetEncryption } from "./admission.js"
 import { apply } from "./apply.js"
+import { keepLevel } from "./compatibility.js"
 import { changed, groupsOf, isImplicit, nextEpoch, quorumOf, reducedTo } from "./Groups.js"
 import { recordRewind } from "./histories.js"
 import type { Image } from "./Image.js"
@@ -77,5 +78,8 @@ export const recoveredImage = (image: Image, { mark, survives }: Recovery): Imag
     if (isStoreless !== true)
       events.push({ _tag: "DefinitionPut", tenant: defaultTenant, kind: lostNodes.kind, name, revision: version, value })
   }
-  return events.reduce((after, event) => apply(after, event, version + versionsSkipped), image)
+  const applyAll = (start: Image, all: ReadonlyArray<MetadataEvent>) =>
+    all.reduce((after, event) => apply(after, event, version + versionsSkipped), start)
+  const recovered = applyAll(image, events)
+  return applyAll(recovered, keepLevel(image, recovered, version))
 }

@@ -2,7 +2,7 @@
  * What every node does after its start: makes the cluster where there is none, and registers. It goes on until it is done, since a
  * node may start while no majority is there.
  */
-import { clusterOriginSince } from "@effectmq/schemas/metadata/ClusterOrigin"
+import { compatibilityLevelsSince } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -46,7 +46,7 @@ const once = (
     if (demand !== undefined) yield* (yield* KeyCheck)(node.nodeId, demand)
     if (image.cluster === undefined) {
       if (!makesCluster) return yield* Effect.fail(noCluster)
-      const release = isAtLeast(node.version, clusterOriginSince) ? node.version : undefined
+      const release = isAtLeast(node.version, compatibilityLevelsSince) ? node.version : undefined
       const create = { _tag: "CreateCluster", ...(yield* stamp), clusterId: clusterId ?? randomId(), release } as const
       // Nodes that start together race, one of them makes it.
       yield* Effect.catchTag(controller.submit(create), "ClusterExists", () => Effect.void)

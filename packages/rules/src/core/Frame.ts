@@ -33,6 +33,8 @@ export interface Environment {
   encode(value: unknown, use: SchemaUse & { readonly subject: string }): Buffer
   /** Grows by the steps that each call of `decode` and `encode` takes. */
   schemaSteps?(): number
+  /** Whether a JSON template writes all text as a string, as it does at compatibility level 1. Absent: it does not. */
+  quotesAllText?(): boolean
 }
 
 /** `lines` has each output of a jq program as JSON, on a line of its own. */

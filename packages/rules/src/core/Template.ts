@@ -118,10 +118,12 @@ export class Template {
       const value = only.value(frame)
       return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame, this.spelling)
     }
-    if (this.isJson)
+    if (this.isJson) {
+      const outsideString = frame.environment.quotesAllText?.() === true ? toJson : jsonOf
       return Buffer.from(
-        this.fill(frame, (value, { isInString }) => (isInString ? inString : jsonOf)(value, frame, this.spelling))
+        this.fill(frame, (value, { isInString }) => (isInString ? inString : outsideString)(value, frame, this.spelling))
       )
+    }
     const parts = this.placeholders.flatMap(({ text, value }, at) => {
       const bytes = toBytes(value(frame) ?? fail(`\${${text}} is missing`), frame, this.spelling)
       frame.chargeFor(bytes)

@@ -4,6 +4,7 @@
 import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import type { AccessEvents } from "@effectmq/messaging/core/AccessEvents"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { withHeaderFrame } from "@effectmq/registry/Frame"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
@@ -143,7 +144,8 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
             hasLogicalValues: hasBaseTypes !== true
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),
-        schemaSteps: () => codecs.stepsTaken
+        schemaSteps: () => codecs.stepsTaken,
+        quotesAllText: () => !hasChange(metadata.image(), "json-templates")
       })
     }
     const byKey = new Map<string, Work>()

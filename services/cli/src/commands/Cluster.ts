@@ -6,6 +6,7 @@ import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
 import { balance, drain, groupsOf, groupsText, replicate } from "./ShardGroups.js"
 import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
+import { compatibility } from "./Compatibility.js"
 import { recover } from "./Recover.js"
 import process from "node:process"
 import { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
@@ -281,6 +282,7 @@ export const cluster = Command.make("cluster").pipe(
     remove,
     replace,
     transfer,
+    compatibility,
     snapshot,
     exportTo,
     restore,

@@ -2,10 +2,21 @@
  * The input and the result of the checks of `effectmq doctor`. The checks are pure functions.
  */
 import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import type { CompatibilityStatus } from "@effectmq/schemas/admin/Compatibility"
 import type { NameSample, NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 
-/** After `health`, these are the sections of the production checklist. */
-export const checkNames = ["health", "limits", "disks", "replicas", "clocks", "certificates", "listeners", "backups"] as const
+/** Between `health` and `compatibility`, these are the sections of the production checklist. */
+export const checkNames = [
+  "health",
+  "limits",
+  "disks",
+  "replicas",
+  "clocks",
+  "certificates",
+  "listeners",
+  "backups",
+  "compatibility"
+] as const
 
 export type CheckName = (typeof checkNames)[number]
 
@@ -15,6 +26,8 @@ export interface Facts {
   /** The second and later processes of those nodes. */
   readonly processes: ReadonlyArray<NodeDiagnostics>
   readonly cluster: ClusterStatus
+  /** Absent if the node that was asked runs a release without compatibility levels. */
+  readonly compatibility?: CompatibilityStatus | undefined
   /** The clock of this machine just before and just after the nodes read theirs. */
   readonly askedAtMs: number
   readonly answeredAtMs: number
@@ -37,6 +50,8 @@ export interface Finding {
 export interface Check {
   /** What the report says if there is no finding. */
   passed(facts: Facts): string
+  /** Further paragraphs after `passed`. They are information, and not a risk. */
+  notes?(facts: Facts): ReadonlyArray<string>
   findings(facts: Facts): ReadonlyArray<Finding>
 }
 

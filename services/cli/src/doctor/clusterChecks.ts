@@ -1,8 +1,9 @@
 /**
- * The checks of the cluster as a whole: health, replicas, listeners and backups.
+ * The checks of the cluster as a whole: health, replicas, listeners, backups and the compatibility level.
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
+import { changeText, levelText } from "../internal/compatibilityText.js"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
 const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Finding> => {
@@ -186,4 +187,12 @@ export const backups: Check = {
     const problem = `No recent backup contains these shard groups: ${groupList(missed)}.`
     return [warning("backup-partial", undefined, problem, "Back up every node, for example with one --node option for each.")]
   }
+}
+
+/** An earlier level is no finding, because `--strict` would then begin to fail with an upgrade. */
+export const compatibility: Check = {
+  passed: ({ compatibility: status }) =>
+    status === undefined ? "The node runs a release without compatibility levels." : levelText(status),
+  notes: ({ compatibility: status }) => status?.pending.map(changeText) ?? [],
+  findings: () => []
 }

@@ -3,7 +3,7 @@
  */
 import { adviceFor } from "@effectmq/schemas/admin/alarmAdvice"
 import { wrap } from "../Output.js"
-import { backups, health, listeners, replicas } from "./clusterChecks.js"
+import { backups, compatibility, health, listeners, replicas } from "./clusterChecks.js"
 import { type Check, type CheckName, checkNames, error, type Facts, type Finding, type Severity, warning } from "./Finding.js"
 import { certificates, clocks, disks, limits } from "./machineChecks.js"
 
@@ -12,6 +12,8 @@ export interface CheckResult {
   readonly status: "ok" | "skipped" | Severity
   /** Only with the status `ok`. */
   readonly summary?: string
+  /** Further paragraphs of the summary. */
+  readonly notes?: ReadonlyArray<string> | undefined
   readonly findings: ReadonlyArray<Finding>
 }
 
@@ -21,7 +23,17 @@ export interface Report {
   readonly checks: ReadonlyArray<CheckResult>
 }
 
-const checks: Readonly<Record<CheckName, Check>> = { health, limits, disks, replicas, clocks, certificates, listeners, backups }
+const checks: Readonly<Record<CheckName, Check>> = {
+  health,
+  limits,
+  disks,
+  replicas,
+  clocks,
+  certificates,
+  listeners,
+  backups,
+  compatibility
+}
 
 /** The checks find these conditions themselves, and without the delay of an alarm. */
 const redundantAlarms = new Set(["nodes-silent", "metadata-no-leader", "replicas-missing"])
@@ -54,7 +66,7 @@ export const diagnose = (facts: Facts, skipped: ReadonlyArray<CheckName> = []): 
     if (skipped.includes(check)) return { check, status: "skipped", findings: [] }
     const findings = merged([...checks[check].findings(facts), ...alarmFindings(facts, check)])
     return findings.length === 0
-      ? { check, status: "ok", summary: checks[check].passed(facts), findings }
+      ? { check, status: "ok", summary: checks[check].passed(facts), notes: checks[check].notes?.(facts), findings }
       : { check, status: findings[0].severity, findings }
   })
   const count = (severity: Severity) =>
@@ -75,9 +87,9 @@ const rows = (status: CheckResult["status"], check: CheckName, ...paragraphs: Re
 
 export const reportText = (report: Report): string =>
   report.checks
-    .flatMap(({ check, findings, status, summary = "" }) =>
+    .flatMap(({ check, findings, notes = [], status, summary = "" }) =>
       findings.length === 0
-        ? rows(status, check, summary)
+        ? rows(status, check, summary, ...notes)
         : findings.flatMap(({ advice, nodeIds, problem, severity }) => {
             const where = nodeIds.length === 0 ? "" : `${nodeIds.length === 1 ? "Node" : "Nodes"} ${nodeIds.join(", ")}: `
             return rows(severity, check, `${where}${problem}`, `Fix: ${advice}`)

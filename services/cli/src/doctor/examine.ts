@@ -2,6 +2,7 @@
  * Collects the facts for the checks of `effectmq doctor` from the admin API, and runs the checks.
  */
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import { CompatibilityStatus } from "@effectmq/schemas/admin/Compatibility"
 import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -17,6 +18,8 @@ export interface ExamineOptions {
   readonly skip?: ReadonlyArray<CheckName>
 }
 
+const isUnknownRoute = ({ message }: CliFailure): boolean => message.startsWith("there is no GET")
+
 export const examine = (
   target: AdminTarget,
   { backupAgeMsMax = backupAgeMsDefault, skip }: ExamineOptions = {}
@@ -26,12 +29,14 @@ export const examine = (
     const cluster = yield* call(target, { path: ["cluster"] }, ClusterStatus)
     const askedAtMs = yield* Clock.currentTimeMillis
     const all = yield* Effect.mapError(call(target, { path: ["diagnostics"] }, Diagnostics), (failure) =>
-      failure.message.startsWith("there is no GET")
-        ? failed("this node runs a release without doctor: upgrade it first")
-        : failure
+      isUnknownRoute(failure) ? failed("this node runs a release without doctor: upgrade it first") : failure
     )
     const answeredAtMs = yield* Clock.currentTimeMillis
+    const compatibility = yield* call(target, { path: ["cluster", "compatibility"] }, CompatibilityStatus).pipe(
+      Effect.catchIf(isUnknownRoute, () => Effect.succeed(undefined))
+    )
     const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)
     const nodes = all.filter((one) => !isProcess(one))
-    return diagnose({ nodes, processes: all.filter(isProcess), cluster, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
+    const processes = all.filter(isProcess)
+    return diagnose({ nodes, processes, cluster, compatibility, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
   })

@@ -52,6 +52,7 @@ const sentences: Readonly<Record<string, string>> = {
   "device-secrets": "generated device secrets:",
   "password-policy": "changed the password policy of",
   backup: "downloaded a backup of",
+  "cluster-compatibility": "raised the compatibility level to",
   "cluster-leader": "transferred leadership:",
   "topic-produce": "produced a record to",
   "amqp-publish": "published to exchange",

@@ -12,6 +12,8 @@ import type { InvalidRewriteRule } from "@effectmq/messaging/core/TopicRewrite"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
+import { levelOf } from "@effectmq/metadata/core/compatibility"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
@@ -19,6 +21,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
 import type { RaftNode } from "@effectmq/raft/RaftNode"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import { changes, withDefaultsAt } from "@effectmq/schemas/config/Compatibility"
 import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -32,6 +35,7 @@ import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as DirectoryLock from "@effectmq/storage/DirectoryLock"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
@@ -88,19 +92,25 @@ type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | `amqp.${"
 type ProtocolKey =
   | Exclude<Extract<keyof Settings, `${"mqtt" | "kafka" | "amqp"}.${string}`>, ServerKey>
   | `limits.${"connectionsMax" | "connectionsPerAddressMax" | "memoryBytesMax"}`
-  | `storage.${"memory.bytesMax" | "segmentBytes" | "wal.syncIntervalMs"}`
+  | `storage.${"memory.bytesMax" | "memory.fairShares" | "segmentBytes" | "wal.syncIntervalMs"}`
 
 /** The settings that have an effect with `protocols`. Any other is a compile error. */
 export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
+
+/** These presets have always had these defaults, also in a new directory, and a program must not change with an upgrade of the library. */
+const presetDefaults = changes["memory-overhead"].defaultsBefore
 
 const base = (settings: Partial<Settings>) =>
   Layer.mergeAll(
     PrometheusMeters.layer(),
     NodeState.layer,
-    Layer.unwrapEffect(Effect.map(resolveGiven(settings), ServerSettings.layer))
+    Layer.unwrapEffect(Effect.map(resolveGiven({ ...presetDefaults, ...settings }), ServerSettings.layer))
   )
 
-const memoryOptions = (settings: Settings) => ({ bytesMax: settings["storage.memory.bytesMax"] })
+const memoryOptions = (settings: Settings) => ({
+  bytesMax: settings["storage.memory.bytesMax"],
+  hasFairShares: settings["storage.memory.fairShares"]
+})
 
 /** Messages, sessions, queues and metadata in memory. */
 export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServices, ConfigError | StorageError> =>
@@ -117,7 +127,7 @@ export const onDisk = (
   directory: string,
   settings: ProtocolSettings = {}
 ): Layer.Layer<BaseServices | RaftNode, ConfigError | StorageError | MetadataStore.MetadataStartError> =>
-  withSettings(({ live }) => {
+  withSettings(({ atStart, live, overlaid }) => {
     const { "node.id": nodeId, "node.name": name, "node.roles": roles } = live.current
     const file = live.map((now) => ({
       directory: join(directory, "shards"),
@@ -128,6 +138,13 @@ export const onDisk = (
       ShardEngines.layer({ memory: live.map(memoryOptions), file }),
       MetadataStore.layer({ node: { nodeId, name, version, addresses: [], roles } })
     ).pipe(
+      // The level cannot change while the directory is open, because these presets have no admin API.
+      Layer.tap((context) =>
+        Effect.sync(() => {
+          const level = levelOf(Context.get(context, Metadata).image())
+          overlaid.set({ resolved: withDefaultsAt(atStart, level), ignored: [] })
+        })
+      ),
       Layer.provide(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),
       Layer.provide(DirectoryLock.layer(directory))
     )

@@ -1,8 +1,8 @@
 /**
- * The release that created a cluster, which decides some defaults. A cluster from before 0.7.1 has no such record.
+ * The record that release 0.7.1 wrote into a new cluster before there were compatibility levels. It is no longer written, and stands for level 4.
  */
 import * as Schema from "effect/Schema"
-import { definitionKind } from "./Definition.js"
+import { definitionKind } from "../metadata/Definition.js"
 
 /** It is kept in the tenant `default`, under the name `clusterOriginName`. */
 export const clusterOrigin = definitionKind("cluster-origin", Schema.Struct({ release: Schema.String }), { countMax: 1 })

@@ -1,0 +1,70 @@
+/**
+ * The cluster's compatibility level, which selects its defaults and some other behaviour (`schemas/config/Compatibility`).
+ *
+ * Invariant: only the operator changes the level. An upgrade, a change of the nodes, a restore and a recovery keep it.
+ */
+import { type ChangeName, changes, laterLevels, newestLevel, oldestLevel } from "@effectmq/schemas/config/Compatibility"
+import { UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { unrecordedLevel } from "../legacy/unrecordedLevel.js"
+import type { Image } from "./Image.js"
+
+const recordOf = ({ definitions }: Image) =>
+  definitions.setOf(compatibilityLevel.kind, defaultTenant).byName.get(compatibilityLevelName)
+
+const readLevel = (image: Image): number => {
+  const record = recordOf(image)
+  if (record !== undefined) return JSON.parse(record.value).level
+  return image.cluster === undefined ? newestLevel : unrecordedLevel(image)
+}
+
+/** Rules ask for the level while they process messages. */
+const levelsByImage = new WeakMap<Image, number>()
+
+/** It is above `newestLevel` if a later release has raised it. */
+export const levelOf = (image: Image): number => {
+  let level = levelsByImage.get(image)
+  if (level === undefined) {
+    level = readLevel(image)
+    levelsByImage.set(image, level)
+  }
+  return level
+}
+
+export const hasChange = (image: Image, name: ChangeName): boolean => levelOf(image) >= changes[name].level
+
+/** The level of a cluster that a node of this version creates. */
+export const newestLevelOf = (version: string): number =>
+  laterLevels.findLast(({ release }) => isAtLeast(version, release))?.level ?? oldestLevel
+
+/** Names a registered node whose release does not know the level, if there is one. */
+export const upgradeNeededFor = ({ nodesById }: Image, level: number): UpgradeNeeded | undefined => {
+  const release = laterLevels.find((later) => later.level === level)?.release
+  if (release === undefined) return undefined
+  const old = [...nodesById.values()].find(({ version }) => !isAtLeast(version, release))
+  return old && new UpgradeNeeded({ release, nodeId: old.nodeId, version: old.version })
+}
+
+export const recordLevel = (level: number, revision: number): MetadataEvent => ({
+  _tag: "DefinitionPut",
+  tenant: defaultTenant,
+  kind: compatibilityLevel.kind,
+  name: compatibilityLevelName,
+  revision,
+  value: JSON.stringify({ level })
+})
+
+/**
+ * The event that records the level of `before`, if that level is not recorded yet and would be different with the nodes of `after`.
+ * In a rolling upgrade this is due when the last old node registers again. By then the leader runs the new release, and all nodes can read the event.
+ */
+export const keepLevel = (before: Image, after: Image, revision: number): ReadonlyArray<MetadataEvent> => {
+  if (before.nodesById.size === 0 || levelOf(after) === levelOf(before)) return []
+  const event = recordLevel(levelOf(before), revision)
+  const release = releaseOf(event)
+  const isReadable = release === undefined || [...after.nodesById.values()].every(({ version }) => isAtLeast(version, release))
+  return isReadable ? [event] : []
+}

@@ -1,0 +1,106 @@
+/** The compatibility level of new, upgraded, restored and recovered clusters. */
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
+import { emptyContents, make as makeStore } from "@effectmq/raft/MemoryRaftStore"
+import { RaftStore } from "@effectmq/raft/RaftStore"
+import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import { version } from "@effectmq/schemas/Version"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
+import { describe, expect, it } from "vitest"
+import { apply } from "../src/core/apply.js"
+import { levelOf, upgradeNeededFor } from "../src/core/compatibility.js"
+import { emptyImage, type Image } from "../src/core/Image.js"
+import { recoveredImage } from "../src/core/recoveredImage.js"
+import { writeSnapshot } from "../src/core/SnapshotFormat.js"
+import { Metadata } from "../src/Metadata.js"
+import * as MetadataStore from "../src/MetadataStore.js"
+import * as SnapshotRestore from "../src/SnapshotRestore.js"
+import { command, tenant } from "./commands.js"
+import { after } from "./deciding.js"
+
+const node = (nodeId: number, release: string) => ({
+  nodeId,
+  name: "n",
+  version: release,
+  addresses: [],
+  roles: ["meta"] as const
+})
+
+const register = (nodeId: number, release: string) => command("RegisterNode", node(nodeId, release))
+
+/** What a leader without compatibility levels makes of a registration. */
+const underOldLeader = (image: Image, nodeId: number, release: string) =>
+  apply(image, { _tag: "NodeRegistered", ...node(nodeId, release), registeredAtMs: 1 }, image.version + 1)
+
+const clusterOf = (...releases: ReadonlyArray<string>) =>
+  releases.reduce(
+    (image, release, index) => underOldLeader(image, index + 1, release),
+    after(emptyImage, command("CreateCluster", { clusterId: "old" }), command("CreateTenant", { tenant, quota: {} }))
+  )
+
+it("a new cluster has the newest level, also after an older node has joined", () => {
+  const image = after(emptyImage, command("CreateCluster", { clusterId: "new", release: version }), register(1, version))
+  expect([image, after(image, register(2, "0.6.0"))].map(levelOf)).toEqual([newestLevel, newestLevel])
+})
+
+it("a cluster that recorded its origin has level 4", () => {
+  const origin = { tenant, kind: "cluster-origin", name: "created-by", revision: 2, value: '{"release":"0.7.1"}' }
+  const image = apply(clusterOf("0.7.1"), { _tag: "DefinitionPut", ...origin }, 10)
+  expect([image, after(image, register(1, "0.9.0"))].map(levelOf)).toEqual([4, 4])
+})
+
+describe.each([
+  ["0.1.0", 1],
+  ["0.5.0", 1],
+  ["0.6.0", 1],
+  ["0.6.1", 2],
+  ["0.7.0", 2],
+  ["0.7.1", 3]
+])("a cluster of %s keeps level %i", (release, level) => {
+  const old = clusterOf(release, release, release)
+
+  it("in a rolling upgrade, and writes nothing that an old node cannot read", () => {
+    const first = underOldLeader(old, 1, "0.9.0")
+    const second = after(first, register(2, "0.9.0"))
+    expect(second.definitions.size).toBe(0)
+    const third = after(second, register(3, "0.9.0"))
+    expect([old, first, second, third, after(third, register(1, "1.0.0"))].map(levelOf)).toEqual(Array(5).fill(level))
+  })
+
+  it("when its nodes are replaced by new ones", () => {
+    const removals = [1, 2, 3].map((nodeId) => command("UnregisterNode", { nodeId }))
+    expect(levelOf(after(old, register(4, "0.9.0"), ...removals))).toBe(level)
+  })
+
+  it("when only an upgraded node survives a disaster", () => {
+    const recovered = recoveredImage(underOldLeader(old, 1, "0.9.0"), { mark: "0123abcd", survives: (nodeId) => nodeId === 1 })
+    expect(levelOf(recovered)).toBe(level)
+  })
+
+  it("when its export is restored without its nodes", async () => {
+    const point = { index: 7, hash: new Uint8Array(32) }
+    const chunks = [...writeSnapshot({ image: old, point }, 1 << 20)].filter((chunk) => chunk !== undefined)
+    const contents = emptyContents()
+    const restoring = SnapshotRestore.restore(chunks, [{ nodeId: 7, address: "" }])
+    await Effect.runPromise(Effect.provideService(restoring, RaftStore, makeStore(contents)))
+    const started = Effect.flatMap(Metadata, ({ sync }) => sync).pipe(
+      Effect.provide(MetadataStore.layer({ node: node(7, version) })),
+      Effect.provideService(RaftStore, makeStore(contents)),
+      Effect.provide(PrometheusMeters.layerMemory),
+      Logger.withMinimumLogLevel(LogLevel.Error)
+    )
+    expect(levelOf(await Effect.runPromise(started))).toBe(level)
+  })
+})
+
+it("an older node does not lower the level of a cluster that has run 0.7.0", () => {
+  expect(levelOf(after(clusterOf("0.7.0", "0.6.0"), register(1, version)))).toBe(2)
+  expect(levelOf(after(clusterOf("0.7.1"), register(2, "0.7.0")))).toBe(3)
+})
+
+it("a level needs its release on every node", () => {
+  const mixed = clusterOf(version, "0.7.0")
+  expect(upgradeNeededFor(mixed, 2)).toBeUndefined()
+  expect(upgradeNeededFor(mixed, 3)).toMatchObject({ nodeId: 2, version: "0.7.0", release: "0.7.1" })
+})

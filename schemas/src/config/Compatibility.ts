@@ -1,0 +1,106 @@
+/**
+ * Compatibility levels: the changes of behaviour that an existing cluster gets only when its operator raises its level.
+ *
+ * Level 1 is the behaviour of release 0.6.0. A key's `fallback` is its default at the newest level. To change a default or another behaviour,
+ * add a level and an entry to `changes`. Never add an entry to a level that clusters already have. Corrections of wrong results, of data
+ * loss and of security holes need no entry, because they apply at once.
+ */
+import type { KeyName, Resolved, Settings } from "./Settings.js"
+
+export const oldestLevel = 1
+
+/** Each later level, with the first release that knows its changes. */
+export const laterLevels: ReadonlyArray<{ readonly level: number; readonly release: string }> = [
+  { level: 2, release: "0.7.0" },
+  { level: 3, release: "0.7.1" },
+  { level: 4, release: "0.7.1" }
+]
+
+export const newestLevel = oldestLevel + laterLevels.length
+
+export interface Change {
+  /** The first level with the new behaviour. */
+  readonly level: number
+  /** The new behaviour, in sentences for the operator. */
+  readonly description: string
+  /** The defaults below that level. If there are none, the code that changed calls `hasChange` of the metadata. */
+  readonly defaultsBefore?: Partial<Settings>
+}
+
+const changesByName = {
+  "nack-counts": {
+    level: 2,
+    description:
+      "basic.nack, a release and an orderly close count towards the delivery limit of a quorum queue. A message that a consumer requeues more often than the limit is dead-lettered or dropped.",
+    defaultsBefore: { "amqp.queues.nackCountsAsFailure": false }
+  },
+  "rabbitmq-version": {
+    level: 2,
+    description: "AMQP clients are told a newer version of RabbitMQ. Some clients, such as Celery, choose their behaviour by it.",
+    defaultsBefore: { "amqp.version": "3.13.7", "amqp.version10": "4.2.0" }
+  },
+  "kafka-process-ports": {
+    level: 2,
+    description: "With --processes, each process is a Kafka broker with its own port, which clients must be able to reach.",
+    defaultsBefore: { "kafka.processPortStep": 0 }
+  },
+  "json-templates": {
+    level: 2,
+    description:
+      "In the JSON template of a rule or webhook, text that is one JSON value is inserted as it is, and not as a string. Put the placeholder in quotes to keep the string."
+  },
+  "optional-properties": {
+    level: 2,
+    description:
+      "The registry refuses a new optional property of an open JSON object if a binding could then reject old payloads. The subject's policy LENIENT allows it."
+  },
+  "memory-shares": {
+    level: 2,
+    description: "One tenant can fill at most seven eighths of the engine memory.",
+    defaultsBefore: { "storage.memory.fairShares": false }
+  },
+  "connection-balancing": {
+    level: 2,
+    description: "Balancing a cluster also disconnects some MQTT clients without a persistent session, to spread them.",
+    defaultsBefore: { "cluster.balance.connectionsPerSecond": 0 }
+  },
+  "disk-reserve": {
+    level: 3,
+    description: "Publishers are stopped shortly before a disk is full, so that consumers and administration can continue.",
+    defaultsBefore: { "storage.reserveBytes": 0 }
+  },
+  "memory-overhead": {
+    level: 4,
+    description:
+      "The limits of retained and delayed messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher.",
+    defaultsBefore: { "mqtt.countMemoryOverhead": false, "mqtt.delayed.bytesMax": 256 * 1024 * 1024 }
+  }
+} satisfies Readonly<Record<string, Change>>
+
+export type ChangeName = keyof typeof changesByName
+
+/** In the order of their levels. The names are part of the admin API. */
+export const changes: Readonly<Record<ChangeName, Change>> = changesByName
+
+/** The defaults at that level which differ from those of the newest level. */
+export const olderDefaultsAt = (level: number): Partial<Settings> =>
+  Object.values(changes)
+    .filter((change) => change.level > level)
+    .reduceRight<Partial<Settings>>((defaults, { defaultsBefore }) => Object.assign(defaults, defaultsBefore), {})
+
+/** Gives every key that is not configured its default at that level. With `isSelected`, the other keys stay as they are. */
+export const withDefaultsAt = (
+  resolved: Resolved,
+  level: number,
+  isSelected: (key: KeyName) => boolean = () => true
+): Resolved => {
+  const older = Object.entries(olderDefaultsAt(level)).filter(
+    ([key]) => resolved.sources[key as KeyName].kind === "default" && isSelected(key as KeyName)
+  )
+  if (older.length === 0) return resolved
+  const source = { kind: "default", name: `compatibility level ${level}` } as const
+  return {
+    settings: { ...resolved.settings, ...Object.fromEntries(older) },
+    sources: { ...resolved.sources, ...Object.fromEntries(older.map(([key]) => [key, source])) }
+  }
+}

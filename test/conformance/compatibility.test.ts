@@ -1,0 +1,156 @@
+/**
+ * A data directory of an earlier release keeps its behaviour until the operator raises the compatibility level.
+ * test/chaos/rollingUpgrade.test.ts checks the level with the real releases.
+ */
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
+import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import * as Presets from "@effectmq/server/Presets"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as LogLevel from "effect/LogLevel"
+import { Kafka, logLevel } from "kafkajs"
+import { expect, it, onTestFinished } from "vitest"
+import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
+import { startInProcess } from "./broker.js"
+import { clientsOf, confirmed } from "./PipelineClients.js"
+
+const quietly = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Logger.withMinimumLogLevel(effect, LogLevel.Error))
+
+const emptyDirectory = () => {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-compatibility-"))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+/** A data directory whose metadata say that a node of that release ran it last. */
+const directoryOf = async (version: string) => {
+  const folder = emptyDirectory()
+  const store = Layer.merge(SqliteRaftStore.layer({ filename: join(folder, "raft.sqlite") }), PrometheusMeters.layerMemory)
+  const metadata = MetadataStore.layer({ node: { nodeId: 1, name: "old", version, addresses: [], roles: ["meta", "broker"] } })
+  await quietly(Effect.scoped(Layer.build(Layer.provide(metadata, store))))
+  return folder
+}
+
+const start = async (version: string) => {
+  const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "storage.memory.bytesMax": 1024 * 1024 }
+  const broker = await startInProcess({ ...settings, "data.dir": await directoryOf(version) })
+  const clients = clientsOf(broker)
+  onTestFinished(() => clients.close().then(broker.stop))
+  const raise = async (level: unknown) => {
+    const url = `http://127.0.0.1:${broker.adminPort}/api/v1/cluster/compatibility`
+    return (await fetch(url, { method: "PUT", body: JSON.stringify({ level }) })).status
+  }
+  return { clients, raise }
+}
+
+/** What clients see of the changes of level 2. `name` is used for everything that it creates. */
+const behaviour = async ({ amqp, api, mqtt }: ReturnType<typeof clientsOf>, name: string) => {
+  const channel = await amqp()
+  await channel.assertQueue(name, { arguments: { "x-queue-type": "quorum", "x-delivery-limit": 1 } })
+  await confirmed(channel, "", name, "job")
+  let deliveries = 0
+  for (let got = await channel.get(name); got !== false && ++deliveries < 5; got = await channel.get(name)) channel.nack(got)
+
+  const actions = [{ to: "mqtt", topic: "out", payload: '{"id":${id}}' }]
+  const trial = await api("POST", "rules/try", { sql: 'SELECT payload.id AS id FROM "in"', actions, payload: '{"id":"42"}' })
+
+  const register = (properties: object) =>
+    api("POST", `schemas/${name}/versions`, { type: "JSON", schema: JSON.stringify({ type: "object", properties }) })
+  await register({})
+  await api("PUT", `schema-bindings/filter/bound-${name}`, { subject: name, onInvalid: "refuse" })
+  const addsProperty = await register({ unit: { type: "string" } }).then(
+    () => true,
+    () => false
+  )
+
+  await api("PUT", `topics/${name}`, { engine: "memory", mqttFilter: name })
+  const publisher = await mqtt()
+  const publish = (bytes: number) => publisher.publishAsync(name, Buffer.alloc(bytes), { qos: 1 })
+  await expect.poll(() => publish(950_000).then(() => "stored", String)).toBe("stored")
+  const fillsMemory = await publish(1000).then(
+    () => true,
+    () => false
+  )
+  await api("DELETE", `topics/${name}`)
+
+  return {
+    deliveries,
+    version: channel.connection.serverProperties.version,
+    template: atob(trial.outputs[0].messages[0].payloadBase64),
+    addsProperty,
+    fillsMemory
+  }
+}
+
+const of060 = { deliveries: 5, version: "3.13.7", template: '{"id":"42"}', addsProperty: true, fillsMemory: true }
+const of070 = { deliveries: 2, version: "4.2.5", template: '{"id":42}', addsProperty: false, fillsMemory: false }
+
+it("a cluster of 0.6.0 behaves as before until its level is raised, which needs no restart", async () => {
+  const { clients, raise } = await start("0.6.0")
+  expect(await behaviour(clients, "before")).toEqual(of060)
+  expect(await raise(2)).toBe(200)
+  expect(await behaviour(clients, "after")).toEqual(of070)
+  const setting = (key: string) => clients.api("GET", `config/${key}`)
+  expect(await setting("storage.reserveBytes")).toMatchObject({ value: 0, source: "default of compatibility level 2" })
+  expect(await setting("kafka.processPortStep")).toMatchObject({ value: 0, source: "default of compatibility level 1" })
+})
+
+it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async () => {
+  const { clients, raise } = await start("0.7.0")
+  expect(await behaviour(clients, "kept")).toEqual(of070)
+  const configured = await clients.api("PUT", "config/mqtt.delayed.bytesMax", { value: 5 })
+  expect(configured.hidden).toEqual({ value: 2 ** 28, source: "default of compatibility level 2" })
+  const { level, pending } = await clients.api("GET", "cluster/compatibility")
+  expect([level, pending[0].name]).toEqual([2, "disk-reserve"])
+  expect(pending[1].defaults).toEqual([
+    { key: "mqtt.countMemoryOverhead", before: false, after: true, isConfigured: false, needsRestart: false },
+    { key: "mqtt.delayed.bytesMax", before: 2 ** 28, after: 2 ** 30, isConfigured: true, needsRestart: false }
+  ])
+  const statuses = []
+  for (const wanted of [0, newestLevel + 1, 2.5, "3", 1, 2, newestLevel, 3]) statuses.push(await raise(wanted))
+  expect(statuses).toEqual([400, 400, 400, 400, 409, 200, 200, 409])
+  expect(await clients.api("GET", "config/mqtt.countMemoryOverhead")).toMatchObject({ value: true, source: "default" })
+  expect(await clients.api("GET", "config/mqtt.delayed.bytesMax")).toMatchObject({ value: 5 })
+})
+
+it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {
+  const settings = { "cluster.rpc.port": await freePort(), "node.warmUp": false }
+  const dataDir = await directoryOf("0.6.0")
+  const broker = await BrokerProcess.start({ dataDir, settings, hasAllProtocols: true, startArguments: ["--processes", "2"] })
+  onTestFinished(() => broker.remove())
+  await expect.poll(() => broker.output).toContain("only the first process serves Kafka")
+  const { stdout } = await broker.command("doctor")
+  expect(stdout).toMatch(/^ok +compatibility +The compatibility level is 1 of /m)
+  expect(stdout.replace(/\s+/g, " ")).toContain("kafka.processPortStep changes from 0 to 100 at the next start")
+  expect((await broker.command("cluster", "compatibility", "raise")).stdout).toContain(`from 1 to ${newestLevel}`)
+  await broker.stop()
+  await broker.start()
+  const shown = await broker.command("cluster", "compatibility", "show", "--json")
+  expect(JSON.parse(shown.stdout)).toEqual({ level: newestLevel, newestLevel, pending: [] })
+  const admin = new Kafka({ brokers: [`127.0.0.1:${broker.kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
+  onTestFinished(() => admin.disconnect())
+  await expect.poll(async () => (await admin.describeCluster()).brokers.length).toBe(2)
+})
+
+it("a composition on disk keeps the defaults of its directory", async () => {
+  const settingsIn = (folder: string) =>
+    quietly(
+      Effect.provide(
+        Effect.map(ServerSettings, ({ live }) => live.current),
+        Presets.onDisk(folder)
+      )
+    )
+  expect(await settingsIn(await directoryOf("0.6.0"))).toMatchObject({ "amqp.queues.nackCountsAsFailure": false })
+  expect(await settingsIn(emptyDirectory())).toMatchObject({
+    "amqp.queues.nackCountsAsFailure": true,
+    "mqtt.countMemoryOverhead": false,
+    "mqtt.delayed.bytesMax": 2 ** 28
+  })
+})
