@@ -12,6 +12,7 @@ import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
+import { checkPromisedPaths } from "./checkPromisedPaths.js"
 import { docBlocks } from "./DocBlocks.js"
 import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
@@ -40,17 +41,19 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   const tarball = (name: string) =>
     join(tarballs, readdirSync(tarballs).find((file) => new RegExp(`^${name}-\\d`).test(file)) ?? name)
 
-  it("one tarball gives a broker that delivers, and compiles and runs the code of the manual", async () => {
+  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path", async () => {
     await project.install(tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     expect(project.mcpTools()).toContain("doctor")
     await checkManual(project)
+    await checkPromisedPaths(project)
   })
 
   it.runIf(isFull)("so it does with pnpm", async () => {
     await pnpm(project.folder, "add", tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     await checkManual(project)
+    await checkPromisedPaths(project)
   })
 
   it.runIf(isFull)("the packages of the single libraries run the client too", async () => {
