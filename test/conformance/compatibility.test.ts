@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { ServerSettings } from "@effectmq/server/ServerSettings"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
