@@ -69,9 +69,12 @@ export class Reserve {
     this.measure()
   }
 
-  /** The reserve itself is gone. Publishers stop earlier, so something else has taken it. */
+  /**
+   * The disk is full, reserve included. Deletions then take the paths that need no space, so this must also hold without a reserve.
+   * With neither a reserve nor ballast, it never holds.
+   */
   get isExhausted(): boolean {
-    return this.freeBytes < Math.min(exhaustedBytesMax, this.reserveBytes / 2)
+    return this.freeBytes < Math.min(exhaustedBytesMax, (this.reserveBytes || this.ballast.targetBytes) / 2)
   }
 
   /** An operator should act: publishers have less than a fifth of the disk and less than 4 GiB, each times `factor`. */

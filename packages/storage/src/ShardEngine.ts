@@ -19,7 +19,7 @@ import type { TopicDefinitions } from "./TopicDefinitions.js"
 export interface EngineSpace {
   /** As `Shard.roomBytes`. */
   roomBytes(): number
-  /** Whether the reserve itself is used up. */
+  /** Whether the disk is full, including its reserve. */
   isExhausted(): boolean
   /** Records are about to be removed. If the disk is full, the engine may use more of the ballast for the writes that precede that. */
   expectRemoval(): void

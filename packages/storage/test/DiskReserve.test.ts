@@ -70,7 +70,15 @@ describe("the reserve", () => {
     full.foreignBytes = mebibyte
     const unknown: DiskService = diskOf(Number.POSITIVE_INFINITY)
     for (const reserve of [new Reserve(full, () => ({ ...defaults, reserveBytes: 0 })), new Reserve(unknown, () => defaults)])
-      expect([reserve.roomBytes, reserve.isExhausted]).toEqual([Number.POSITIVE_INFINITY, false])
+      expect(reserve.roomBytes).toBe(Number.POSITIVE_INFINITY)
+  })
+
+  it("notices a full disk even if it is 0, so that deletions can free space", () => {
+    const disk = diskOf(64 * mebibyte)
+    const isExhausted = () => new Reserve(disk, () => ({ ...defaults, reserveBytes: 0 })).isExhausted
+    expect(isExhausted()).toBe(false)
+    disk.foreignBytes = disk.availableBytes
+    expect(isExhausted()).toBe(true)
   })
 
   it.each([20_000, 300_000])(
