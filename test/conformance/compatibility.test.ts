@@ -6,10 +6,13 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { ServerSettings } from "@effectmq/server/ServerSettings"
+import * as Definitions from "@effectmq/metadata/Definitions"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import * as Presets from "@effectmq/server/Presets"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -34,7 +37,8 @@ const directoryOf = async (version: string) => {
   const folder = emptyDirectory()
   const store = Layer.merge(SqliteRaftStore.layer({ filename: join(folder, "raft.sqlite") }), PrometheusMeters.layerMemory)
   const metadata = MetadataStore.layer({ node: { nodeId: 1, name: "old", version, addresses: [], roles: ["meta", "broker"] } })
-  await quietly(Effect.scoped(Layer.build(Layer.provide(metadata, store))))
+  const removeLevel = Definitions.change(defaultTenant, [Definitions.remove(compatibilityLevel, compatibilityLevelName)])
+  await quietly(Effect.provide(removeLevel, Layer.provide(metadata, store)))
   return folder
 }
 

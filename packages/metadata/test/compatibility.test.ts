@@ -44,6 +44,14 @@ it("a new cluster has the newest level, also after an older node has joined", ()
   expect([image, after(image, register(2, "0.6.0"))].map(levelOf)).toEqual([newestLevel, newestLevel])
 })
 
+it.each(["0.1.0", "my-broker"])("a new composition whose node has the version %s has the newest level", async (given) => {
+  const started = Effect.provide(
+    Effect.flatMap(Metadata, ({ sync }) => sync),
+    MetadataStore.layerMemory({ node: node(1, given) })
+  )
+  expect(levelOf(await Effect.runPromise(Logger.withMinimumLogLevel(started, LogLevel.Error)))).toBe(newestLevel)
+})
+
 it("a cluster that recorded its origin has level 4", () => {
   const origin = { tenant, kind: "cluster-origin", name: "created-by", revision: 2, value: '{"release":"0.7.1"}' }
   const image = apply(clusterOf("0.7.1"), { _tag: "DefinitionPut", ...origin }, 10)
@@ -103,4 +111,5 @@ it("a level needs its release on every node", () => {
   const mixed = clusterOf(version, "0.7.0")
   expect(upgradeNeededFor(mixed, 2)).toBeUndefined()
   expect(upgradeNeededFor(mixed, 3)).toMatchObject({ nodeId: 2, version: "0.7.0", release: "0.7.1" })
+  expect(upgradeNeededFor(clusterOf("my-broker"), newestLevel)).toBeUndefined()
 })

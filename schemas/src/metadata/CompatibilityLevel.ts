@@ -8,6 +8,3 @@ import { definitionKind } from "./Definition.js"
 export const compatibilityLevel = definitionKind("compatibility-level", Schema.Struct({ level: Schema.Int }), { countMax: 1 })
 
 export const compatibilityLevelName = "cluster"
-
-/** The release that first recorded the level of a new cluster. */
-export const compatibilityLevelsSince = "0.7.1"

@@ -40,10 +40,10 @@ export const hasChange = (image: Image, name: ChangeName): boolean => levelOf(im
 export const newestLevelOf = (version: string): number =>
   laterLevels.findLast(({ release }) => isAtLeast(version, release))?.level ?? oldestLevel
 
-/** Names a registered node whose release does not know the level, if there is one. */
+/** Names a registered node whose release does not know the level, if there is one. A single node knows every level that it accepts. */
 export const upgradeNeededFor = ({ nodesById }: Image, level: number): UpgradeNeeded | undefined => {
   const release = laterLevels.find((later) => later.level === level)?.release
-  if (release === undefined) return undefined
+  if (release === undefined || nodesById.size < 2) return undefined
   const old = [...nodesById.values()].find(({ version }) => !isAtLeast(version, release))
   return old && new UpgradeNeeded({ release, nodeId: old.nodeId, version: old.version })
 }

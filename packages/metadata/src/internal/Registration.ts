@@ -2,11 +2,10 @@
  * What every node does after its start: makes the cluster where there is none, and registers. It goes on until it is done, since a
  * node may start while no majority is there.
  */
-import { compatibilityLevelsSince } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Node } from "@effectmq/schemas/metadata/Node"
+import { version } from "@effectmq/schemas/Version"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -46,8 +45,8 @@ const once = (
     if (demand !== undefined) yield* (yield* KeyCheck)(node.nodeId, demand)
     if (image.cluster === undefined) {
       if (!makesCluster) return yield* Effect.fail(noCluster)
-      const release = isAtLeast(node.version, compatibilityLevelsSince) ? node.version : undefined
-      const create = { _tag: "CreateCluster", ...(yield* stamp), clusterId: clusterId ?? randomId(), release } as const
+      // A composition can give its node any version, so the compatibility level follows from the version of this library.
+      const create = { _tag: "CreateCluster", ...(yield* stamp), clusterId: clusterId ?? randomId(), release: version } as const
       // Nodes that start together race, one of them makes it.
       yield* Effect.catchTag(controller.submit(create), "ClusterExists", () => Effect.void)
     }
