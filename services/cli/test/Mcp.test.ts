@@ -213,7 +213,7 @@ describe("payloads", () => {
 describe("the login", () => {
   it("of a viewer has only the viewer's rights, also after its sign-in has ended", async () => {
     const viewer = await connect(["--user", "reader", "--allow-publish"], { EFFECTMQ_ADMIN_PASSWORD: "secret" })
-    expect((await viewer.answer("doctor")).checks).toHaveLength(8)
+    expect((await viewer.answer("doctor")).checks).toHaveLength(9)
     expect((await viewer.answer("read_records", { topic: "orders" })).records).toHaveLength(3)
     expect(await viewer.error("read_records", { topic: "secrets" })).toContain("not authorized")
     expect(await viewer.error("peek_queue", { queue: "jobs" })).toMatch(/not authorized|refused/)
