@@ -5,10 +5,11 @@
 import { readFileSync } from "node:fs"
 import * as Either from "effect/Either"
 import { expect, it } from "vitest"
-import { changes, laterLevels, oldestLevel, withDefaultsAt } from "../src/config/Compatibility.js"
+import { changes, laterLevels, oldestLevel } from "../src/config/Compatibility.js"
 import { sourceToString } from "../src/config/ConfigError.js"
 import { contradictions } from "../src/config/Contradictions.js"
-import { keyNames, resolve } from "../src/config/Settings.js"
+import { keyNames, resolve, settingsWith } from "../src/config/Settings.js"
+import { withDefaultsAt } from "../src/config/withDefaultsAt.js"
 import { isAtLeast } from "../src/metadata/Forms.js"
 import { version } from "../src/Version.js"
 
@@ -44,6 +45,11 @@ it("a configured value stays, even if it is the newest default", () => {
   const { settings, sources } = at(1, "amqp.queues.nackCountsAsFailure=true")
   expect(settings).toMatchObject({ "amqp.queues.nackCountsAsFailure": true, "amqp.version": "3.13.7" })
   expect(sourceToString(sources["amqp.version"])).toBe("default of compatibility level 1")
+})
+
+it("a value that a composition has replaced in code stays", () => {
+  const given = { ...Either.getOrThrow(resolve({})), settings: settingsWith({ "mqtt.delayed.bytesMax": 5 }) }
+  expect(withDefaultsAt(given, 1).settings).toMatchObject({ "mqtt.delayed.bytesMax": 5, "mqtt.countMemoryOverhead": false })
 })
 
 it("the manual lists every change under its level", () => {

@@ -4,11 +4,13 @@
  * They are here before there is any metadata; `ClusterSettings` brings in what that says. A part that can follow a change is given
  * `live`; what only the start reads takes `atStart`.
  */
+import { initialLevel } from "@effectmq/schemas/config/Compatibility"
 import { contradictions } from "@effectmq/schemas/config/Contradictions"
 import type { ConfigProblem } from "@effectmq/schemas/config/ConfigError"
 import type { Overlaid } from "@effectmq/schemas/config/DynamicSettings"
 import { type Live, LiveCell } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
+import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { invalidRewriteRule } from "@effectmq/messaging/core/TopicRewrite"
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
@@ -26,7 +28,7 @@ export interface ServerSettingsService {
 export class ServerSettings extends Context.Tag("@effectmq/server/ServerSettings")<ServerSettings, ServerSettingsService>() {}
 
 export const make = (atStart: Resolved): ServerSettingsService => {
-  const overlaid = new LiveCell<Overlaid>({ resolved: atStart, ignored: [] })
+  const overlaid = new LiveCell<Overlaid>({ resolved: withDefaultsAt(atStart, initialLevel), ignored: [] })
   return {
     atStart,
     overlaid,

@@ -5,7 +5,7 @@
  * add a level and an entry to `changes`. Never add an entry to a level that clusters already have. Corrections of wrong results, of data
  * loss and of security holes need no entry, because they apply at once.
  */
-import type { KeyName, Resolved, Settings } from "./Settings.js"
+import type { Settings } from "./Settings.js"
 
 export const oldestLevel = 1
 
@@ -17,6 +17,12 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
+
+/**
+ * The level whose defaults apply until the metadata give one, and for good in a composition that does not follow the metadata.
+ * Such compositions had these defaults before there were levels, so this number never changes.
+ */
+export const initialLevel = 3
 
 export interface Change {
   /** The first level with the new behaviour. */
@@ -87,20 +93,3 @@ export const olderDefaultsAt = (level: number): Partial<Settings> =>
   Object.values(changes)
     .filter((change) => change.level > level)
     .reduceRight<Partial<Settings>>((defaults, { defaultsBefore }) => Object.assign(defaults, defaultsBefore), {})
-
-/** Gives every key that is not configured its default at that level. With `isSelected`, the other keys stay as they are. */
-export const withDefaultsAt = (
-  resolved: Resolved,
-  level: number,
-  isSelected: (key: KeyName) => boolean = () => true
-): Resolved => {
-  const older = Object.entries(olderDefaultsAt(level)).filter(
-    ([key]) => resolved.sources[key as KeyName].kind === "default" && isSelected(key as KeyName)
-  )
-  if (older.length === 0) return resolved
-  const source = { kind: "default", name: `compatibility level ${level}` } as const
-  return {
-    settings: { ...resolved.settings, ...Object.fromEntries(older) },
-    sources: { ...resolved.sources, ...Object.fromEntries(older.map(([key]) => [key, source])) }
-  }
-}

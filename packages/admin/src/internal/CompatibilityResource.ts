@@ -10,6 +10,7 @@ import { type CompatibilityStatus, type PendingChange, RaiseLevelBody } from "@e
 import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { type Change, changes, newestLevel, olderDefaultsAt, oldestLevel } from "@effectmq/schemas/config/Compatibility"
 import { defaults, type KeyName, type Resolved } from "@effectmq/schemas/config/Settings"
+import { isConfigured } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import * as Effect from "effect/Effect"
@@ -22,7 +23,7 @@ const pendingChange = (name: string, { defaultsBefore = {}, description, level }
     key,
     before: defaultsBefore[key],
     after: after[key],
-    isConfigured: running.sources[key].kind !== "default",
+    isConfigured: isConfigured(running, key),
     needsRestart: atStartReason(key) !== undefined
   }))
   return { name, level, description, defaults: changed }
