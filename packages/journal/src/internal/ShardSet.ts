@@ -16,6 +16,7 @@ import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
+import * as Arr from "effect/Array"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
@@ -44,6 +45,8 @@ const keepAll: ShardOptions = { durability: "fsync", cleanup: "delete" }
 /** The shortest that an engine has by default. */
 const tombstoneRetentionMs = 5 * 60_000
 const smallBatchBytes = 32 * 1024
+/** The catalog's records for this many shards fit into the room that `makeRoomForRemoval` makes. */
+const fullDiskRemovalsMax = 16
 /** Matches no shard of the owner, so the next copy replaces it. */
 const neverBorn = -1
 
@@ -254,15 +257,25 @@ export class ShardSet {
 
   /** The catalog forgets a shard before its records go. */
   private async removeAll(keys: ReadonlyArray<string>): Promise<void> {
-    const writes = new Writes()
-    for (const key of keys) this.store?.catalogue(writes, key, undefined)
-    await writes.settled()
-    for (const key of keys) {
-      this.primary.forget(key)
-      this.held.delete(key)
-      writes.add(this.run(this.engineOf(key).remove(placeOf(key).id)))
+    for (const step of this.removalSteps(keys)) {
+      const writes = new Writes()
+      for (const key of step) this.store?.catalogue(writes, key, undefined)
+      await writes.settled()
+      for (const key of step) {
+        this.primary.forget(key)
+        this.held.delete(key)
+        writes.add(this.run(this.engineOf(key).remove(placeOf(key).id)))
+      }
+      await writes.settled()
     }
-    await writes.settled()
+  }
+
+  /** A full disk may never have room to record all removals at once. It removes a few shards at a time, and the largest first. */
+  private removalSteps(keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> {
+    if (keys.length <= fullDiskRemovalsMax || !this.engines.some(({ space }) => space?.isExhausted() === true)) return [keys]
+    const sized = keys.map((key) => ({ key, sizeBytes: this.held.get(key)?.shard.sizeBytes() ?? 0 }))
+    const largestFirst = sized.sort((left, right) => right.sizeBytes - left.sizeBytes).map(({ key }) => key)
+    return Arr.chunksOf(largestFirst, fullDiskRemovalsMax)
   }
 
   /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */

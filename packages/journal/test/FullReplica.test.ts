@@ -1,0 +1,85 @@
+/**
+ * A replica on a disk that another program keeps full begins a copy, in order to remove the shards that its group has removed.
+ */
+import { Disk } from "@effectmq/storage/Disk"
+import { DiskReserve, Reserve } from "@effectmq/storage/DiskReserve"
+import * as FileEngine from "@effectmq/storage/FileEngine"
+import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { append, run, start } from "@effectmq/testing/EngineHarness"
+import * as Layer from "effect/Layer"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { Replica } from "../src/Replica.js"
+
+const mebibyte = 2 ** 20
+const lineage = 1
+const writer = { epoch: 2, progressed: () => {}, evicted: () => {} }
+const reserveOptions = { directory: "/data", reserveBytes: 256 * mebibyte, reservePercent: 5, ballastBytesMax: 64 * mebibyte }
+const large = [{ key: "k", value: "x".repeat(300_000) }]
+
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 10_000 })
+
+const newDisk = (): SimulatedDisk => {
+  const disk = new SimulatedDisk(() => 0.5)
+  disk.totalBytes = 128 * mebibyte
+  disk.makeDirectory("/data")
+  return disk
+}
+
+const startOn = async (disk: SimulatedDisk) => {
+  const reserve = new Reserve(disk, () => reserveOptions)
+  await reserve.refresh()
+  const services = Layer.merge(Layer.succeed(Disk, disk), Layer.succeed(DiskReserve, reserve))
+  const layer = FileEngine.layerDisk({ directory: "/data/shards", walFileBytes: 4 * mebibyte })
+  const { close, engine, open } = await start(Layer.provide(layer, services))
+  const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: () => {} })
+  onTestFinished(() => replica.close().then(close))
+  const kept = await open("kept")
+  return {
+    engine,
+    open,
+    replica,
+    /** The other program takes all free space in every turn of the event loop. */
+    keepFull: () => {
+      let next: NodeJS.Immediate
+      const take = () => {
+        disk.foreignBytes += disk.availableBytes
+        next = setImmediate(take)
+      }
+      take()
+      reserve.measure()
+      onTestFinished(() => clearImmediate(next))
+    },
+    /** Other shard groups use up the room in the write-ahead log. */
+    fillLog: async () => {
+      const writeForever = async () => {
+        for (;;) await append(kept, [{ key: "k", value: "x".repeat(10_000) }])
+      }
+      await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
+    },
+    beginCopy: () => {
+      const wanted = replica.shards.states().filter(({ key }) => key.includes("kept"))
+      return replica.beginCopy(writer, lineage, wanted)
+    }
+  }
+}
+
+const segmentBytes = (disk: SimulatedDisk): number =>
+  disk.paths().reduce((sum, path) => sum + (path.includes("/segments/") ? disk.sizeOf(path) : 0), 0)
+
+it("removes more shards than the room for one attempt can record", { timeout: 30_000 }, async () => {
+  const disk = newDisk()
+  const { beginCopy, engine, fillLog, keepFull, open, replica } = await startOn(disk)
+  for (let count = 0; count < 300; count++) await open(`empty-${count}`)
+  const logs = await open("logs")
+  for (let count = 0; count < 10; count++) await append(logs, large)
+  await replica.found(lineage)
+  await replica.admit(writer)
+  await run(engine.clean)
+  keepFull()
+  for (let attempt = 0; attempt < 3; attempt++) {
+    await fillLog()
+    await beginCopy().catch(() => undefined)
+  }
+  await until(() => segmentBytes(disk) < mebibyte)
+  expect([...replica.shards.held.keys()].filter((key) => !key.includes("empty"))).toEqual([expect.stringContaining("kept")])
+})
