@@ -1,14 +1,17 @@
 /**
  * A replica on a disk that another program keeps full begins a copy, in order to remove the shards that its group has removed.
  */
+import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
+import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
 import { Disk } from "@effectmq/storage/Disk"
 import { DiskReserve, Reserve } from "@effectmq/storage/DiskReserve"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
-import { append, run, start } from "@effectmq/testing/EngineHarness"
+import { append, batchOf, plainOptions, run, start } from "@effectmq/testing/EngineHarness"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Replica } from "../src/Replica.js"
+import { journalTopic, Replica } from "../src/Replica.js"
 
 const mebibyte = 2 ** 20
 const lineage = 1
@@ -82,4 +85,35 @@ it("removes more shards than the room for one attempt can record", { timeout: 30
   }
   await until(() => segmentBytes(disk) < mebibyte)
   expect([...replica.shards.held.keys()].filter((key) => !key.includes("empty"))).toEqual([expect.stringContaining("kept")])
+})
+
+it("frees the batches of its entries after a crash between checkpoint and trim", {
+  timeout: 30_000
+}, async () => {
+  const disk = newDisk()
+  const first = await startOn(disk)
+  const { engine, replica } = first
+  await first.open("logs")
+  await replica.found(lineage)
+  await replica.admit(writer)
+  const key = [...replica.shards.held.keys()].find((one) => one.includes("logs")) as string
+  for (let index = 1; index <= 10; index++) {
+    const payload = batchOf(large)
+    payload.writeBigInt64BE(BigInt(index - 1), batchLayout.baseOffset)
+    replica.append(encodeEntry(index, writer.epoch, [{ kind: "append", key, payload }]))
+    if (index < 10) replica.commit(index, 0)
+    await until(() => replica.synced === index && replica.applied === replica.committed)
+  }
+  first.keepFull()
+  const entryLog = await run(engine.open({ tenant: "default", topic: journalTopic, partition: 0 }, plainOptions))
+  let crashed = disk
+  vi.spyOn(entryLog, "trim").mockReturnValue(Effect.sync(() => void (crashed = disk.restarted("kept"))))
+  await first.beginCopy()
+
+  const second = await startOn(crashed)
+  second.keepFull()
+  await second.replica.admit(writer)
+  expect([second.replica.isWhole, segmentBytes(crashed) > 2 * mebibyte]).toEqual([false, true])
+  await second.beginCopy()
+  await until(() => segmentBytes(crashed) < 100_000)
 })

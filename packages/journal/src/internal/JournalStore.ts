@@ -62,6 +62,11 @@ export class JournalStore {
     return this.log.endOffset()
   }
 
+  /** Whether the log is empty and continues at `offset`. A crash in `save` can leave the entries before a checkpoint behind. */
+  isTrimmedTo(offset: number): boolean {
+    return this.log.startOffset() === offset && this.endOffset === offset
+  }
+
   /** Rejects if a value is unreadable. That is not damage, for which the replica would discard its journal, and skipping it could lose shards. */
   async readState(): Promise<{ checkpoint: Checkpoint | undefined; catalog: ReadonlyMap<string, Catalogued> }> {
     const values = new Map<string, Buffer>()
