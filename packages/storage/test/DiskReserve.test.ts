@@ -184,6 +184,9 @@ describe("on a disk that another program keeps full", () => {
     } finally {
       end()
     }
+    const recovered = await startOn(disk.restarted("lost"))
+    expect(await readAll(await recovered.open("offsets"))).toHaveLength(offsets.committedOffset())
+    await recovered.close()
     await close()
   })
 
