@@ -35,7 +35,8 @@ export interface Ownership {
   allows(waiter: OwnershipWaiter): boolean
   /**
    * Whether the node has read the metadata from the leader since it was last in doubt, and would therefore know if it had been fenced.
-   * If the result is false, the waiter is woken when that read succeeds. The caller must also ask again periodically.
+   * While its heartbeats go unanswered, it also needs a recent proof. If the result is false, the waiter is woken when it should ask again.
+   * The caller must also ask again periodically.
    */
   hasCaughtUp(waiter: OwnershipWaiter): boolean
 }

@@ -10,9 +10,16 @@ afterEach(() => void vi.useRealTimers())
 
 const make = () => {
   type Answer = (isProven: boolean) => void
-  const node = { isCutOff: false, isLost: false, wakes: 0, replicas: [] as Array<Answer>, metadata: [] as Array<Answer> }
+  const node = {
+    isCutOff: false,
+    mayBeFenced: false,
+    isLost: false,
+    wakes: 0,
+    replicas: [] as Array<Answer>,
+    metadata: [] as Array<Answer>
+  }
   const doubt = new Doubt(performance.now())
-  const observe = () => doubt.observe(performance.now(), node.isCutOff)
+  const observe = () => doubt.observe(performance.now(), node.isCutOff, node.mayBeFenced)
   const ownership = new GroupOwnership(
     { groupId: 1, isLost: () => node.isLost, askReplicas: () => new Promise((resolve) => node.replicas.push(resolve)) },
     { doubt, observe, catchUp: () => new Promise((resolve) => node.metadata.push(resolve)) }
@@ -117,4 +124,19 @@ it("a read of the metadata that began before a further pause does not count as c
   expect(ownership.hasCaughtUp(waiter)).toBe(false)
   await answer(node.metadata, true)
   expect([node.wakes, ownership.hasCaughtUp(waiter)]).toEqual([2, true])
+})
+
+it("a node whose heartbeats go unanswered delivers and takes publishes only as long as its replicas confirm it", async () => {
+  const { answer, node, ownership, pass, waiter } = make()
+  const state = () => [ownership.allows(waiter), ownership.hasCaughtUp(waiter)]
+  node.mayBeFenced = true
+  await pass(250)
+  expect([ownership.isInDoubt(), ...state()]).toEqual([true, false, false])
+  await answer(node.replicas, true)
+  expect(state()).toEqual([true, true])
+  await pass(500)
+  expect(state()).toEqual([false, false])
+  node.mayBeFenced = false
+  await pass(1250)
+  expect([ownership.isInDoubt(), ...state()]).toEqual([false, true, true])
 })

@@ -62,7 +62,7 @@ export const layer = (
 ): Layer.Layer<ShardEngines | Metadata | Controller | ClusterControl, StorageError | ClusterStartError, Meters | NodeState> => {
   const settings = live.current
   const nodeId = settings["node.id"]
-  // Damaged shards are not an empty data directory. A lost Raft store is rebuilt first, and `requireSoundCopies` then protects the shards.
+  // Damaged shards are not an empty data directory. A lost Raft store is rebuilt first, and the damaged files are then kept aside.
   const afterDamage = (damage: StorageError) =>
     Effect.gen(function* () {
       yield* requireOtherReplicas(nodeId, damage)

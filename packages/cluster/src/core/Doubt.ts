@@ -1,6 +1,6 @@
 /**
- * Detects the times in which a node may have lost its shard groups without knowing it: while it is cut off from the metadata leader or
- * its heartbeats go unanswered, and after a pause of its process. Doubt outlasts its cause, because the news of a failover may still be on its way.
+ * Detects the times in which a node may have lost its shard groups without knowing it: while it is cut off from the metadata leader, while its
+ * heartbeats go unanswered, and after a pause of its process. Doubt outlasts its cause, because the news of a failover may still be on its way.
  */
 
 /** How often `observe` must be called. */
@@ -14,11 +14,13 @@ export class Doubt {
   count = 0
   isCutOff = false
   private untilMs = Number.NEGATIVE_INFINITY
+  private unheardUntilMs = Number.NEGATIVE_INFINITY
 
   /** All times are those of a monotonic clock. */
   constructor(private observedAtMs: number) {}
 
-  observe(nowMs: number, isCutOff: boolean): void {
+  observe(nowMs: number, isCutOff: boolean, mayBeFenced = false): void {
+    if (mayBeFenced) this.unheardUntilMs = nowMs + doubtMs
     if (isCutOff || nowMs - this.observedAtMs > pauseMs) {
       this.count++
       this.untilMs = nowMs + doubtMs
@@ -29,6 +31,11 @@ export class Doubt {
 
   /** This is also true directly after a pause, before the next observation. */
   isActive(nowMs: number): boolean {
-    return nowMs < this.untilMs || nowMs - this.observedAtMs > pauseMs
+    return nowMs < this.untilMs || nowMs - this.observedAtMs > pauseMs || this.isUnheard(nowMs)
+  }
+
+  /** Whether heartbeats have recently gone unanswered. That can last on a node that is merely slow, so it does not add to `count`. */
+  isUnheard(nowMs: number): boolean {
+    return nowMs < this.unheardUntilMs
   }
 }

@@ -42,7 +42,7 @@ export const makeOwnershipHost = (metadata: MetadataService): Effect.Effect<Owne
   Effect.gen(function* () {
     const run = Runtime.runPromise(yield* Effect.runtime<never>())
     const doubt = new Doubt(performance.now())
-    const observe = () => doubt.observe(performance.now(), metadata.isStale() || metadata.mayBeFenced?.() === true)
+    const observe = () => doubt.observe(performance.now(), metadata.isStale(), metadata.mayBeFenced?.())
     let cutOffTicks = 0
     const ticker = new Ticker(observeMs, () => {
       cutOffTicks = isCutOff(metadata) ? cutOffTicks + 1 : 0
@@ -125,7 +125,7 @@ export class GroupOwnership implements Ownership {
   hasCaughtUp(waiter: OwnershipWaiter): boolean {
     this.host.observe()
     const { count, isCutOff } = this.host.doubt
-    if (count === this.caughtUpAtCount) return true
+    if (count === this.caughtUpAtCount) return !this.host.doubt.isUnheard(performance.now()) || this.allows(waiter)
     if (isCutOff || this.isCatchingUp) return false
     this.isCatchingUp = true
     this.confirmByMetadata((error) => {
