@@ -183,6 +183,21 @@ it("a retry after a crash has the source id of the first attempt, and the next u
   expect(sourceIds.map((sourceId) => sourceIds.indexOf(sourceId))).toEqual([0, 0, 2, 3])
 })
 
+it("the retry of a message that was stored in part and refused has the same source id after a crash", async () => {
+  const sourceIds: Array<string | undefined> = []
+  bindQueue(world, sourceIds, true)
+  const taker = { take: (_: unknown, pending?: { done(error: StorageError): void }) => pending?.done(refusal) }
+  world.tenant.space.routes.bindStream({ topic: "full", filter: "queued", taker })
+  const client = world.connect("p", persistent)
+  expect(client.publish("queued", "x", { qos: 2, messageId: 1 })).toMatchObject([{ cmd: "pubrec", reasonCode: 0x83 }])
+  // The client misses the refusal. Its next message stores the session's progress again.
+  client.publish("other", "y", { qos: 2, messageId: 2 })
+  const again = await world.crash()
+  bindQueue(again, sourceIds, true)
+  expect(publishAgain(again, "queued")).toEqual(["pubrec"])
+  expect(sourceIds).toEqual([sourceIds[0], sourceIds[0]])
+})
+
 it.each([
   ["without DUP long after connecting", { waitMs: 61_000, ids: [7], dup: false, clean: false }, false],
   ["without DUP after a new message", { waitMs: 0, ids: [1, 7], dup: false, clean: false }, false],

@@ -51,6 +51,8 @@ interface UnsentRefusal extends Pick<InboundUse, "use" | "checksum"> {
 
 /** Only the last answers can be lost with a connection. */
 const failedUsesMax = 1024
+/** Of the failed uses whose refusal was sent, the latest are stored with the session. */
+const storedFailedUsesMax = 64
 /** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. After such a pause, its messages are new ones. */
 const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
@@ -231,5 +233,11 @@ export class InboundQos2 {
   *values(): IterableIterator<InboundUse> {
     yield* this.usesByPacketId.values()
     if (this.interruptedByPacketId !== undefined) yield* this.interruptedByPacketId.values()
+    // A client that has missed a refusal sends the message again. Without its use, a restart would store it a second time in some places.
+    let laterCount = this.failedUsesByPacketId?.size ?? 0
+    for (const [packetId, { use }] of this.failedUsesByPacketId ?? []) {
+      if (--laterCount < storedFailedUsesMax || this.unsentRefusalsByPacketId?.has(packetId) === true)
+        yield { packetId, use, received: false, settled: false }
+    }
   }
 }
