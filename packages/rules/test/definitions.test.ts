@@ -87,4 +87,5 @@ it("a Parquet batch has a bounded number of files, and all its records", () => {
   const records = Array.from({ length: 30_000 }, (_, at) => ({ timestampMs: 1 + (at % 15_000) }))
   const files = byPeriod(records, 1)
   expect([files.size, files.get(10_000)?.length, files.get(0)?.length]).toEqual([10_001, 2, 10_000])
+  expect([...files.keys()][0]).toBe(0)
 })

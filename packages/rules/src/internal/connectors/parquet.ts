@@ -118,7 +118,10 @@ const hasBaseTypes = (target: Target): Effect.Effect<boolean, Outage> =>
     return String(yield* target.read("_format")) === "1"
   })
 
-/** Publishers choose the times, so the records of periods beyond the limit go to period 0. */
+/**
+ * Publishers choose the times, so the records of periods beyond the limit go to period 0. That period comes first. Otherwise the retry of a
+ * partly written batch would give these records their own files, and a later retry of the whole batch would write them again.
+ */
 export const byPeriod = <A extends Pick<LogRecord, "timestampMs">>(records: ReadonlyArray<A>, periodMs: number) => {
   const recordsByPeriod = new Map<number, Array<A>>()
   for (const record of records) {
@@ -126,7 +129,7 @@ export const byPeriod = <A extends Pick<LogRecord, "timestampMs">>(records: Read
     const period = recordsByPeriod.size < periodsMax || recordsByPeriod.has(own) ? own : 0
     if (recordsByPeriod.get(period)?.push(record) === undefined) recordsByPeriod.set(period, [record])
   }
-  return recordsByPeriod
+  return new Map([...recordsByPeriod].sort(([one], [other]) => one - other))
 }
 
 export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
