@@ -88,6 +88,22 @@ it.runIf(isFull)("two restores of one backup and a rolled back directory deliver
   await becomes(() => valuesIn(files), "abcdefghijklmnop")
 })
 
+it.runIf(isFull)("a webhook alone gives new ids to the records of a directory that was rolled back", async () => {
+  const [snapshot, hook, broker] = [join(scratch(), "snapshot"), await idempotentServer(), await started()]
+  await adminOf(broker).put("topics/orders", { partitions: 1 })
+  await adminOf(broker).put("connectors/hook", { type: "webhook", url: hook.url, topic: "orders" })
+  await send(broker, "orders", "ab")
+  await becomes(hook.first, "ab")
+  await broker.stop()
+  cpSync(broker.dataDir, snapshot, { recursive: true })
+  await broker.start()
+  await send(broker, "orders", "cd")
+  await becomes(hook.first, "abcd")
+  await broker.kill9()
+  await send(await started(snapshot), "orders", "efg")
+  await becomes(hook.first, "abcdefg")
+})
+
 it.runIf(isFull)("partitions that a recovery has emptied are sent under new ids, and are copied again", async () => {
   const [hook, remote] = [await idempotentServer(), await started()]
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })

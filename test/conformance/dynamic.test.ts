@@ -43,7 +43,9 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "mqtt.advertised.host",
       "mqtt.serverReference"
     ]
+    // These keys need a connector: see sinks.test.ts.
+    const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
-    expect([...world.shown, ...ofClusters, "node.clockGraceMinutes"].sort()).toEqual([...dynamic].sort())
+    expect([...world.shown, ...ofClusters, ...ofConnectors, "node.clockGraceMinutes"].sort()).toEqual([...dynamic].sort())
   })
 })

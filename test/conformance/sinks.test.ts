@@ -7,6 +7,7 @@ import { type AddressInfo, createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { framed } from "@effectmq/registry/Frame"
 import { parquetReadObjects } from "hyparquet"
 import { generate, parser } from "mqtt-packet"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
@@ -143,7 +144,105 @@ it("an Elasticsearch connector uses index until the server demands create, whate
   expect(taken[0].url).toContain("items.*.error")
 })
 
+const setDuringTest = async (key: string, value: unknown) => {
+  await sender.admin.put(`config/${key}`, { value })
+  onTestFinished(() => sender.admin.call("DELETE", `config/${key}`))
+}
+
+it("a timestamp-millis is text in a new cluster, and a number on request", async () => {
+  const { host, taken } = await webhookServer()
+  const schema = JSON.stringify({ type: "long", logicalType: "timestamp-millis" })
+  const { id } = await sender.admin.call("POST", "schemas/times-value/versions", { type: "AVRO", schema })
+  const body = "[${schema_decode(payload)},${int(schema_decode('times-value', payload))}]"
+  const send = (name: string) =>
+    sender.connect(name, { type: "webhook", url: `http://${host}`, body }, [{ value: framed(id, Buffer.of(10)) }])
+  await send("as-text")
+  await reaches(taken, 1)
+  await setDuringTest("connectors.timestampsAsText", false)
+  await send("as-number")
+  await reaches(taken, 2)
+  expect(taken.map(({ body }) => body)).toEqual(['["1970-01-01T00:00:00.005Z",5]', "[5,5]"])
+})
+
+describe("a webhook with a tombstone", () => {
+  const fields = '{"id":"${key}","n":${payload.n}}'
+  it.each<[string, object, string | undefined, number]>([
+    ["plain", {}, "POST ", 0],
+    ["fields", { body: fields }, undefined, 1],
+    ["lines", { body: fields, batch: "jsonl" }, undefined, 1],
+    ["payload", { body: "${payload}", batch: "jsonl" }, undefined, 1],
+    ["default", { body: "m n=${coalesce(payload.n, 0)}", batch: "influxdb" }, undefined, 1],
+    ["flag", { body: '{"n":${payload.n},"gone":${is_null(payload)}}', batch: "jsonl" }, 'POST {"n":null,"gone":true}\n', 0],
+    ["send", { body: fields, tombstones: "send" }, 'POST {"id":"k","n":null}', 0],
+    ["skip", { batch: "jsonl", tombstones: "skip" }, undefined, 0],
+    ["document", { batch: "elasticsearch", documentId: '"${key}' }, 'POST {"delete":{"_id":"\\"k"}}\n', 0]
+  ])("%s", async (name, options, expected, deadLetters) => {
+    const { host, taken } = await webhookServer(() => [200, '{"errors":false}'])
+    await sender.connect(`gone-${name}`, { type: "webhook", url: `http://${host}`, ...options }, [{ key: "k" }])
+    await sender.admin.countersReach(`connectors/gone-${name}`, { received: 1, deadLetters })
+    expect(taken.map(({ body, method }) => `${method} ${body}`).at(0)).toBe(expected)
+  })
+
+  it("deletes what its URL names, also if that is gone already", async () => {
+    const { host, taken } = await webhookServer(({ url }) => (url === "/absent" ? 404 : 200))
+    const options = { type: "webhook", url: `http://${host}/\${key}`, method: "PUT", tombstones: "delete" }
+    await sender.connect("rest", options, [{ key: "a", value: "1" }, { key: "absent" }, { key: "a" }])
+    await sender.admin.countersReach("connectors/rest", { sent: 3 })
+    expect(taken.map(({ method, url }) => method + url)).toEqual(["PUT/a", "DELETE/a"])
+  })
+})
+
 describe("a shovel", () => {
+  const remoteQueue = (queue: string) => ({ url: `amqp://127.0.0.1:${remote.amqpPort}`, queue })
+  const recordsOf = (...values: ReadonlyArray<unknown>) => values.map((value) => ({ value: String(value) }))
+
+  it("lets no record pass one that a full queue has nacked, and uses none of its attempts", async () => {
+    const { channel } = await amqpAt(remote.amqpPort)
+    await channel.assertQueue("bytes", { arguments: { "x-max-length-bytes": 10, "x-overflow": "reject-publish" } })
+    const all = ["first", "the second", "3"]
+    await sender.connect("bytes", { type: "shovel", to: remoteQueue("bytes"), attemptsMax: 1 }, recordsOf(...all))
+    const status = await sender.admin.status("connectors/bytes", ({ errors }) => errors[0]?.count >= 3)
+    expect(status).toMatchObject({ sent: 1, deadLetters: 0, problem: expect.stringContaining("may be full") })
+    const got: Array<string> = []
+    await channel.consume("bytes", (message) => got.push(String(message?.content)), { noAck: true })
+    await reaches(got, 3)
+    expect(got).toEqual(all)
+  })
+
+  it("waits at a record that is always nacked, names the cause, and passes it once it has a limit of attempts", async () => {
+    const got = await (await amqpAt(remote.amqpPort)).consume("poison")
+    const options = { type: "shovel", to: remoteQueue("poison") }
+    await sender.connect("poison", options, recordsOf("a", "PRIVATE", "b"))
+    await sender.admin.status("connectors/poison", ({ problem, sent }) => sent === 1 && /queue is empty/.test(problem ?? ""))
+    expect(sender.tallies.stalledConnectors(performance.now() + 60_000)).toMatch(/default\/poison .* may reject this message/)
+    await sender.admin.put("connectors/poison", { ...options, topic: "poison", attemptsMax: 2 })
+    await reaches(got, 2)
+    expect(got.map(({ content }) => String(content))).toEqual(["a", "b"])
+    expect(await sender.admin.records("connector.poison.dead")).toEqual(["PRIVATE"])
+  })
+
+  it.each(["prefetch", "setting"])("sends many records at once if its %s allows that", async (cause) => {
+    if (cause === "setting") await setDuringTest("connectors.shovelsKeepOrder", false)
+    const options = { type: "shovel", to: remoteQueue(cause), prefetch: cause === "prefetch" ? 10 : undefined }
+    await sender.connect(cause, options, recordsOf("PRIVATE", "b"))
+    await sender.admin.countersReach(`connectors/${cause}`, { sent: 1, lag: 2 })
+  })
+
+  it("keeps the properties of a remote message in its dead letter", async () => {
+    const { channel } = await amqpAt(remote.amqpPort)
+    await channel.assertQueue("lost")
+    // The message names an exchange of the other broker only.
+    await channel.assertExchange("theirs", "fanout")
+    await channel.bindQueue("lost", "theirs", "")
+    channel.publish("theirs", "", Buffer.from("x"), { messageId: "m", contentType: "a/b" })
+    await channel.waitForConfirms()
+    await sender.admin.put("connectors/lost", { type: "shovel", from: remoteQueue("lost"), to: {} })
+    onTestFinished(() => sender.admin.call("DELETE", "connectors/lost"))
+    await sender.admin.countersReach("connectors/lost", { deadLetters: 1 })
+    const [{ headers }] = (await sender.admin.call("GET", "topics/connector.lost.dead/records?partition=0&from=0")).records
+    expect(headers.slice(0, 2).map(({ value }: { value: string }) => value)).toEqual(["a/b", "m"])
+  })
+
   it("waits while its user may not write to the queue or the exchange that it names", async () => {
     // The first user ends anonymous logins, so this test has a broker of its own.
     const { admin, amqpPort, stop } = await startSender()

@@ -113,6 +113,7 @@ export const reaches = (items: ReadonlyArray<unknown>, count: number, limitMs?: 
   )
 
 export interface Request {
+  readonly method: string
   readonly url: string
   readonly headers: IncomingHttpHeaders
   readonly body: string
@@ -128,7 +129,12 @@ export const webhookServer = async (
     const chunks: Array<Buffer> = []
     request.on("data", (chunk) => chunks.push(chunk))
     request.on("end", async () => {
-      const seen = { url: request.url ?? "", headers: request.headers, body: String(Buffer.concat(chunks)) }
+      const seen = {
+        method: request.method ?? "",
+        url: request.url ?? "",
+        headers: request.headers,
+        body: String(Buffer.concat(chunks))
+      }
       const answer = statusOf(seen)
       const [status, text] = typeof answer === "number" ? [answer] : answer
       if (status === 200) taken.push(seen)

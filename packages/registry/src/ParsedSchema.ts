@@ -64,6 +64,8 @@ export interface DecodeOptions {
   readonly isExact?: boolean | undefined
   /** Return a `LogicalValue` for each Avro logical type and well-known Protobuf message, and read JSON as `parseVerbatim` does. */
   readonly hasLogicalValues?: boolean | undefined
+  /** With `hasLogicalValues`: the JSON form of a `timestamp-millis` is text, like that of all other times. */
+  readonly hasTextTimestamps?: boolean | undefined
   /** Called if the payload has data that the decoded value does not show. */
   readonly onSkipped?: (() => void) | undefined
 }

@@ -26,6 +26,8 @@ export interface SubjectOptions {
   readonly isExact?: boolean | undefined
   /** Decode as `DecodeOptions.hasLogicalValues` describes. */
   readonly hasLogicalValues?: boolean | undefined
+  /** Decode as `DecodeOptions.hasTextTimestamps` describes. */
+  readonly hasTextTimestamps?: boolean | undefined
 }
 
 /** A subject as it was at one moment. */
@@ -130,8 +132,8 @@ export class SchemaCodecs {
     const { definitions } = this.metadata.image()
     if (definitions !== this.codecsOf || this.codecsByKey.size >= parsedMax) this.codecsByKey.clear()
     this.codecsOf = definitions
-    const { framing, hasLogicalValues, isExact, message, subject, version } = options
-    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${subject}`
+    const { framing, hasLogicalValues, hasTextTimestamps, isExact, message, subject, version } = options
+    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${hasTextTimestamps}/${subject}`
     let codec = this.codecsByKey.get(key)
     if (codec === undefined) {
       codec = this.codecOf(tenant, options)

@@ -52,9 +52,11 @@ const make = Effect.gen(function* () {
   const run = yield* FiberSet.makeRuntime<never>()
   const tallies = new Tallies()
   addMeters(yield* Meters, tallies)
+  const { atStart, live } = yield* ServerSettings
   const parts = {
     metadata,
-    nodeSettings: (yield* ServerSettings).atStart.settings,
+    nodeSettings: atStart.settings,
+    currentSettings: () => live.current,
     publisher: yield* BrokerPublisher,
     rights: yield* actorPorts,
     run,

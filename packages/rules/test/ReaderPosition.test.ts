@@ -25,21 +25,23 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   )
   const positions = await run(StreamPositions.open(table, systemTime))
   const markers = new Set<number>()
-  const log = { start: 0, end: 0, forks: [] as ReadonlyArray<Fork> }
+  const log = { start: 0, end: 0, isShared: false, forks: [] as ReadonlyArray<Fork> }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
   const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
   const notes: Array<string> = []
   const tally = { skipped: 0 }
   const note = (text: string) => void notes.push(text)
-  const job = { kind: "connector", name: "c", settings: { run: "r", startOffsets: {}, ...settings }, tally, note } as Job
+  const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.1" }]))
+  const host = { metadata: { image: () => ({ nodesById }) } } as unknown as Job["host"]
+  const job = { kind: "connector", name: "c", host, settings: { run: "r", startOffsets: {}, ...settings }, tally, note } as Job
   const rows = new Map<string, number>()
   const database = { targetId: 1, position: ({ logId }: { logId: string }) => Effect.sync(() => rows.get(logId)) }
   const fork = (offset: number, version = 10) => {
     log.forks = [...log.forks, { id: 7 + log.forks.length, offset, version }]
   }
   /** Starts a new owner, lets the log grow to `end`, and returns the ranges that the sink is given. */
-  const read = async (end: number, sink: Pick<Sink, "position" | "ranges" | "targetId"> = database) => {
-    const openedAt = log.end
+  const read = async (end: number, sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId"> = database) => {
+    const openedAt = log.isShared ? Number.POSITIVE_INFINITY : log.end
     const history = { openedAt, forks: () => log.forks, expose: () => Effect.void, fork: () => Effect.sync(() => fork(openedAt)) }
     log.end = end
     const life = await run(LogLife.open(shard, topic, positions, undefined, history))
@@ -68,7 +70,8 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     log.end = end
     positions.set(1, 0, position, "r")
   }
-  return { database, fork, log, markers, notes, read, rewind, rows, tally }
+  const checksumsFrom = () => positions.get(1, 0, "r/checksums")
+  return { checksumsFrom, database, fork, log, markers, nodesById, notes, read, rewind, rows, tally }
 }
 
 it("records before a fork keep their log id, and later ones get another", async () => {
@@ -181,4 +184,24 @@ it("an expired transaction marker is not a loss of the target", async () => {
   rows.set("51", 90)
   await read(101)
   expect(tally.skipped).toBe(10)
+})
+
+it("checksums begin after the records that an earlier release may have sent, and go back only with a fork", async () => {
+  const { checksumsFrom, fork, nodesById, read, rewind } = await world()
+  const after = (end: number) => read(end, { namesRecords: true }).then(checksumsFrom)
+  nodesById.set(2, { version: "0.7.0" })
+  expect(await after(100)).toBeUndefined()
+  nodesById.set(2, { version: "0.7.1" })
+  rewind(100, 80)
+  expect([await after(200), await after(300)]).toEqual([100, 100])
+  rewind(60, 50)
+  fork(60)
+  expect(await after(400)).toBe(60)
+})
+
+it("in a shared store, checksums begin at the end of the log", async () => {
+  const { checksumsFrom, log, read } = await world()
+  log.isShared = true
+  await read(100, { namesRecords: true })
+  expect(checksumsFrom()).toBe(100)
 })

@@ -36,7 +36,8 @@ const x = (type: unknown) => avro({ x: type })
 const frameOf = (schema: ParsedSchema, base: unknown, target = schema) => {
   const environment: Partial<Environment> = {
     decode: (payload, { hasBaseTypes }) => schema.decode(payload, 0, false, { hasLogicalValues: hasBaseTypes !== true }),
-    encode: (value) => target.encode(value, false)
+    encode: (value) => target.encode(value, false),
+    random: Math.random
   }
   return new Frame(new StoredInput(schema.encode(base, false), [], {}), environment as Environment)
 }
@@ -173,6 +174,23 @@ describe("expressions", () => {
     )
   })
 
+  it.each([
+    ["${ms}", "ns", "1700000000123000000"],
+    ["${ms}", "u", "1700000000123000"],
+    ["${ms}", "ms", "1700000000123"],
+    ["${day}", "s", "1699920000"],
+    ["${str(ns)}", "ns", "1700000000123456789"],
+    ["${int(ms)}", "ns", "1700000000123"],
+    ["${ms}000", "u", "1700000000123000"],
+    ["${ns}", "ms", undefined]
+  ])("in the InfluxDB timestamp %s with the precision %s", (timestamp, precision, expected) => {
+    const frame = frameOf(schema, base)
+    frame.output = valueOf("d", frame) as Record<string, unknown>
+    const line = () => compileLines("influxdb", `m v=1 ${timestamp}`, precision)(frame, "")
+    if (expected === undefined) expect(line).toThrow("finer than the precision")
+    else expect(line()).toBe(`m v=1 ${expected}\n`)
+  })
+
   it("fail for a malformed decimal, and only where it is used", () => {
     const frame = frameOf(avro({ x: { type: "bytes", logicalType: "big-decimal" }, y: "int" }), { x: hex("3132"), y: 1 })
     expect([resultOf("d.y", frame), resultOf("d.x", frame)]).toEqual(["1", expect.stringContaining("big-decimal is malformed")])
@@ -201,11 +219,29 @@ describe("schema_encode to another type", () => {
     [x(decimal(10, 2)), hex("3132"), x(decimal(4, 2)), /at most 2 digits before/],
     [x(decimal(10, 2)), hex("3132"), x("string"), "125.94"],
     [x("string"), "12", x(decimal(10, 2)), hex("04b0")],
+    [x(date), 3, x("int"), 3],
+    [millis, 5, x(["null", "double", long("timestamp-nanos")]), 5_000_000],
+    [x("bytes"), hex("ff00"), x(["null", "bytes"]), hex("ff00")],
+    [x("bytes"), hex("ff00"), proto("bytes"), hex("ff00")],
     [x("string"), "twelve", x(decimal(10, 2)), /must be a decimal/]
   ])("keeps the value or fails: %#", (from, base, to, expected) => {
     const [frame, expression] = [frameOf(from, { x: base }, to), "schema_encode('s', d)"]
     if (expected instanceof RegExp) expect(resultOf(expression, frame)).toMatch(expected)
     else expect(to.decode(valueOf(expression, frame) as Buffer, 0, false)).toEqual({ x: expected })
+    frame.output = { d: valueOf("d", frame) }
+    for (const payload of ["${d}", '{ "x": ${d.x} }']) {
+      const render = () => new Action({ to: "queue", queue: "q", schema: "s", payload }, false).render(frame, () => "")
+      if (expected instanceof RegExp) expect(render).toThrow(expected)
+      else expect(to.decode(render().content.payload as Buffer, 0, false), payload).toEqual({ x: expected })
+    }
+  })
+
+  it("lets a template give bytes to a string as Base64, and append digits to a count", () => {
+    const to = avro({ text: "string", at: long("timestamp-micros") })
+    const frame = frameOf(avro({ b: "bytes", at: long("timestamp-millis") }), { b: hex("ff00"), at: 5 }, to)
+    frame.output = valueOf("d", frame) as Record<string, unknown>
+    const action = new Action({ to: "queue", queue: "q", schema: "s", payload: '{"text":${b},"at":${at}000}' }, false)
+    expect(to.decode(action.render(frame, () => "").content.payload as Buffer, 0, false)).toEqual({ text: "/wA=", at: 5000 })
   })
 
   it("converts a plain number of milliseconds that is passed as text", () => {

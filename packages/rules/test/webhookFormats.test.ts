@@ -1,10 +1,12 @@
 import { expect, it } from "vitest"
 import { type BulkAction, compileLines } from "../src/core/batchLines.js"
+import { connectorProblem } from "../src/core/connectorProblem.js"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
-import { Outage, Refusal } from "../src/internal/Connector.js"
+import { type Batch, type LogRecord, Outage, Refusal } from "../src/internal/Connector.js"
 import { bulkOutcomes } from "../src/internal/connectors/bulkOutcomes.js"
 import { httpObjection, quoterOf } from "../src/internal/connectors/httpObjection.js"
+import { recordId } from "../src/internal/connectors/recordId.js"
 
 const influx = (template: string, payload: object) =>
   compileLines("influxdb", template)(
@@ -31,6 +33,36 @@ it("a document whose id an ingest pipeline has set is not dropped, and does not 
   expect(outcomesOf("create", [{ create: { _id: "a", status: 409 } }])).toEqual([expect.any(Refusal)])
   const items = Object.entries({ a1: 429, a2: 200, b1: 200 }).map(([[_id], status]) => ({ index: { _id, status } }))
   expect(outcomesOf("index", items)).toEqual([expect.any(Outage), expect.any(Outage), undefined])
+})
+
+it("a deletion of a missing document is done, and a deletion does not overtake the version before it", () => {
+  const items = [
+    { delete: { _id: "a", status: 404 } },
+    { index: { _id: "b", status: 429 } },
+    { delete: { _id: "b", status: 404 } }
+  ]
+  expect(outcomesOf("index", items)).toEqual([undefined, expect.any(Outage), expect.any(Outage)])
+})
+
+it.each([
+  [{ documentId: "${key}", batch: "jsonl" }, "only the format elasticsearch"],
+  [{ documentId: "one", batch: "elasticsearch" }, "needs a placeholder"],
+  [{ tombstones: "delete" }, "can delete only"],
+  [{ tombstones: "delete", batch: "jsonl" }, "can delete only"],
+  [{ tombstones: "send", batch: "jsonl" }, "needs a template"]
+] as const)("a webhook with %j is refused", (options, problem) =>
+  expect(connectorProblem({ type: "webhook", url: "http://h/rows", ...options })).toContain(problem)
+)
+
+it("two records that have had the same offset have different ids, and earlier records keep theirs", () => {
+  const batch: Batch = { name: "t", logId: "51", partition: 0, from: 0, checksumsFrom: 7, records: [] }
+  const recordOf = (offset: number, more: object = {}) => ({ offset, timestampMs: 1, ...more }) as LogRecord
+  expect(recordId("r", batch, [recordOf(6)])).toBe("r-51-0-6")
+  const others = [{}, { timestampMs: 2 }, { key: Buffer.from("a") }, { value: Buffer.from("a") }, { value: Buffer.alloc(0) }, {}]
+  for (const before of [[], [recordOf(6)]]) {
+    const ids = others.map((more) => recordId("r", batch, [...before, recordOf(7, more)]))
+    expect(ids.map((id) => ids.indexOf(id))).toEqual([0, 1, 2, 3, 4, 0])
+  }
 })
 
 it("a bulk answer tells a stored document from a bad one and from an index that is unavailable", () => {

@@ -13,7 +13,8 @@ export const oldestLevel = 1
 export const laterLevels: ReadonlyArray<{ readonly level: number; readonly release: string }> = [
   { level: 2, release: "0.7.0" },
   { level: 3, release: "0.7.1" },
-  { level: 4, release: "0.7.1" }
+  { level: 4, release: "0.7.1" },
+  { level: 5, release: "0.7.1" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -80,6 +81,18 @@ const changesByName = {
     description:
       "The limits of retained and delayed messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher.",
     defaultsBefore: { "mqtt.countMemoryOverhead": false, "mqtt.delayed.bytesMax": 256 * 1024 * 1024 }
+  },
+  "timestamps-as-text": {
+    level: 5,
+    description:
+      "SQL rules and connectors write an Avro timestamp-millis as ISO 8601 text, and not as a number. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
+    defaultsBefore: { "connectors.timestampsAsText": false }
+  },
+  "ordered-shovels": {
+    level: 5,
+    description:
+      "A shovel from a topic without --prefetch sends the records of a partition one at a time. A full queue then cannot reorder them, but the shovel is slower.",
+    defaultsBefore: { "connectors.shovelsKeepOrder": false }
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -32,6 +32,10 @@ const Webhook = Schema.Struct({
   /** Sends several records in a request, each as a line in this format. `body` is then the template of a line. */
   batch: optional(Schema.Literal("jsonl", "text", "influxdb", "elasticsearch")),
   batchSize,
+  /** With the format `elasticsearch`: a template for the id of a document. Absent: each record is a document of its own. */
+  documentId: optional(filled(1024)),
+  /** Absent: a tombstone deletes the document with its `documentId`. Otherwise it is sent, unless `body` cannot describe it. */
+  tombstones: optional(Schema.Literal("delete", "send", "skip")),
   ...common
 })
 
@@ -64,6 +68,8 @@ const Shovel = Schema.Struct({
   from: optional(ShovelEnd),
   to: ShovelEnd,
   prefetch: optional(between(1, 65_535)),
+  /** Of a record of a topic that the other broker nacks although its queue is empty. Absent: no limit. */
+  attemptsMax: optional(between(1, 1_000_000)),
   ...common
 })
 
@@ -145,6 +151,16 @@ export const sinksSince = "0.6.1"
 /** Whether a node of release 0.6.0 can run it. */
 export const isKnownToFirstRelease = (options: AnyConnectorOptions): boolean =>
   options.type === "webhook" ? options.batch === undefined : options.type !== "postgres" && options.type !== "kafka"
+
+/** The first release that knows a webhook's `documentId` and `tombstones`, and a shovel's `attemptsMax`. */
+const deletionsSince = "0.7.1"
+
+/** The release that all nodes need for these options, if release 0.6.0 is not enough. */
+export const releaseNeededBy = (options: AnyConnectorOptions): string | undefined => {
+  if (options.type === "webhook" && (options.documentId ?? options.tombstones) !== undefined) return deletionsSince
+  if (options.type === "shovel" && options.attemptsMax !== undefined) return deletionsSince
+  return isKnownToFirstRelease(options) ? undefined : sinksSince
+}
 
 export const ownTopicPrefix = "connector."
 

@@ -9,17 +9,28 @@ import { LogicalValue, meaningOf } from "../logical/LogicalValue.js"
 import { TimeValue } from "../logical/TimeValue.js"
 import { isFields, Steps } from "./values.js"
 
+/** A time whose JSON form is always text. A number would not show its unit. */
+class TextTime extends TimeValue {
+  override get json(): string {
+    return this.text
+  }
+}
+
 /** Converts the logical values of one payload, in bounded work: a decimal of three bytes can have hundreds of digits. */
 export class LogicalReader {
   private readonly steps: Steps
 
-  constructor(payloadBytes: number) {
+  constructor(
+    payloadBytes: number,
+    private readonly hasTextTimestamps = false
+  ) {
     this.steps = new Steps(payloadStepsMax(payloadBytes), "the payload holds too many values for its size")
   }
 
   /** An integer or a message without a meaning stays as it is. Bytes do not, because they could pass for text or for another number. */
   read(name: string, conversion: Conversion, base: unknown): unknown {
-    const value = conversion.read(base)
+    const read = conversion.read(base)
+    const value = this.hasTextTimestamps && read instanceof TimeValue ? new TextTime(read.kind, read.units, read.scale) : read
     this.steps.take(4 + (value instanceof Decimal ? value.text.length >> 3 : 0))
     return value === undefined && !(base instanceof Uint8Array) ? base : new LogicalValue(name, value, base)
   }

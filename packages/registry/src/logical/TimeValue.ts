@@ -117,7 +117,7 @@ export class TimeValue {
     return this.kind === "time" ? clock : `${date}T${clock}${this.kind === "timestamp" ? "Z" : ""}`
   }
 
-  /** The broker and its sinks read a number as milliseconds since 1970. Any other count would be misread, so it is written as text. */
+  /** A `timestamp-millis` is a number, unless it was decoded with `hasTextTimestamps`. Any other count is text, because it would be misread. */
   get json(): string | number | bigint {
     return this.kind === "timestamp" && this.scale === 3 ? narrowed(this.units) : this.text
   }

@@ -12,7 +12,8 @@ import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { chainHeader } from "./Chain.js"
 import type { Frame } from "./Frame.js"
 import { Template } from "./Template.js"
-import { asText, fail, parseJson, toBytes, toJson } from "./Values.js"
+import { combinedUse, isTombstone, type Selection } from "./tombstones.js"
+import { fail, toBytes, toJson } from "./Values.js"
 
 export interface Outgoing {
   readonly destination: Destination
@@ -72,16 +73,24 @@ const compileAddress = (action: RuleAction, hasUser: boolean): Address => {
   }
 }
 
+/** Without a template, `*` puts the whole payload into the output. */
+const needsPayload = ({ hasStar, payloadUse }: Selection, template: Template | undefined): boolean =>
+  template?.onlyExpression === "payload" ||
+  combinedUse([payloadUse, template?.payloadUse ?? (hasStar ? "whole" : "none")]) === "fields"
+
 export class Action {
   private readonly address: Address
   private readonly payload: Template | undefined
   private readonly headers: ReadonlyArray<readonly [name: string, value: Template]>
   private readonly fixedHeaders: ReadonlyArray<RecordHeader>
+  /** Its output has the key of the input and could not describe a tombstone, so the output for a tombstone is a tombstone. */
+  readonly passesTombstones: boolean
 
-  /** @throws RuleError */
+  /** Without `selection`, no tombstone is passed on. @throws RuleError */
   constructor(
     private readonly action: RuleAction,
-    hasUser: boolean
+    hasUser: boolean,
+    selection?: Selection
   ) {
     this.address = compileAddress(action, hasUser)
     this.payload = action.payload === undefined ? undefined : new Template(action.payload, "verbatim")
@@ -92,13 +101,15 @@ export class Action {
     })
     const isJson = action.payload === undefined && action.schema === undefined
     this.fixedHeaders = isJson && action.headers?.[json.name] === undefined ? [json] : []
+    const keepsKey = (action.to === "topic" || action.to === "connector") && (action.key ?? "${key}") === "${key}"
+    this.passesTombstones = keepsKey && selection !== undefined && needsPayload(selection, this.payload)
   }
 
   /** For `frame.output`. `sign` gives the chain's header for a payload. @throws RuleError */
-  render(frame: Frame, sign: (payload: Buffer) => string): Outgoing {
+  render(frame: Frame, sign: (payload: Buffer | undefined) => string): Outgoing {
     const { action, address } = this
-    const payload = this.payloadOf(frame)
-    const headers = [...this.fixedHeaders, { name: chainHeader, value: sign(payload) }]
+    const payload = this.isDeletion(frame) ? undefined : this.payloadOf(frame)
+    const headers = [...(payload === undefined ? [] : this.fixedHeaders), { name: chainHeader, value: sign(payload) }]
     for (const [name, value] of this.headers) headers.push({ name, value: value.bytes(frame) })
     const isDurable = action.to !== "mqtt" || (action.qos ?? frame.input.field("qos")) !== 0
     return {
@@ -109,12 +120,18 @@ export class Action {
     }
   }
 
+  private isDeletion({ input, output }: Frame): boolean {
+    if (!this.passesTombstones || !isTombstone(input)) return false
+    // The statement can select a value of its own under the name `payload`.
+    return this.payload?.onlyExpression !== "payload" || output?.["payload"] === undefined
+  }
+
   private payloadOf(frame: Frame): Buffer {
     const { schema: subject } = this.action
     if (subject === undefined) return this.payload?.bytes(frame) ?? Buffer.from(toJson(frame.output, frame))
     // Bounds size and depth.
     if (this.payload === undefined) toJson(frame.output, frame)
-    const value = this.payload === undefined ? frame.output : parseJson(asText(this.payload.bytes(frame)), "the payload")
+    const value = this.payload === undefined ? frame.output : this.payload.parsed(frame)
     return frame.environment.encode(value, { subject })
   }
 }

@@ -10,6 +10,7 @@ import { Action, type Outgoing, sizeOf } from "./Action.js"
 import { type Chain, isOutputMark, markOf, signChain } from "./Chain.js"
 import type { Frame } from "./Frame.js"
 import { Query } from "./Query.js"
+import { isTombstone } from "./tombstones.js"
 import { type Fields, fail, limits, RuleError } from "./Values.js"
 
 const chainMax = 8
@@ -29,9 +30,22 @@ export class CompiledRule {
   constructor(private readonly rule: Pick<Rule, "sql" | "actions" | "user" | "run">) {
     this.query = new Query(rule.sql)
     this.mark = markOf(rule.run)
-    this.actions = rule.actions.map((action) => new Action(action, rule.user !== undefined))
+    this.actions = rule.actions.map((action) => new Action(action, rule.user !== undefined, this.query.selection))
     const texts = rule.actions.map((action) => stableJson(action))
     this.actionKeys = texts.map((text, at) => sourceIdOf(rule.sql, text, texts.slice(0, at).filter((one) => one === text).length))
+  }
+
+  /** Runs the query. A tombstone that all actions pass on needs no selected fields, so they may fail on it. @throws RuleError */
+  outputsOf(frame: Frame): ReadonlyArray<Fields> {
+    const { actions, query } = this
+    try {
+      return query.run(frame)
+    } catch (error) {
+      const isPassedOn =
+        actions.length > 0 && actions.every(({ passesTombstones }) => passesTombstones) && isTombstone(frame.input)
+      if (isPassedOn && query.accepts(frame)) return [{}]
+      throw error
+    }
   }
 
   /**
@@ -49,7 +63,7 @@ export class CompiledRule {
     if (before.filter(isOutputMark).length >= chainMax) {
       fail(`loop detected: the message has passed through ${chainMax} rules`)
     }
-    const sign = (payload: Buffer) => signChain([...before, this.mark], this.rule.run, payload)
+    const sign = (payload: Buffer | undefined) => signChain([...before, this.mark], this.rule.run, payload)
     const outgoing: Array<Outgoing> = []
     for (const output of outputs) {
       frame.output = output

@@ -8,6 +8,7 @@ import type { Evaluate, Frame } from "./Frame.js"
 import { eventOnlyNames, fieldNames } from "./Inputs.js"
 import { type Expression, parseExpression, parseStatement, type Selected } from "./parse.js"
 import { parseSource, type Source } from "./Source.js"
+import { type Selection, selectionOf } from "./tombstones.js"
 import { asArray, asInteger, type Fields, fail, getField, limits, RuleError, setField, shown, withPath } from "./Values.js"
 
 /** The fields of the input, and the aliases so far. */
@@ -131,6 +132,8 @@ export class Query {
   readonly sources: ReadonlyArray<Source>
   /** It must be run through `evaluateWithJq`. */
   usesJq = false
+  /** Undefined for FOREACH and with jq, whose use of the payload is not analysed. */
+  readonly selection: Selection | undefined
   private readonly fields: ReadonlyArray<Put>
   private readonly where: Condition | undefined
   private readonly incase: Condition | undefined
@@ -153,6 +156,7 @@ export class Query {
     if (each === undefined) {
       this.fields = compileFields(fields ?? [])
       this.where = where && compileCondition(where, scope)
+      this.selection = this.usesJq ? undefined : selectionOf(fields ?? [])
       return
     }
     const last = each.at(-1) as Selected
@@ -168,9 +172,14 @@ export class Query {
     this.incase = incase && compileCondition(incase, scope)
   }
 
+  /** Whether WHERE holds. @throws RuleError */
+  accepts(frame: Frame): boolean {
+    return this.where === undefined || this.where.holds(frame) === true
+  }
+
   /** @throws RuleError */
   run(frame: Frame): ReadonlyArray<Fields> {
-    if (this.where !== undefined && this.where.holds(frame) !== true) return none
+    if (!this.accepts(frame)) return none
     if (this.items === undefined) return [this.select(frame)]
     const outputs: Array<Fields> = []
     for (const item of asArray(this.items(frame) ?? none)) {

@@ -3,16 +3,23 @@
  *
  * Invariant: a value stays a value. It cannot add a field to JSON, and the caller says how it is encoded in a URL.
  */
-import { compileUnwrapped, type Names } from "./compileExpression.js"
+import { compileExpression, type Names } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { parseExpression } from "./parse.js"
-import { fail, RuleError, type Spelling, toBytes, toJson, toText, wellFormed } from "./Values.js"
+import { combinedUse, type PayloadUse, payloadUseOf } from "./tombstones.js"
+import { TypedJson } from "./TypedJson.js"
+import { asText, fail, RuleError, type Spelling, toBytes, toJson, toText, unwrapped, wellFormed } from "./Values.js"
 
 interface Placeholder {
   readonly text: string
   readonly value: Evaluate
+  /** Like `value`, but a logical value keeps its type. */
+  readonly typed: Evaluate
+  readonly payloadUse: PayloadUse
   /** Between the quotes of a JSON string. */
   readonly isInString: boolean
+  /** It stands for a whole member or element of JSON. */
+  readonly isJsonValue: boolean
 }
 
 const namesOf = (sql: string): Names => ({
@@ -21,11 +28,12 @@ const namesOf = (sql: string): Names => ({
   root: () => undefined
 })
 
-const compile = (text: string): Evaluate => {
-  if (text.trim() === ".") return (frame) => frame.output ?? frame.input.all()
+const compile = (text: string): Pick<Placeholder, "typed" | "payloadUse"> => {
+  if (text.trim() === ".") return { typed: (frame) => frame.output ?? frame.input.all(), payloadUse: "none" }
   try {
     const path = text.replace(/^\./, "")
-    return compileUnwrapped(parseExpression(path), namesOf(path))
+    const expression = parseExpression(path)
+    return { typed: compileExpression(expression, namesOf(path)), payloadUse: payloadUseOf(expression) }
   } catch (error) {
     throw error instanceof RuleError ? new RuleError(`\${${text}}: ${error.message}`) : error
   }
@@ -79,10 +87,14 @@ export class Template {
     this.placeholders = this.literals.slice(0, -1).map((literal, at) => {
       quotes += literal.replace(/\\./g, "").split('"').length - 1
       const text = parts[2 * at + 1]
-      const [value, isInString] = [compile(text), quotes % 2 === 1]
+      const [{ payloadUse, typed }, isInString] = [compile(text), quotes % 2 === 1]
+      const value: Evaluate = (frame) => unwrapped(typed(frame))
       return {
         text,
+        typed,
+        payloadUse,
         isInString,
+        isJsonValue: !isInString && /[:,[]$/.test(literal.trimEnd()) && /^\s*[,\]}]/.test(this.literals[at + 1]),
         value: isInString || outsideQuotes === undefined ? value : (frame) => outsideQuotes(value(frame))
       }
     })
@@ -91,6 +103,15 @@ export class Template {
 
   get isFixed(): boolean {
     return this.placeholders.length === 0
+  }
+
+  /** The expression of a template that is one placeholder and nothing else. */
+  get onlyExpression(): string | undefined {
+    return this.placeholders.length === 1 && this.literals.join("") === "" ? this.placeholders[0].text.trim() : undefined
+  }
+
+  get payloadUse(): PayloadUse {
+    return combinedUse(this.placeholders.map(({ payloadUse }) => payloadUse))
   }
 
   /** `encode`: what a value becomes. @throws RuleError where one is missing */
@@ -114,7 +135,7 @@ export class Template {
   /** In a template of JSON, values are written as JSON. In any other, bytes stay as they are. */
   bytes(frame: Frame): Buffer {
     const [only] = this.placeholders
-    if (this.placeholders.length === 1 && this.literals.join("") === "") {
+    if (this.onlyExpression !== undefined) {
       const value = only.value(frame)
       return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame, this.spelling)
     }
@@ -132,6 +153,24 @@ export class Template {
     return Buffer.concat([this.literalBytes[0], ...parts])
   }
 
+  /** Parses the filled template as JSON. Times, decimals and bytes keep their types. @throws RuleError */
+  parsed(frame: Frame): unknown {
+    const json = new TypedJson(frame)
+    if (this.onlyExpression !== undefined) {
+      const [{ text, typed }] = this.placeholders
+      const value = typed(frame)
+      const meaning = unwrapped(value)
+      if (meaning === undefined) fail(`\${${text}} is missing`)
+      return json.parse(typeof meaning === "string" || Buffer.isBuffer(meaning) ? asText(meaning) : json.write(value))
+    }
+    if (!this.isJson) return json.parse(asText(this.bytes(frame)))
+    const write = (value: unknown, { isInString, isJsonValue }: Placeholder): string =>
+      isJsonValue && typeof unwrapped(value) === "object"
+        ? json.write(value)
+        : (isInString ? inString : jsonOf)(unwrapped(value), frame, this.spelling)
+    return json.parse(this.fill(frame, write, "typed"))
+  }
+
   /** A template of JSON, with each value on one line. @throws RuleError */
   jsonLines(frame: Frame): string {
     return this.fill(frame, (value, { isInString }) =>
@@ -139,10 +178,14 @@ export class Template {
     )
   }
 
-  private fill(frame: Frame, write: (value: unknown, placeholder: Placeholder) => string): string {
+  private fill(
+    frame: Frame,
+    write: (value: unknown, placeholder: Placeholder) => string,
+    form: "value" | "typed" = "value"
+  ): string {
     let text = this.literals[0]
     for (const [at, placeholder] of this.placeholders.entries()) {
-      const written = write(placeholder.value(frame), placeholder)
+      const written = write(placeholder[form](frame), placeholder)
       frame.chargeFor(written)
       text += written + this.literals[at + 1]
     }

@@ -16,6 +16,9 @@ export type BulkAction = "index" | "create"
 
 export type LinesOf = (frame: Frame, id: string, action?: BulkAction) => string
 
+/** The line of Elasticsearch's bulk API that names a document. */
+export const bulkLine = (action: BulkAction | "delete", id: string): string => `{"${action}":{"_id":${JSON.stringify(id)}}}\n`
+
 export const contentTypeByFormat: Readonly<Record<BatchFormat, string>> = {
   jsonl: "application/x-ndjson",
   elasticsearch: "application/x-ndjson",
@@ -29,10 +32,10 @@ const payloadOf = ({ input }: Frame): string => {
   return typeof payload === "string" ? payload : fail("the payload is not text")
 }
 
-/** Returns a function that gives a record's lines, each with its line break, or throws `RuleError`. `id` names the record. */
-export const compileLines = (format: BatchFormat, source: string | undefined): LinesOf => {
+/** Returns a function that gives a record's lines, each with its line break, or throws `RuleError`. `id` names a document. */
+export const compileLines = (format: BatchFormat, source: string | undefined, precision = "ns"): LinesOf => {
   if (format === "influxdb") {
-    const linesOf = compileInfluxLines(source ?? "")
+    const linesOf = compileInfluxLines(source ?? "", precision)
     return (frame) => `${linesOf(frame)}\n`
   }
   const template = source === undefined ? undefined : new Template(source, "verbatim")
@@ -41,6 +44,6 @@ export const compileLines = (format: BatchFormat, source: string | undefined): L
     const json = template?.jsonLines(frame) ?? payloadOf(frame)
     if (!isJson(json)) fail(`the ${template === undefined ? "payload" : "line"} is not JSON`)
     // With its id, a document that is sent again is not stored twice.
-    return `${format === "elasticsearch" ? `{"${action}":{"_id":"${id}"}}\n` : ""}${onOneLine(json)}\n`
+    return `${format === "elasticsearch" ? bulkLine(action, id) : ""}${onOneLine(json)}\n`
   }
 }

@@ -29,6 +29,15 @@ const checkFilter = (filter: string): void => {
   if (problem !== undefined) fail(`"${filter}" is not a valid topic filter: ${problem}`)
 }
 
+const checkTombstones = ({ batch, body, documentId, tombstones, url }: OptionsOf<"webhook">): void => {
+  if (documentId !== undefined && batch !== "elasticsearch") fail("only the format elasticsearch has document ids")
+  if (documentId !== undefined && new Template(documentId).isFixed) fail("a document id needs a placeholder, such as ${key}")
+  if (tombstones === "send" && batch !== undefined && body === undefined)
+    fail("a tombstone in a batch needs a template for its line")
+  if (tombstones === "delete" && documentId === undefined && new Template(url).isFixed)
+    fail("a tombstone can delete only what a document id or a placeholder in the URL names")
+}
+
 const checkWebhook = ({ batch, batchSize, body, headers = {}, url }: OptionsOf<"webhook">): void => {
   const { isFixed, literals } = new Template(url)
   if (batch === undefined && batchSize !== undefined) fail("a batch size needs a batch format")
@@ -60,7 +69,7 @@ const checkEnd = ({ exchange, queue, routingKey, url }: ShovelEnd): void => {
     fail("an end of a shovel has a queue or an exchange, not both")
 }
 
-const checkShovel = ({ filter, from, to, topic }: OptionsOf<"shovel">): void => {
+const checkShovel = ({ attemptsMax, filter, from, to, topic }: OptionsOf<"shovel">): void => {
   checkEnd(to)
   if (from === undefined) {
     if ((to.queue ?? to.exchange) === undefined) fail("the shovel needs a queue or an exchange to publish to")
@@ -69,6 +78,7 @@ const checkShovel = ({ filter, from, to, topic }: OptionsOf<"shovel">): void => 
   }
   checkEnd(from)
   if ((topic ?? filter) !== undefined) fail("a shovel has one source")
+  if (attemptsMax !== undefined) fail("only a shovel from a topic has a limit of attempts")
   if (from.queue === undefined && (from.url === undefined || !from.exchange)) {
     fail("the source of a shovel is a queue, or an exchange of another broker")
   }
@@ -109,8 +119,10 @@ export const connectorProblem = (options: AnyConnectorOptions): string | undefin
     if (JSON.stringify(options).includes(hidden)) fail(`${hidden} is a masked secret: provide it again`)
     if (options.topic !== undefined && options.filter !== undefined) fail("a connector sends a topic or a filter, not both")
     if (options.filter !== undefined) checkFilter(options.filter)
-    if (options.type === "webhook") checkWebhook(options)
-    else if (options.type === "mqtt") checkBridge(options)
+    if (options.type === "webhook") {
+      checkWebhook(options)
+      checkTombstones(options)
+    } else if (options.type === "mqtt") checkBridge(options)
     else if (options.type === "shovel") checkShovel(options)
     else if (options.type === "postgres") checkPostgres(options)
     else if (options.type === "kafka") checkKafka(options)

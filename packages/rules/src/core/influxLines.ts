@@ -3,6 +3,7 @@
  *
  * The protocol has no null, so a field without a value is left out. Tags and the timestamp identify the point, so they must have values.
  */
+import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import type { Frame } from "./Frame.js"
 import { Template } from "./Template.js"
 import { fail, operandOf } from "./Values.js"
@@ -20,6 +21,35 @@ const escaped = (value: string, isInQuotes: boolean): string => {
 /** The protocol has no type for a time, and refuses `2.0i`. So a time is the count of its units, and a number has its shortest form. */
 const templateOf = (source: string): Template => new Template(source, "shortest", operandOf)
 
+/** The values of the URL's parameter `precision`, in all versions of InfluxDB. */
+const unitNsByPrecision = new Map(
+  Object.entries({
+    "n ns nanosecond auto": 1n,
+    "u us µ microsecond": 10n ** 3n,
+    "ms millisecond": 10n ** 6n,
+    "s second": 10n ** 9n,
+    m: 60n * 10n ** 9n,
+    h: 3600n * 10n ** 9n
+  }).flatMap(([names, unitNs]) => names.split(" ").map((name) => [name, unitNs] as const))
+)
+
+/** Converts a time of a schema, or ISO 8601 text, to the unit in which the server reads timestamps. A rounded point could replace another. */
+const inPrecision =
+  (precision: string) =>
+  (value: unknown): unknown => {
+    const time = typeof value === "string" ? TimeValue.parse(value) : value
+    if (!(time instanceof TimeValue)) return operandOf(value)
+    const unitNs = unitNsByPrecision.get(precision) ?? fail("the URL's precision is not a known unit")
+    if (!time.isInstant) fail(`a ${time.kind} cannot be the timestamp of a point`)
+    return time.nanoseconds % unitNs === 0n
+      ? time.nanoseconds / unitNs
+      : fail(`the time is finer than the precision ${precision}`)
+  }
+
+/** A timestamp with more than a placeholder, such as `${at}000`, does its own conversion. */
+const timestampOf = (source: string, precision: string): Template =>
+  /^ \$\{[^}]*\}\s*$/.test(source) ? new Template(source, "shortest", inPrecision(precision)) : templateOf(source)
+
 /** Splits at each separator that is not in a placeholder, in a string or behind a backslash. */
 const split = (source: string, separator: string): ReadonlyArray<string> => {
   const parts = [""]
@@ -33,13 +63,13 @@ const split = (source: string, separator: string): ReadonlyArray<string> => {
 }
 
 /** The function returns undefined if no field has a value. */
-const compileLine = (source: string): ((frame: Frame) => string | undefined) => {
+const compileLine = (source: string, precision: string): ((frame: Frame) => string | undefined) => {
   const [series, fieldSet, ...rest] = split(source, " ").filter((part) => part !== "")
   if (fieldSet === undefined || series.startsWith("#")) {
     const whole = templateOf(source)
     return (frame) => whole.text(frame, escaped)
   }
-  const [head, tail] = [templateOf(series), templateOf(["", ...rest].join(" "))]
+  const [head, tail] = [templateOf(series), timestampOf(["", ...rest].join(" "), precision)]
   const fields = split(fieldSet, ",").map((field) => templateOf(field))
   return (frame) => {
     const present = fields.flatMap((field) => field.textIfComplete(frame, escaped) ?? [])
@@ -47,10 +77,10 @@ const compileLine = (source: string): ((frame: Frame) => string | undefined) => 
   }
 }
 
-/** The function throws `RuleError`. */
-export const compileInfluxLines = (source: string): ((frame: Frame) => string) => {
+/** `precision` is that parameter of the URL. The function throws `RuleError`. */
+export const compileInfluxLines = (source: string, precision: string): ((frame: Frame) => string) => {
   const lines = split(source, "\n")
     .filter((line) => line.trim() !== "")
-    .map(compileLine)
+    .map((line) => compileLine(line, precision))
   return (frame) => lines.flatMap((line) => line(frame) ?? []).join("\n") || fail("the record has a value for no field")
 }

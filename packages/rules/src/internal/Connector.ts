@@ -79,6 +79,8 @@ export interface Partition {
 /** Committed records from offset `from` on, in order. */
 export interface Batch extends Partition {
   readonly from: number
+  /** For a sink that `namesRecords`: the ids of records from this offset on include a checksum. Undefined: none do. */
+  readonly checksumsFrom?: number | undefined
   readonly records: ReadonlyArray<LogRecord>
 }
 
@@ -135,6 +137,8 @@ export interface DeliveryLimits {
   readonly attemptsMax?: number | undefined
   /** The sink never refuses a request of up to this many records as a whole. */
   readonly classifiedTogether?: number | undefined
+  /** While this returns true, each request has one record. It is for a target that can defer a record and accept the next one. */
+  readonly sendsSingly?: (() => boolean) | undefined
   /** Limits the requests that are in flight for all partitions together. */
   readonly inTurn?: InTurn | undefined
 }
@@ -148,6 +152,8 @@ export interface Sink extends DeliveryLimits {
   readonly readsAhead?: boolean
   /** The position is stored after each batch, so that a crash repeats far fewer records than their destinations remember. */
   readonly savesEachBatch?: boolean
+  /** The target recognises a repeated record by an id, and cannot say which offsets it has. */
+  readonly namesRecords?: boolean
   /** Large batches: this lets only some of the node's be in memory at once. */
   readonly turns?: FairQueue
   /** Makes one attempt. `batch.records` are those that have no outcome yet, or the first of them. `batch.from` stays the same. */

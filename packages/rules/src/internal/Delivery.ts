@@ -111,7 +111,7 @@ export class Delivery<A> {
 
   private nextRecords(): ReadonlyArray<A> {
     const { classified, records } = this
-    const { size } = this.search
+    const size = this.options.sendsSingly?.() === true ? 1 : this.search.size
     if (classified.size === 0 && size >= records.length) return records
     const next: Array<A> = []
     for (let at = this.leadingCount; at < records.length && next.length < size; at++) {

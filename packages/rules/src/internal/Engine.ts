@@ -141,7 +141,8 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
           codecs.decode(tenant, withHeaderFrame(payload, headers), {
             ...use,
             isExact: true,
-            hasLogicalValues: hasBaseTypes !== true
+            hasLogicalValues: hasBaseTypes !== true,
+            hasTextTimestamps: parts.currentSettings()["connectors.timestampsAsText"]
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),
         schemaSteps: () => codecs.stepsTaken,

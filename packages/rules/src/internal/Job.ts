@@ -34,6 +34,8 @@ export interface JobHost {
   readonly rights: RightsPorts
   readonly run: (effect: Effect.Effect<void>) => void
   readonly tallies: Tallies
+  /** Includes the changes since the node started. */
+  currentSettings(): Settings
   environmentOf(tenant: string): Environment
   /** Unless it exists. With `connector`, as a topic of that connector's own. */
   createTopic(tenant: string, name: string, connector: string | undefined): Promise<void>

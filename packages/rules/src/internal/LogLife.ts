@@ -95,6 +95,11 @@ export class LogLife {
     return this.history?.forks() ?? noForks
   }
 
+  /** No former owner has seen later offsets. The history of a shared store names no such offset. */
+  get openedAt(): number {
+    return Math.min(this.history?.openedAt ?? Number.POSITIVE_INFINITY, this.shard.committedOffset())
+  }
+
   /** Must succeed before an offset up to `until` is sent or stored. */
   expose(until: number): Effect.Effect<void, Outage> {
     return this.history === undefined ? Effect.void : Effect.mapError(this.history.expose(until), outageOf)

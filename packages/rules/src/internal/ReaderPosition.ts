@@ -14,8 +14,10 @@
  * | `<run>/target`          | the `targetId` of the sink                                        |
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
  * | `<run>/taken`           | the offset after the last record that the sink has taken          |
+ * | `<run>/checksums`       | the first offset whose record has a checksum in its id            |
  */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
@@ -26,7 +28,9 @@ import { type Outage, outageOf, type Partition, type Sink } from "./Connector.js
 import type { Job } from "./Job.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
 
-type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken"
+type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checksums"
+
+const checksumsSince = "0.7.1"
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -47,7 +51,7 @@ export class ReaderPosition {
 
   constructor(
     private readonly job: Job,
-    private readonly sink: Pick<Sink, "position" | "ranges" | "targetId">,
+    private readonly sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId">,
     private readonly log: ReadLog
   ) {
     this.isOwn = job.kind === "connector" && log.topic().name === ownTopicOf(job.name)
@@ -61,6 +65,10 @@ export class ReaderPosition {
   /** Where that branch ends. */
   get until(): number {
     return this.branch.until
+  }
+
+  get checksumsFrom(): number | undefined {
+    return this.get("/checksums")
   }
 
   /** Finds the position from what is stored here and at the sink. It must succeed before any other member is used. */
@@ -84,6 +92,7 @@ export class ReaderPosition {
       }
       if (settings.isPaused === true) return
       yield* this.askSink(stored !== undefined && isSameLife)
+      yield* this.beginChecksums()
     })
   }
 
@@ -112,6 +121,7 @@ export class ReaderPosition {
     return Effect.gen(this, function* () {
       const { life, positions, shard, topic } = this.log
       yield* life.expose(until)
+      yield* this.beginChecksums()
       if ((this.sink.ranges ?? this.sink.position) === undefined) return
       // A claim or a position must not outlast the anchor of a log in memory, nor the first offset of its target.
       life.save()
@@ -158,6 +168,19 @@ export class ReaderPosition {
     if (this.job.settings.isPaused === true) return
     this.set("", this.offset)
     this.set("/taken", this.taken)
+  }
+
+  /**
+   * Nothing tells a sink that `namesRecords` that a data directory was rolled back, so its ids need checksums. They begin after the records
+   * that an earlier release may have sent, because a repeated record must keep its id.
+   */
+  private beginChecksums(): Effect.Effect<void> {
+    const { job, log, sink } = this
+    if (sink.namesRecords !== true || this.checksumsFrom !== undefined) return Effect.void
+    if (!isEveryNodeAtLeast(job.host.metadata.image(), checksumsSince)) return Effect.void
+    const from = Math.max(this.offset, log.life.openedAt)
+    // A full disk must not stop the connector. Losing this offset can only repeat records.
+    return Effect.ignore(log.positions.store(log.topic().topicId, log.shard.id.partition, from, `${job.settings.run}/checksums`))
   }
 
   /** Goes back to the first record that the sink has lost, and counts those that the log no longer has. */
@@ -217,6 +240,7 @@ export class ReaderPosition {
     const news = forksAfter(this.forks, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
     const divergence = divergenceOf(news)
     if (news.length > 0) this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`)
+    if (divergence < (this.checksumsFrom ?? 0)) this.set("/checksums", divergence)
     this.set("/fork", this.forks.at(-1)?.id)
   }
 

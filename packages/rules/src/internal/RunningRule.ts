@@ -75,7 +75,7 @@ export class RunningRule {
     tally.received++
     if (this.compiled.query.usesJq) return afterJq
     try {
-      const outputs = this.compiled.query.run(frame)
+      const outputs = this.compiled.outputsOf(frame)
       if (outputs.length > 0) return outputs
       tally.filtered++
       return undefined

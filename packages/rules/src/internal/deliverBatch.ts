@@ -23,6 +23,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
   const delivery = new Delivery<LogRecord>(job, records, {
     attemptsMax: sink.attemptsMax,
     classifiedTogether: sink.classifiedTogether,
+    sendsSingly: sink.sendsSingly,
     inTurn: sink.inTurn,
     send: (some, outcomes) => sink.send({ ...batch, records: some }, outcomes),
     around: (request) => Effect.zipRight(reader.admitted, finishFirst(request, reader.isLost)),

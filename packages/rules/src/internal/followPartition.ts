@@ -163,7 +163,8 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
           const offset = next?.offset ?? until
           position.pass(offset, records.findLast((record) => record.offset < offset)?.offset)
         }
-        const sent = deliverBatch(job, sink, { ...position.place, from, records }, { admitted, isLost: group.isLost, pass })
+        const batch = { ...position.place, from, checksumsFrom: position.checksumsFrom, records }
+        const sent = deliverBatch(job, sink, batch, { admitted, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
         else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
         if (records.length > 0) disconnection = sink.disconnection?.()

@@ -57,11 +57,32 @@ const webhook = Command.make(
       "send many messages in a request, each as a line; --body is then a line; default: one message per request"
     ),
     batchSize: integer("batch-size", "maximum messages per request; default: 1000"),
+    documentId: text(
+      "id",
+      "with --batch elasticsearch: template for a document's id, such as ${key}; default: the record's position"
+    ),
+    tombstones: choice(
+      "tombstones",
+      ["delete", "send", "skip"],
+      "what a record without a value does; default: delete with --id, and otherwise send unless --body needs its fields"
+    ),
     ...common
   },
-  ({ attemptsMax, batch, batchSize, body, method, timeoutSeconds, url, ...options }) =>
+  ({ attemptsMax, batch, batchSize, body, documentId, method, timeoutSeconds, tombstones, url, ...options }) =>
     Effect.flatMap(headersOf(options.headers), (headers) =>
-      put(options, { type: "webhook", url, method, headers, body, timeoutSeconds, attemptsMax, batch, batchSize })
+      put(options, {
+        type: "webhook",
+        url,
+        method,
+        headers,
+        body,
+        timeoutSeconds,
+        attemptsMax,
+        batch,
+        batchSize,
+        documentId,
+        tombstones
+      })
     )
 ).pipe(Command.withDescription("send messages in HTTP requests"))
 
@@ -93,14 +114,22 @@ const shovel = Command.make(
     toQueue: text("to-queue", "destination queue; default: none"),
     toExchange: text("to-exchange", "destination exchange, instead of a queue; default: that of the message"),
     toKey: text("to-key", "the routing key; default: that of the message"),
-    prefetch: integer("prefetch", "maximum unacknowledged messages; default: 200"),
+    prefetch: integer(
+      "prefetch",
+      "maximum unacknowledged messages; default: 200, or 1 for each partition of a topic with connectors.shovelsKeepOrder"
+    ),
+    attemptsMax: integer(
+      "attempts",
+      "dead-letter a topic's record after this many nacks from an empty queue or an exchange; default: never"
+    ),
     ...common
   },
   (options) => {
     const from = { url: options.fromUrl, queue: options.fromQueue, exchange: options.fromExchange, routingKey: options.fromKey }
     const to = { url: options.toUrl, queue: options.toQueue, exchange: options.toExchange, routingKey: options.toKey }
     const hasSource = Object.values(from).some((value) => value !== undefined)
-    return put(options, { type: "shovel", ...(hasSource && { from }), to, prefetch: options.prefetch })
+    const { attemptsMax, prefetch } = options
+    return put(options, { type: "shovel", ...(hasSource && { from }), to, prefetch, attemptsMax })
   }
 ).pipe(Command.withDescription("move AMQP messages to or from another broker"))
 

@@ -14,10 +14,9 @@ import {
   type AnyConnector,
   type AnyConnectorOptions,
   anyConnectors,
-  isKnownToFirstRelease,
   ownDeadLetterTopicOf,
   ownTopicOf,
-  sinksSince,
+  releaseNeededBy,
   type ShovelEnd,
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
@@ -100,8 +99,9 @@ const putConnector = Effect.gen(function* () {
   const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)
   const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
-  if (!isKnownToFirstRelease(options) && !isEveryNodeAtLeast((yield* Metadata).image(), sinksSince)) {
-    return yield* conflict(`an older node could not read this connector: upgrade all nodes to ${sinksSince} first`)
+  const release = releaseNeededBy(options)
+  if (release !== undefined && !isEveryNodeAtLeast((yield* Metadata).image(), release)) {
+    return yield* conflict(`an older node could not read this connector: upgrade all nodes to ${release} first`)
   }
   const engine = yield* (yield* NodeRules).load
   yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))

@@ -31,7 +31,7 @@ const objectionOf = (status: number, error: unknown, answered: string, { quoted 
   ]
   const summary = `${answered}${/^[a-z_]{1,100}_exception$/.test(String(type)) ? `: ${type}` : ""}`
   const detail = reason === undefined ? undefined : `${summary}: ${quoted([reason, cause ?? []].flat().join(": "))}`
-  if (onlyCreateReason.test(String(reason))) return new OnlyCreate(summary, 0, detail)
+  if (onlyCreateReason.test(String(reason))) return new OnlyCreate(`${summary}: the target only accepts new documents`, 0, detail)
   const isAboutDocument =
     [400, 409, 413].includes(status) && !aboutIndex.test(String(type)) && !aboutIndexReason.test(String(reason))
   return isAboutDocument ? new Refusal(summary, detail) : new Outage(summary, 0, detail)
@@ -60,10 +60,11 @@ export const bulkOutcomes = (answer: Buffer, request: BulkRequest): ReadonlyArra
   if (!Array.isArray(items) || items.length !== ids.length) throw new Outage("the answer is not one of the bulk API")
   const outagesById = new Map<unknown, Outage>()
   return items.map((item, at) => {
-    const result = getField(item, action)
+    const deletion = getField(item, "delete")
+    const result = deletion ?? getField(item, action)
     const [status, id] = [Number(getField(result, "status")), getField(result, "_id") ?? ids[at]]
-    // If an earlier version of the document is sent again, this one must follow it.
-    if (status < 300) return action === "index" ? outagesById.get(id) : undefined
+    // If an earlier version of the document is sent again, this one must follow it. A missing document is already deleted.
+    if (status < 300 || (status === 404 && deletion !== undefined)) return action === "index" ? outagesById.get(id) : undefined
     // The id names the record, so a conflict means that an earlier attempt has stored it.
     if (status === 409 && action === "create" && id === ids[at]) return undefined
     const objection = objectionOf(status, getField(result, "error"), `the server answered ${status} for a document`, request)

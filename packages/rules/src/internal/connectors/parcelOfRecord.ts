@@ -7,7 +7,7 @@ import type { LogRecord } from "../Connector.js"
 
 export type Parcel = Omit<QueueDelivery, "acknowledge">
 
-const propertyByHeader: ReadonlyMap<string, string> = new Map([
+export const propertyByHeader: ReadonlyMap<string, string> = new Map([
   [headerName.contentType, "contentType"],
   [headerName.correlationId, "correlationId"],
   [headerName.messageId, "messageId"],

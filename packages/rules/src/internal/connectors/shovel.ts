@@ -15,7 +15,7 @@ import { Delivery, type DeliveryOptions } from "../Delivery.js"
 import type { Job } from "../Job.js"
 import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
 import { Link } from "./Link.js"
-import { type Parcel, parcelOfRecord } from "./parcelOfRecord.js"
+import { type Parcel, parcelOfRecord, propertyByHeader } from "./parcelOfRecord.js"
 import { type Send, toLocal, toRemote } from "./shovelTargets.js"
 
 /** A message of a queue that waits for its outcome. */
@@ -51,11 +51,16 @@ const textOfField = (field: unknown): string => {
 }
 
 /** For a dead letter. */
-const headersOf = ({ headers }: AmqpProperties) =>
-  Object.entries(headers ?? {}).map(([name, value]) => ({
+const headersOf = (properties: AmqpProperties) => [
+  ...Array.from(propertyByHeader).flatMap(([name, property]) => {
+    const value: unknown = Reflect.get(properties["bytesByName"] ?? {}, property) ?? properties[property]
+    return typeof value === "string" || value instanceof Uint8Array ? [{ name, value }] : []
+  }),
+  ...Object.entries(properties["headers"] ?? {}).map(([name, value]) => ({
     name: userHeaderToStored(name),
     value: typeof value === "string" || value instanceof Uint8Array ? value : textOfField(value)
   }))
+]
 
 const fromRemote = (
   job: Job,
@@ -142,14 +147,18 @@ const moveQueue = (job: Job, from: ShovelEnd, prefetch: number, send: Send, work
     return yield* Effect.raceFirst(consume, deliverTaken(job, from, send, arrived, progress))
   }).pipe(Effect.scoped)
 
-export const shovel = (job: Job, { filter, from, prefetch = 200, to, topic }: OptionsOf<"shovel">) =>
+export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
   Effect.gen(function* () {
-    const send = to.url === undefined ? toLocal(job, to) : yield* toRemote(to.url, to)
+    const { attemptsMax, filter, from, prefetch = 200, to, topic } = options
+    const send = to.url === undefined ? toLocal(job, to) : yield* toRemote(to.url, to, attemptsMax !== undefined)
     const isKeyed = (filter ?? topic) === undefined
     const connector: Connector = {
       sink: {
         recordsMax: prefetch,
         bytesMax: 4 * 1024 * 1024,
+        attemptsMax,
+        // AMQP cannot make a publish depend on the one before it. A consumer can make room between the two, so that only the first is nacked.
+        sendsSingly: () => options.prefetch === undefined && job.host.currentSettings()["connectors.shovelsKeepOrder"],
         inTurn: inTurns(requestsMax),
         send: ({ records }, outcomes) => attempt(() => send(records, (record) => parcelOfRecord(record, isKeyed), outcomes))
       },

@@ -5,7 +5,7 @@ import type { ConfirmChannel, Options } from "amqplib"
 import * as Effect from "effect/Effect"
 import { chainHeader, isOutOfReturns, tooManyReturns } from "../../core/Chain.js"
 import { NackHistory, type Published } from "../../core/NackHistory.js"
-import { Backpressure, type Objection, Outage, type Outcomes, Refusal } from "../Connector.js"
+import { Backpressure, ErrorResponse, type Objection, Outage, type Outcomes, Refusal } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { dialAmqp } from "./dialAmqp.js"
 import { Link } from "./Link.js"
@@ -24,6 +24,9 @@ const tableBytesMax = 65_536
 const preconditionFailed = 406
 const nacked = new Backpressure(
   "the other broker nacked a message: its queue may be full, or it rejects this message, for example by a schema"
+)
+const nackedByEmptyQueue = new Backpressure(
+  "the other broker nacked a message although its queue is empty: it may reject this message, for example by a schema"
 )
 const alwaysNacked = new Refusal("the other broker nacked it repeatedly, while its queue accepted later messages")
 
@@ -92,10 +95,19 @@ const objectionOfClose = ({ code, message }: Error & { readonly code?: number })
   return code === preconditionFailed ? new Refusal(summary, message) : new Outage(summary, 0, message)
 }
 
-/** Each request has a channel to itself, so an error that closes the channel concerns one of its own messages. */
-export const toRemote = (url: string, to: ShovelEnd) =>
+const isEmpty = async (channel: ConfirmChannel, queue: string) => (await channel.checkQueue(queue)).messageCount === 0
+
+/**
+ * Each request has a channel to itself, so an error that closes the channel concerns one of its own messages.
+ *
+ * With `countsAttempts`, a request that is nacked as a whole uses an attempt, unless the queue may be full. A consumer can empty a full queue
+ * within one round trip, so the queue must be empty both before and after the request.
+ */
+export const toRemote = (url: string, to: ShovelEnd, countsAttempts: boolean) =>
   Effect.map(Link.make(dialAmqp(url, to.queue)), (link): Send => {
     const history = new NackHistory()
+    const nackedBefore = new WeakSet<object>()
+    const counted = (outage: Backpressure) => (countsAttempts ? new ErrorResponse(outage.message, 0, undefined, false) : outage)
     return (items, parcelOf, outcomes) =>
       link.use(async ({ broken, idleChannels, model }) => {
         const channel = idleChannels.pop() ?? (await model.createConfirmChannel())
@@ -104,11 +116,13 @@ export const toRemote = (url: string, to: ShovelEnd) =>
         channel.removeAllListeners("error").on("error", (error) => (closing = objectionOfClose(error)))
         // A return comes before its confirm.
         channel.removeAllListeners("return").on("return", () => (isReturned = true))
+        const wasEmpty = to.queue !== undefined && nackedBefore.has(items[0]) && (await isEmpty(channel, to.queue))
         const answers = new Map<object, Omit<Published<object>, "item">>()
         const outage = await classifyAll(items, outcomes, async (item) => {
           const parcel = parcelOf(item)
           const objection = await publishOn(channel, to, parcel, () => isReturned)
           const isNacked = objection === nacked
+          if (isNacked) nackedBefore.add(item)
           if (isNacked || objection === undefined) answers.set(item, { isNacked, bytes: parcel.content.payload?.length ?? 0 })
           return objection
         })
@@ -116,15 +130,18 @@ export const toRemote = (url: string, to: ShovelEnd) =>
         // The next connection declares the queue again. If the connection has broken, its own error comes first.
         if (outage !== undefined && !(outage instanceof Backpressure))
           await new Promise((_, reject) => setImmediate(reject, outage))
+        const isAllNacked = outage === nacked && [...answers.values()].every(({ isNacked }) => isNacked)
+        const hasRoom = isAllNacked && wasEmpty && (await isEmpty(channel, to.queue))
         idleChannels.push(channel.on("error", broken))
+        if (outage !== nacked) return outage
         // Behind an exchange, one queue can be full while another accepts messages.
-        if (outage !== nacked || to.queue === undefined) return outage
+        if (to.queue === undefined) return isAllNacked ? counted(nacked) : outage
         const request = items.flatMap((item) => {
           const answer = answers.get(item)
           return answer === undefined ? [] : [{ ...answer, item }]
         })
         for (const item of history.judge(request)) outcomes.refused(item, alwaysNacked)
-        return outage
+        return hasRoom ? counted(nackedByEmptyQueue) : outage
       })
   })
 

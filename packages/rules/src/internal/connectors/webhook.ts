@@ -5,7 +5,7 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
-import { type BatchFormat, type BulkAction, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
+import { type BatchFormat, type BulkAction, bulkLine, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
 import { Template } from "../../core/Template.js"
@@ -27,6 +27,8 @@ import {
 import type { Job } from "../Job.js"
 import { bulkFilter, bulkOutage, bulkOutcomes, OnlyCreate } from "./bulkOutcomes.js"
 import { httpObjection, quoterOf } from "./httpObjection.js"
+import { recordId } from "./recordId.js"
+import { tombstoneHandling } from "./tombstoneHandling.js"
 
 /** For all partitions of a shard group. Each request needs a connection. */
 const requestsMax = 64
@@ -40,15 +42,22 @@ const inHeader = (value: string): string => value.replace(/[^ -~]+|%/g, encodeUR
 const bulkAnswerBytesMax = 16 * 1024 * 1024
 const batchBytesMax = 1024 * 1024
 const gatherMs = 100
+const documentIdBytesMax = 512
+
+/** A deletion that is answered so has nothing left to do. */
+const alreadyDeleted: ReadonlySet<number> = new Set([404, 410])
 
 interface Request {
   readonly url: URL
   readonly headers: Headers
-  readonly body: Buffer
+  /** Undefined for a deletion. */
+  readonly body: Buffer | undefined
 }
 
 interface Lines {
   readonly record: LogRecord
+  /** Of a document in Elasticsearch. */
+  readonly id: string
   readonly text: string
 }
 
@@ -57,11 +66,22 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const urlTemplate = new Template(options.url)
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const quoted = quoterOf(options)
-  const limits = { attemptsMax, inTurn: inTurns(requestsMax) }
+  const limits = { attemptsMax, inTurn: inTurns(requestsMax), namesRecords: true }
+  const onTombstone = tombstoneHandling(options)
+  const isDeletion = ({ value }: LogRecord) => value === undefined && onTombstone === "delete"
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
-  const idOf = ({ logId, partition }: Batch, { offset }: LogRecord) => `${job.settings.run}-${logId}-${partition}-${offset}`
+  const idOf = (batch: Batch, records: ReadonlyArray<LogRecord>) => recordId(job.settings.run, batch, records)
 
-  const requestOf = (frame: Frame, body: Buffer, contentType: string, idempotencyKey: string): Request => {
+  /** Classifies the tombstones that cause no request, and returns the other records. */
+  const recordsToSend = ({ records }: Batch, outcomes: Outcomes): ReadonlyArray<LogRecord> => {
+    if (onTombstone === "send" || onTombstone === "delete") return records
+    const tombstones = records.filter(({ value }) => value === undefined)
+    if (onTombstone === "skip") outcomes.skipped(tombstones)
+    else for (const record of tombstones) outcomes.refused(record, onTombstone)
+    return records.filter(({ value }) => value !== undefined)
+  }
+
+  const requestOf = (frame: Frame, body: Buffer | undefined, contentType: string, idempotencyKey: string): Request => {
     const url = new URL(urlTemplate.text(frame, inUrl))
     const headers = new Headers({ "content-type": contentType, "idempotency-key": idempotencyKey })
     if (url.username !== "" || url.password !== "") {
@@ -88,11 +108,16 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     stopped.throwIfAborted()
     stopped.addEventListener("abort", stop)
     try {
-      const response = await fetch(url, { method, headers, body, redirect: "manual", signal: abort.signal })
+      const response = await fetch(url, {
+        ...(body === undefined ? { method: "DELETE" } : { method, body }),
+        headers,
+        redirect: "manual",
+        signal: abort.signal
+      })
       // Read to its end, a short answer leaves the connection open for the next request.
       const bytesMax = options.batch === "elasticsearch" ? bulkAnswerBytesMax : answerBytesMax
       const answer = await readBody(response.body, bytesMax).catch(() => Buffer.alloc(0))
-      if (response.ok) return answer
+      if (response.ok || (body === undefined && alreadyDeleted.has(response.status))) return answer
       const outage = response.status === 400 ? outageOf?.(answer) : undefined
       return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
     } finally {
@@ -106,21 +131,24 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     const requestFor = (batch: Batch, record: LogRecord): Request => {
       const input = inputOf(record)
       const frame = new Frame(input, job.environment)
+      if (isDeletion(record)) return requestOf(frame, undefined, "application/octet-stream", idOf(batch, [record]))
       const given = bodyTemplate === undefined ? input.header(headerName.contentType) : undefined
       const body = bodyTemplate?.bytes(frame) ?? record.value ?? Buffer.alloc(0)
       const usual = /^\s*[[{]/.test(body.toString("latin1", 0, 16)) ? "application/json" : "application/octet-stream"
-      return requestOf(frame, body, given === undefined ? usual : inHeader(given), idOf(batch, record))
+      return requestOf(frame, body, given === undefined ? usual : inHeader(given), idOf(batch, [record]))
     }
     const send = async (batch: Batch, outcomes: Outcomes, stopped: AbortSignal): Promise<Objection> => {
+      const record = recordsToSend(batch, outcomes).at(0)
+      if (record === undefined) return undefined
       let request: Request
       try {
-        request = requestFor(batch, batch.records[0])
+        request = requestFor(batch, record)
       } catch (error) {
         return notConverted(error)
       }
       const answer = await post(request, stopped)
       if (!Buffer.isBuffer(answer)) return answer
-      outcomes.stored(batch.records)
+      outcomes.stored([record])
       return undefined
     }
     return {
@@ -132,42 +160,49 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   }
 
   const inBatches = (format: BatchFormat): Sink => {
-    const linesOf = compileLines(format, options.body)
+    const linesOf = compileLines(format, options.body, new URL(options.url).searchParams.get("precision") || undefined)
+    const idTemplate = options.documentId === undefined ? undefined : new Template(options.documentId)
+    const documentIdOf = (batch: Batch, record: LogRecord, frame: Frame): string => {
+      const id = idTemplate?.text(frame) ?? idOf(batch, [record])
+      return id === "" || Buffer.byteLength(id) > documentIdBytesMax
+        ? fail(`a document id has 1 to ${documentIdBytesMax} bytes`)
+        : id
+    }
     const isBulk = format === "elasticsearch"
     let nextAction: BulkAction = "index"
     const send = async (batch: Batch, outcomes: Outcomes, stopped: AbortSignal): Promise<Objection> => {
       const action = nextAction
-      const { converted, rejections } = await convertAll(
-        batch.records,
-        (record): Lines => ({
-          record,
-          text: linesOf(new Frame(inputOf(record), job.environment), idOf(batch, record), action)
-        })
-      )
+      // The action `create` would drop every later version of a document.
+      const mayCreate = action === "index" && idTemplate === undefined
+      const { converted, rejections } = await convertAll(recordsToSend(batch, outcomes), (record): Lines => {
+        const frame = new Frame(inputOf(record), job.environment)
+        const id = isBulk ? documentIdOf(batch, record, frame) : ""
+        return { record, id, text: isDeletion(record) ? bulkLine("delete", id) : linesOf(frame, id, action) }
+      })
       for (const [record, refusal] of rejections) outcomes.refused(record, refusal)
       if (converted.length === 0) return undefined
       const records = converted.map(({ record }) => record)
       const [first, last] = [records[0], records[records.length - 1]]
       const body = Buffer.from(converted.map(({ text }) => text).join(""))
       const frame = new Frame(inputOf(first), job.environment)
-      const bulk = { action, quoted, ids: isBulk ? records.map((record) => idOf(batch, record)) : [] }
+      const bulk = { action, quoted, ids: converted.map(({ id }) => id) }
       const sendAsCreate = (rest: ReadonlyArray<LogRecord>) => {
         nextAction = "create"
         return send({ ...batch, records: rest }, outcomes, stopped)
       }
       const answer = await post(
-        requestOf(frame, body, contentTypeByFormat[format], `${idOf(batch, first)}-${last.offset}`),
+        requestOf(frame, body, contentTypeByFormat[format], `${idOf(batch, records)}-${last.offset}`),
         stopped,
         isBulk ? (text) => bulkOutage(text, bulk) : undefined
       )
-      if (answer instanceof OnlyCreate && action === "index") return sendAsCreate(records)
+      if (answer instanceof OnlyCreate && mayCreate) return sendAsCreate(records)
       if (!Buffer.isBuffer(answer)) return answer
       const objections = isBulk ? bulkOutcomes(answer, bulk) : []
       outcomes.stored(records.filter((_, at) => objections[at] === undefined))
       for (const [at, objection] of objections.entries())
         if (objection instanceof Refusal) outcomes.refused(records[at], objection)
       const outages = objections.filter((objection) => objection instanceof Outage)
-      if (action === "index" && outages.length > 0 && outages.every((outage) => outage instanceof OnlyCreate))
+      if (mayCreate && outages.length > 0 && outages.every((outage) => outage instanceof OnlyCreate))
         return sendAsCreate(records.filter((_, at) => objections[at] instanceof Outage))
       return outages.at(0)
     }
