@@ -129,7 +129,12 @@ it.each([
   const sink = (table: string, more: object) =>
     admin.put(`connectors/${table}`, { type: "postgres", url: server.url, table, ...more })
   const rule = (name: string, action: object) => {
-    const fields = Object.keys(row).map((column) => `map_get('${column}', schema_decode(payload)) AS ${column}`)
+    // In JSON a time is text, so a column of integers needs its count.
+    const selected = byName(cases, ([type, , column], name) => {
+      const value = `map_get('${name}', schema_decode(payload))`
+      return `${column === "bigint" && JSON.stringify(type).includes("timestamp-") ? `int(${value})` : value} AS ${name}`
+    })
+    const fields = Object.values(selected)
     return admin.put(`rules/${name}`, {
       sql: `SELECT ${fields.join()} FROM "$topics/${topic}"`,
       actions: [action],

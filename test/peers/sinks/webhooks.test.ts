@@ -1,25 +1,12 @@
 /**
  * The manual's recipes for batched webhooks, against ClickHouse, InfluxDB, and OpenSearch, which has Elasticsearch's bulk API.
  */
-import { readFileSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
-import { fileURLToPath } from "node:url"
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
-import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
+import { afterAll, beforeAll, expect, it } from "vitest"
+import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { adminOf, producerAt } from "../../support/Pipelines.js"
-import { installed } from "../installs.mjs"
-import { type PeerCommand, startPeer } from "../PeerProcess.js"
+import { post, recipe, startClickHouse, startInfluxDb, startOpenSearch } from "./httpStores.js"
 
 let broker: BrokerProcess
-const manual = readFileSync(new URL("../../../docs/reference/connectors.md", import.meta.url), "utf8")
-
-/** The URL, with this base, and the options of the manual's webhook of that name. */
-const recipe = (name: string, base: string): [url: string, ...options: Array<string>] => {
-  const [, path, batch, body] =
-    new RegExp(`webhook ${name} 'http://db:\\d+(.*)' --topic readings --batch (\\w+)(?: \\\\\\s+--body '(.*)')?`).exec(manual) ??
-    []
-  return [base + path, "--batch", batch, ...(body === undefined ? [] : ["--body", body])]
-}
 
 const id = "1795292668348461057"
 const note = 'say "hi", a=b \\'
@@ -34,29 +21,6 @@ beforeAll(async () => {
   await send('{"id":3,"device":"fridge","celsius":4.5,"note":"ok"}')
 })
 afterAll(() => broker?.remove())
-
-/** Returns the server's base URL. */
-const start = async (
-  name: string,
-  readyPath: string,
-  prepare: (folder: string, port: number) => Promise<Omit<PeerCommand, "isReady">>
-) => {
-  const port = await freePort()
-  const base = `http://127.0.0.1:${port}`
-  const { stop } = await startPeer(name, async (folder) => ({
-    ...(await prepare(folder, port)),
-    isReady: async () => (await fetch(base + readyPath)).ok
-  }))
-  onTestFinished(stop)
-  return base
-}
-
-const post = async (url: string, body = "") => {
-  const answer = await fetch(url, { method: "POST", body })
-  const text = await answer.text()
-  expect(answer.ok, text).toBe(true)
-  return text
-}
 
 const sends = async (name: string, url: string, ...more: ReadonlyArray<string>) => {
   const added = await broker.command("connector", "webhook", name, url, "--topic", "readings", "--start", "earliest", ...more)
@@ -76,24 +40,7 @@ const connect = async (name: string, values: ReadonlyArray<object>, options: Rea
 }
 
 it("ClickHouse", async () => {
-  const base = await start("clickhouse", "/ping", async (folder, port) => {
-    const home = installed("clickhouse")
-    const users =
-      "<profiles><default/></profiles><quotas><default/></quotas><users><default><password/><profile>default</profile><quota>default</quota><networks><ip>127.0.0.1</ip></networks></default></users>"
-    const server = `<listen_host>127.0.0.1</listen_host><http_port>${port}</http_port><path>${folder}/</path><mark_cache_size>5368709120</mark_cache_size><timezone>UTC</timezone>`
-    writeFileSync(
-      join(folder, "config.xml"),
-      `<yandex><logger><console>1</console><level>warning</level></logger>${server}${users}</yandex>`
-    )
-    const libraries = ["usr/lib", "usr/lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu/clickhouse", "lib/x86_64-linux-gnu"].map(
-      (path) => join(home, path)
-    )
-    return {
-      command: join(home, "usr/sbin/clickhouse-server"),
-      args: ["--config-file=config.xml"],
-      env: { LD_LIBRARY_PATH: libraries.join(":") }
-    }
-  })
+  const base = await startClickHouse()
   await post(base, "CREATE TABLE readings (id Int64, device String, celsius Float64, note String) ENGINE = MergeTree ORDER BY id")
   // This version answers 500 to the bad row, where later ones answer 400.
   await sends("clickhouse", ...recipe("clickhouse", base))
@@ -104,15 +51,7 @@ it("ClickHouse", async () => {
 })
 
 it("InfluxDB", async () => {
-  const base = await start("influxdb", "/ping", async (folder, port) => {
-    const settings = [
-      `reporting-enabled = false\nbind-address = "127.0.0.1:${await freePort()}"`,
-      `[meta]\ndir = "${folder}/meta"\n[data]\ndir = "${folder}/data"\nwal-dir = "${folder}/wal"`,
-      `[http]\nbind-address = "127.0.0.1:${port}"`
-    ]
-    writeFileSync(join(folder, "influxdb.conf"), settings.join("\n"))
-    return { command: join(installed("influxdb"), "usr/bin/influxd"), args: ["-config", "influxdb.conf"] }
-  })
+  const base = await startInfluxDb()
   await post(`${base}/query?q=CREATE+DATABASE+plant`)
   const line =
     'readings,device=${payload.device} celsius=${payload.celsius},id=${payload.id}i,note="${payload.note}" ${timestamp}'
@@ -130,22 +69,7 @@ it("InfluxDB", async () => {
 })
 
 it("the bulk API of Elasticsearch", async () => {
-  const base = await start("opensearch", "/", async (folder, port) => {
-    const source = fileURLToPath(new URL("SearchNode.java", import.meta.url))
-    return {
-      command: "java",
-      args: [
-        "-Xmx512m",
-        "-XX:TieredStopAtLevel=1",
-        "-XX:+UseSerialGC",
-        "-cp",
-        join(installed("opensearch"), "jars", "*"),
-        source,
-        folder,
-        String(port)
-      ]
-    }
-  })
+  const base = await startOpenSearch()
   await sends("search", ...recipe("search", base))
   await post(`${base}/readings/_refresh`)
   const answer = await (await fetch(`${base}/readings/_search`)).text()
