@@ -21,6 +21,7 @@ import * as LogLevel from "effect/LogLevel"
 import { Kafka, logLevel } from "kafkajs"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
+import { adminOf, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { startInProcess } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
@@ -51,7 +52,7 @@ const start = async (version: string) => {
     const url = `http://127.0.0.1:${broker.adminPort}/api/v1/cluster/compatibility`
     return (await fetch(url, { method: "PUT", body: JSON.stringify({ level }) })).status
   }
-  return { clients, raise }
+  return { broker, clients, raise }
 }
 
 /** What clients see of the changes of level 2. `name` is used for everything that it creates. */
@@ -122,6 +123,30 @@ it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async
   expect(statuses).toEqual([400, 400, 400, 400, 409, 200, 200, 409])
   expect(await clients.api("GET", "config/mqtt.countMemoryOverhead")).toMatchObject({ value: true, source: "default" })
   expect(await clients.api("GET", "config/mqtt.delayed.bytesMax")).toMatchObject({ value: 5 })
+})
+
+it("a tombstone stays a record with empty fields for rules and webhooks until level 5", async () => {
+  const [{ broker, clients, raise }, { host, taken }] = await Promise.all([start("0.7.0"), webhookServer()])
+  const { api } = clients
+  await api("PUT", "topics/rows", { partitions: 1 })
+  await api("PUT", "connectors/body", { type: "webhook", url: `http://${host}/body`, topic: "rows", body: '{"n":${payload.n}}' })
+  await api("PUT", "connectors/rule", { type: "webhook", url: `http://${host}/rule` })
+  const actions = [{ to: "connector", connector: "rule" }]
+  await api("PUT", "rules/fields", { sql: 'SELECT key, payload.n AS n FROM "$topics/rows"', actions })
+  const producer = await producerAt(broker.kafkaPort)
+  const sendTombstone = () => producer.send({ topic: "rows", messages: [{ key: "k", value: null }] })
+  await sendTombstone()
+  await reaches(taken, 2)
+  expect(await raise(5)).toBe(200)
+  await sendTombstone()
+  await reaches(taken, 3)
+  await adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` }).countersReach("connectors/body", {
+    sent: 1,
+    deadLetters: 1
+  })
+  expect(taken.map(({ body, url }) => url + body).sort()).toEqual(['/body{"n":null}', "/rule", '/rule{"key":"k"}'])
+  for (const key of ["shovelsKeepOrder", "timestampsAsText"])
+    expect(await api("GET", `config/connectors.${key}`)).toMatchObject({ value: true, source: "default" })
 })
 
 it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {

@@ -244,6 +244,15 @@ describe("schema_encode to another type", () => {
     expect(to.decode(action.render(frame, () => "").content.payload as Buffer, 0, false)).toEqual({ text: "/wA=", at: 5000 })
   })
 
+  it("keeps text a string in a template at compatibility level 1", () => {
+    const to = x("string")
+    const frame = frameOf(to, { x: "42" })
+    frame.environment.quotesAllText = () => true
+    frame.output = valueOf("d", frame) as Record<string, unknown>
+    const action = new Action({ to: "queue", queue: "q", schema: "s", payload: '{"x":${x}}' }, false)
+    expect(to.decode(action.render(frame, () => "").content.payload as Buffer, 0, false)).toEqual({ x: "42" })
+  })
+
   it("converts a plain number of milliseconds that is passed as text", () => {
     const expression = "schema_encode('s', map_put('x', unix_ts_to_rfc3339(d.x, 'millisecond'), map_new()))"
     const encoded = valueOf(expression, frameOf(x("long"), { x: 1_700_000_000_123 }, micros)) as Buffer

@@ -93,6 +93,11 @@ const changesByName = {
     description:
       "A shovel from a topic without --prefetch sends the records of a partition one at a time. A full queue then cannot reorder them, but the shovel is slower.",
     defaultsBefore: { "connectors.shovelsKeepOrder": false }
+  },
+  tombstones: {
+    level: 5,
+    description:
+      "A tombstone no longer becomes a record with empty fields. An SQL rule that only reads fields of the payload passes it on as a tombstone, and a webhook with such a body makes it a dead letter."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -120,10 +120,10 @@ export class Action {
     }
   }
 
-  private isDeletion({ input, output }: Frame): boolean {
-    if (!this.passesTombstones || !isTombstone(input)) return false
+  private isDeletion(frame: Frame): boolean {
+    if (!this.passesTombstones || !isTombstone(frame)) return false
     // The statement can select a value of its own under the name `payload`.
-    return this.payload?.onlyExpression !== "payload" || output?.["payload"] === undefined
+    return this.payload?.onlyExpression !== "payload" || frame.output?.["payload"] === undefined
   }
 
   private payloadOf(frame: Frame): Buffer {

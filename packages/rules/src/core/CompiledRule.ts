@@ -41,8 +41,7 @@ export class CompiledRule {
     try {
       return query.run(frame)
     } catch (error) {
-      const isPassedOn =
-        actions.length > 0 && actions.every(({ passesTombstones }) => passesTombstones) && isTombstone(frame.input)
+      const isPassedOn = actions.length > 0 && actions.every(({ passesTombstones }) => passesTombstones) && isTombstone(frame)
       if (isPassedOn && query.accepts(frame)) return [{}]
       throw error
     }

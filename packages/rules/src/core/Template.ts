@@ -59,6 +59,10 @@ const jsonOf = (value: unknown, frame: Frame, spelling: Spelling): string => {
   return isJson(value) ? value : toJson(value, frame)
 }
 
+/** Writes a value that stands outside quotes in a JSON template. */
+const outsideString = (value: unknown, frame: Frame, spelling: Spelling): string =>
+  (frame.environment.quotesAllText?.() === true ? toJson : jsonOf)(value, frame, spelling)
+
 /** Between the quotes of a JSON string. Binary data is written in Base64, as it is elsewhere in JSON. */
 const inString = (value: unknown, frame: Frame, spelling: Spelling): string =>
   (Buffer.isBuffer(value) ? toJson(value, frame) : JSON.stringify(toText(value ?? "", frame, spelling))).slice(1, -1)
@@ -140,7 +144,6 @@ export class Template {
       return toBytes(value === undefined ? fail(`\${${only.text}} is missing`) : value, frame, this.spelling)
     }
     if (this.isJson) {
-      const outsideString = frame.environment.quotesAllText?.() === true ? toJson : jsonOf
       return Buffer.from(
         this.fill(frame, (value, { isInString }) => (isInString ? inString : outsideString)(value, frame, this.spelling))
       )
@@ -167,7 +170,7 @@ export class Template {
     const write = (value: unknown, { isInString, isJsonValue }: Placeholder): string =>
       isJsonValue && typeof unwrapped(value) === "object"
         ? json.write(value)
-        : (isInString ? inString : jsonOf)(unwrapped(value), frame, this.spelling)
+        : (isInString ? inString : outsideString)(unwrapped(value), frame, this.spelling)
     return json.parse(this.fill(frame, write, "typed"))
   }
 

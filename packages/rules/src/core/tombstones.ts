@@ -4,7 +4,7 @@
  * An expression that only reads fields of the payload finds them all missing in a tombstone. Its result looks like a record with empty
  * fields, and would refresh the row that the tombstone deletes. One that uses the payload itself, as `is_null(payload)` does, shows the difference.
  */
-import type { Input } from "./Frame.js"
+import type { Frame } from "./Frame.js"
 import type { Expression, Selected } from "./parse.js"
 
 export type PayloadUse = "none" | "fields" | "whole"
@@ -55,5 +55,6 @@ export const selectionOf = (fields: ReadonlyArray<Selected>): Selection => ({
   hasStar: fields.includes("*")
 })
 
-/** Only a record of a stored topic can be one. */
-export const isTombstone = (input: Input): boolean => input.field("offset") !== undefined && input.field("payload") === undefined
+/** Whether the input is a tombstone that a rule may pass on. Only a record of a stored topic can be one. */
+export const isTombstone = ({ environment, input }: Frame): boolean =>
+  input.field("offset") !== undefined && input.field("payload") === undefined && environment.ignoresTombstones?.() !== true

@@ -146,7 +146,8 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),
         schemaSteps: () => codecs.stepsTaken,
-        quotesAllText: () => !hasChange(metadata.image(), "json-templates")
+        quotesAllText: () => !hasChange(metadata.image(), "json-templates"),
+        ignoresTombstones: () => !hasChange(metadata.image(), "tombstones")
       })
     }
     const byKey = new Map<string, Work>()

@@ -67,13 +67,14 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const quoted = quoterOf(options)
   const limits = { attemptsMax, inTurn: inTurns(requestsMax), namesRecords: true }
-  const onTombstone = tombstoneHandling(options)
-  const isDeletion = ({ value }: LogRecord) => value === undefined && onTombstone === "delete"
+  const handling = tombstoneHandling(options, job.environment)
+  const isDeletion = ({ value }: LogRecord) => value === undefined && handling() === "delete"
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
   const idOf = (batch: Batch, records: ReadonlyArray<LogRecord>) => recordId(job.settings.run, batch, records)
 
   /** Classifies the tombstones that cause no request, and returns the other records. */
   const recordsToSend = ({ records }: Batch, outcomes: Outcomes): ReadonlyArray<LogRecord> => {
+    const onTombstone = handling()
     if (onTombstone === "send" || onTombstone === "delete") return records
     const tombstones = records.filter(({ value }) => value === undefined)
     if (onTombstone === "skip") outcomes.skipped(tombstones)
