@@ -1,7 +1,7 @@
 /**
  * Connectors after a restore, a recovery and the rollback of a data directory, each of which uses offsets again.
  */
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parquetReadObjects } from "hyparquet"
@@ -102,6 +102,31 @@ it.runIf(isFull)("a webhook alone gives new ids to the records of a directory th
   await broker.kill9()
   await send(await started(snapshot), "orders", "efg")
   await becomes(hook.first, "abcdefg")
+})
+
+it.runIf(isFull)("a rollback is found although the node restarts before it reaches the Parquet target", async () => {
+  const [root, broker] = [scratch(), await started()]
+  const [files, aside, snapshot] = ["files", "aside", "snapshot"].map((name) => join(root, name))
+  await adminOf(broker).put("topics/orders", { partitions: 1 })
+  await adminOf(broker).put("connectors/files", { type: "parquet", folder: files, topic: "orders", flushSeconds: 1 })
+  await send(broker, "orders", "ab")
+  await becomes(() => valuesIn(files), "ab")
+  await broker.stop()
+  cpSync(broker.dataDir, snapshot, { recursive: true })
+  await broker.start()
+  await send(broker, "orders", "cd")
+  await becomes(() => valuesIn(files), "abcd")
+  await broker.kill9()
+  // A file in the place of the folder makes the target unreachable.
+  renameSync(files, aside)
+  writeFileSync(files, "")
+  const rolledBack = await started(snapshot)
+  await send(rolledBack, "orders", "efg")
+  await rolledBack.kill9()
+  rmSync(files)
+  renameSync(aside, files)
+  await rolledBack.start()
+  await becomes(() => valuesIn(files), "abcdefg")
 })
 
 it.runIf(isFull)("partitions that a recovery has emptied are sent under new ids, and are copied again", async () => {

@@ -6,6 +6,7 @@ import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { recoveredImage } from "@effectmq/metadata/core/recoveredImage"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -68,7 +69,7 @@ const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
     const [shard, twin] = yield* Effect.all([open, open], { concurrency: 2 })
     expect(twin).toBe(shard)
     for (let count = 0; count < appended; count++) yield* append(shard)
-    const history = engines.historyOf?.(orders(image).topicId, 0) as PartitionHistory
+    const history = engines.historyOf?.(orders(image).topicId, 0) as Required<PartitionHistory>
     return Object.assign(history, { carried: carried[0], engines, served: shard })
   })
   return { engine, space, start }
@@ -194,5 +195,62 @@ it.scopedLive("on a full disk, a partition opens for reading, and takes records 
     disk.space.isFull = false
     yield* Effect.promise(() => expect.poll(() => Effect.runPromise(append(history.served)), { timeout: 20_000 }).toBeUndefined())
     expect(offsetsOf(yield* disk.start(restored(image)))).toEqual([3])
+  }).pipe(Effect.provide(metadata))
+)
+
+const database: AnyConnectorOptions = { type: "postgres", url: "postgres://db/plant", table: "t", topic: "orders" }
+const files: AnyConnectorOptions = { type: "parquet", folder: "/files", topic: "orders" }
+
+/** The name of each connector is also its run. */
+const withConnectors = (image: Image, optionsByName: Readonly<Record<string, object>>): Image =>
+  Object.entries(optionsByName).reduce((before, [name, options]) => {
+    const value = JSON.stringify({ options, run: name, startOffsets: {} })
+    return apply(before, { _tag: "DefinitionPut", tenant: "default", kind: "connector", name, revision: 1, value }, image.version)
+  }, image)
+
+it.scopedLive("each target keeps the end of the first opening until it is checked, and a later position forks there", () =>
+  Effect.gen(function* () {
+    const [plain, disk] = [yield* imageWith(), yield* newDisk]
+    const image = withConnectors(plain, { database, files, later: { type: "unknown" }, other: { ...database, topic: "other" } })
+    const offsets = (history: Required<PartitionHistory>) =>
+      ["database", "files", "other"].map((run) => history.uncheckedFrom(run))
+    yield* disk.start(plain, 2)
+    yield* disk.start(image, 3)
+    const second = yield* disk.start(image, 1)
+    expect(offsets(second)).toEqual([2, 2, undefined])
+    yield* second.checkTarget("database", 2)
+    yield* second.checkTarget("database", 6)
+    const third = yield* disk.start(image)
+    expect([offsets(third), third.forks()]).toEqual([[6, 2, undefined], []])
+    yield* third.checkTarget("files", 3)
+    const fourth = yield* disk.start(image)
+    expect([offsets(fourth), offsetsOf(fourth)]).toEqual([[6, 6, undefined], [2]])
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("an unchecked target is recognised by its run or its location, and a restore or an older node ends the doubt", () =>
+  Effect.gen(function* () {
+    const [plain, disk] = [yield* imageWith(), yield* newDisk]
+    yield* disk.start(withConnectors(plain, { files }), 1)
+    yield* disk.start(withConnectors(plain, { again: files }), 1)
+    const image = withConnectors(plain, { again: { ...files, folder: "/moved" } })
+    expect((yield* disk.start(image)).uncheckedFrom("again")).toBe(0)
+    expect((yield* disk.start(restored(image))).uncheckedFrom("again")).toBe(2)
+    const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.0" }])) as unknown as Image["nodesById"]
+    expect((yield* disk.start({ ...restored(image), nodesById })).uncheckedFrom("again")).toBeUndefined()
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("on a full disk, a partition takes no records until the offsets of its targets are stored", () =>
+  Effect.gen(function* () {
+    const [image, disk] = [withConnectors(yield* imageWith(), { database }), yield* newDisk]
+    disk.space.isFull = true
+    const history = yield* disk.start(image)
+    expect(yield* append(history.served)).toMatchObject({ reason: "full" })
+    yield* history.checkTarget("database", 0)
+    expect(yield* Effect.flip(history.expose(0))).toMatchObject({ reason: "full" })
+    disk.space.isFull = false
+    yield* history.expose(0)
+    expect(yield* append(history.served)).toBeUndefined()
   }).pipe(Effect.provide(metadata))
 )

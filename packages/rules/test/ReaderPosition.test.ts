@@ -3,6 +3,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
@@ -15,6 +16,8 @@ import { ReaderPosition } from "../src/internal/ReaderPosition.js"
 
 const run = Effect.runPromise
 
+type TestSink = Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId">
+
 /** A log with the id 51, and a sink that stores a position for each log id, as PostgreSQL does. */
 const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const scope = await run(Scope.make())
@@ -25,7 +28,13 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   )
   const positions = await run(StreamPositions.open(table, systemTime))
   const markers = new Set<number>()
-  const log = { start: 0, end: 0, isShared: false, forks: [] as ReadonlyArray<Fork> }
+  const log = {
+    start: 0,
+    end: 0,
+    isShared: false,
+    forks: [] as ReadonlyArray<Fork>,
+    uncheckedFrom: undefined as number | undefined
+  }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
   const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
   const notes: Array<string> = []
@@ -39,14 +48,32 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const fork = (offset: number, version = 10) => {
     log.forks = [...log.forks, { id: 7 + log.forks.length, offset, version }]
   }
-  /** Starts a new owner, lets the log grow to `end`, and returns the ranges that the sink is given. */
-  const read = async (end: number, sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId"> = database) => {
+  /** Starts a new owner, lets the log grow to `end`, and returns a function that starts a reader. */
+  const open = async (end: number) => {
     const openedAt = log.isShared ? Number.POSITIVE_INFINITY : log.end
-    const history = { openedAt, forks: () => log.forks, expose: () => Effect.void, fork: () => Effect.sync(() => fork(openedAt)) }
+    const history: PartitionHistory = {
+      openedAt,
+      forks: () => log.forks,
+      expose: () => Effect.void,
+      fork: () => Effect.sync(() => fork(openedAt)),
+      uncheckedFrom: () => log.uncheckedFrom,
+      checkTarget: (_, position) =>
+        Effect.sync(() => {
+          if (log.uncheckedFrom !== undefined && position > log.uncheckedFrom) fork(log.uncheckedFrom)
+          log.uncheckedFrom = undefined
+        })
+    }
     log.end = end
     const life = await run(LogLife.open(shard, topic, positions, undefined, history))
-    const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
-    await run(position.resume())
+    return async (sink: TestSink) => {
+      const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
+      await run(position.resume())
+      return position
+    }
+  }
+  /** Like `open`, and returns the ranges that the sink is given. */
+  const read = async (end: number, sink: TestSink = database) => {
+    const position = await (await open(end))(sink)
     const sent: Array<string> = []
     while (position.offset < end) {
       await run(position.follow())
@@ -71,7 +98,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     positions.set(1, 0, position, "r")
   }
   const checksumsFrom = () => positions.get(1, 0, "r/checksums")
-  return { checksumsFrom, database, fork, log, markers, nodesById, notes, read, rewind, rows, tally }
+  return { checksumsFrom, database, fork, log, markers, nodesById, notes, open, read, rewind, rows, tally }
 }
 
 it("records before a fork keep their log id, and later ones get another", async () => {
@@ -112,6 +139,7 @@ it("so does a claimed range", async () => {
   const { read, rewind } = await world()
   const ranges: Sink["ranges"] = {
     lastFrom: (_, position) => Effect.succeed(position),
+    untilOf: () => Effect.succeed(undefined),
     claim: ({ logId }, _, until) => Effect.succeed(logId === "51" ? 600 : until)
   }
   rewind(100, 80)
@@ -160,6 +188,7 @@ it.each([
   }
   const ranges: Sink["ranges"] = {
     lastFrom: (_, position) => Effect.succeed(position),
+    untilOf: () => Effect.succeed(undefined),
     claim: ({ logId }, from, until) => claim(`${logId}/${from}`, until)
   }
   expect([...(await read(50, { ranges })), ...(await read(100, { ranges }))]).toEqual(sent)
@@ -199,9 +228,56 @@ it("checksums begin after the records that an earlier release may have sent, and
   expect(await after(400)).toBe(60)
 })
 
-it("in a shared store, checksums begin at the end of the log", async () => {
-  const { checksumsFrom, log, read } = await world()
-  log.isShared = true
-  await read(100, { namesRecords: true })
+it("checksums begin after a request that was under way when the last node was upgraded", async () => {
+  const { checksumsFrom, nodesById, open } = await world()
+  nodesById.set(2, { version: "0.7.0" })
+  const start = await open(100)
+  await run((await start({ namesRecords: true })).expose(100))
+  nodesById.set(2, { version: "0.7.1" })
+  await start({ namesRecords: true })
   expect(checksumsFrom()).toBe(100)
+})
+
+it.each([
+  ["from the first record on", false, false, 0],
+  ["also while it is paused", true, false, 0],
+  ["except in a shared store", false, true, undefined]
+])("the ids of a new reader have checksums %s", async (_, isPaused, isShared, expected) => {
+  const { checksumsFrom, log, open } = await world("orders", { isPaused })
+  Object.assign(log, { end: 100, isShared })
+  await (await open(100))({ namesRecords: true })
+  expect(checksumsFrom()).toBe(expected)
+})
+
+it.each([
+  ["is behind the target", 300, 100],
+  ["has passed the target", 700, 100],
+  ["has lost records that the stored position covers", 700, 600]
+])("a rollback is found after a restart at which the log %s", async (_, end, position) => {
+  const { log, read, rewind } = await world()
+  await read(600)
+  rewind(end, position)
+  log.uncheckedFrom = 100
+  expect(await read(800)).toEqual(["517: 100-800"])
+})
+
+it("so it is by a claimed range that begins before the rollback's offset", async () => {
+  const { log, read, rewind } = await world()
+  const ranges: Sink["ranges"] = {
+    lastFrom: (_, position) => Effect.succeed(position),
+    untilOf: ({ logId }, from) => Effect.succeed(logId === "51" && from === 80 ? 600 : undefined),
+    claim: ({ logId }, _, until) => Effect.succeed(logId === "51" ? 600 : until)
+  }
+  rewind(700, 80)
+  log.uncheckedFrom = 100
+  expect(await read(800, { ranges })).toEqual(["51: 80-100", "517: 100-800"])
+})
+
+it("records that an earlier version has sent since the opening prove no rollback", async () => {
+  const { log, read, rewind, rows } = await world()
+  await read(100)
+  rewind(700, 550)
+  rows.set("51", 600)
+  log.uncheckedFrom = 100
+  expect([await read(800), log.uncheckedFrom]).toEqual([["51: 550-800"], undefined])
 })

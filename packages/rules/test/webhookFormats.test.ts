@@ -65,6 +65,17 @@ it("two records that have had the same offset have different ids, and earlier re
   }
 })
 
+it("a request keeps its id when compaction removes a record in its middle", () => {
+  const batch: Batch = { name: "t", logId: "51", partition: 0, from: 0, checksumsFrom: 0, records: [] }
+  const idOf = (...offsets: ReadonlyArray<number>) =>
+    recordId(
+      "r",
+      batch,
+      offsets.map((offset) => ({ offset, timestampMs: 1 }) as LogRecord)
+    )
+  expect(idOf(1, 3)).toBe(idOf(1, 2, 3))
+})
+
 it("a bulk answer tells a stored document from a bad one and from an index that is unavailable", () => {
   const results = [[201], [409], [400, "mapper_parsing_exception"], [400, "index_closed_exception"], [429, "x_exception"]]
   const items = results.map(([status, type]) => ({ create: { status, error: { type, reason: "PRIVATE" } } }))

@@ -15,4 +15,11 @@ export interface PartitionHistory {
   expose(until: number): Effect.Effect<void, StorageError>
   /** Records a fork at `openedAt`. It is for a caller who has found a position that the log has never reached. */
   fork(): Effect.Effect<void, StorageError>
+  /**
+   * For the run of a connector whose target stores a position: the end of the log at the first opening since its last `checkTarget`.
+   * It survives restarts. Undefined if no check is due.
+   */
+  uncheckedFrom?(run: string): number | undefined
+  /** Forks at `uncheckedFrom` if the target's position is beyond it. The connector must not send records before this check. */
+  checkTarget?(run: string, position: number): Effect.Effect<void, StorageError>
 }

@@ -15,12 +15,24 @@ export const Fork = Schema.Struct({
 })
 export type Fork = typeof Fork.Type
 
+/** A PostgreSQL or Parquet target whose position has not been compared with the log since the partition was opened. */
+export const UncheckedTarget = Schema.Struct({
+  /** The run of its connector. */
+  run: Schema.String,
+  /** Identifies a Parquet target, whose position all connectors to it share. */
+  location: Schema.optional(Schema.String),
+  /** The end of the log at the first opening since the last comparison. */
+  from: Schema.Number
+})
+export type UncheckedTarget = typeof UncheckedTarget.Type
+
 export const PartitionForks = Schema.Struct({
   /** The oldest comes first. A later fork can have a lower offset. */
   forks: Schema.Array(Fork),
   /** The number of restores and recoveries that `forks` accounts for. */
   rewinds: Schema.Number,
   /** Records up to this offset may have left the broker before they were synced. */
-  exposedUntil: Schema.optional(Schema.Number)
+  exposedUntil: Schema.optional(Schema.Number),
+  unchecked: Schema.optional(Schema.Array(UncheckedTarget))
 })
 export type PartitionForks = typeof PartitionForks.Type

@@ -4,18 +4,20 @@
  * Invariants
  * - A fork is durable before `check`, `expose` or `fork` succeeds, so no id of a fork is used that a crash could take back.
  * - The forks are in the group's `ForkTable`. In an object store they are also in the shard's `ForkSlot`, where another group finds them.
+ * - The offsets of unchecked targets are durable before anything is appended, and the check of a target is durable before `expose` succeeds.
  */
 import { randomInt } from "node:crypto"
 import { rewindsOf } from "@effectmq/metadata/core/histories"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { firstEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { Fork, PartitionForks } from "@effectmq/schemas/state/PartitionForks"
+import type { Fork, PartitionForks, UncheckedTarget } from "@effectmq/schemas/state/PartitionForks"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { ForkTable } from "./ForkTable.js"
+import { isSameTarget, targetsOf, uncheckedAfterOpening } from "./uncheckedTargets.js"
 
 export const forksMax = 100
 
@@ -39,6 +41,9 @@ export class StoredHistory implements PartitionHistory {
   private shard: Shard | undefined
   /** The log, if it can lose records that readers have seen. */
   private unsynced: Shard | undefined
+  private topic: Topic | undefined
+  /** Whether a crash would lose the offset of an unchecked target. */
+  private isOpeningPending = false
 
   constructor(
     private readonly table: ForkTable,
@@ -52,8 +57,9 @@ export class StoredHistory implements PartitionHistory {
     return this.row.forks
   }
 
-  /** Whether a crash would lose the newest fork. The next opening would then fork at a later offset, so nothing may be appended. */
+  /** Whether a crash would lose the newest fork, or the offset of a possible one. It would then move to a later offset, so nothing may be appended. */
   get isForkPending(): boolean {
+    if (this.isOpeningPending) return true
     return this.row.forks !== this.durableRow.forks && !haveSameForks(this.shard?.forkSlot?.()?.read() ?? unforked, this.row)
   }
 
@@ -62,12 +68,23 @@ export class StoredHistory implements PartitionHistory {
    * `isShared`: other nodes can take the partition over with all its records.
    */
   check(topic: Topic, shard: Shard, isShared: boolean): Effect.Effect<void, StorageError> {
+    const isFirst = this.shard === undefined
     if (shard !== this.shard) this.adopt(shard.forkSlot?.()?.read())
     this.shard = shard
+    this.topic = topic
     const end = shard.endOffset()
     const rewinds = rewindsOf(this.image(), topic)
-    const hasLostGroup = !isShared && this.row === unforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
+    const isUnforked = this.row.forks.length === 0 && this.row.exposedUntil === undefined
+    const hasLostGroup = !isShared && isUnforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
     const hasLostTail = end < (this.row.exposedUntil ?? 0)
+    // After a backup, the connectors go on and send its records. A target that has them proves no rollback.
+    if (rewinds !== this.row.rewinds) this.setUnchecked([])
+    // A rollback does not affect a shared store, and it empties a log in memory.
+    if (isShared || topic.engine === "memory") this.setUnchecked([])
+    else if (isFirst) {
+      this.setUnchecked(uncheckedAfterOpening(this.image(), topic, this.row.unchecked ?? [], end))
+      this.isOpeningPending = this.row.unchecked !== undefined && this.row !== this.durableRow
+    }
     if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail) this.forkAt(end, rewinds)
     // Other nodes may append to a shared store between two openings, so no position proves a rollback there.
     this.openedAt = isShared ? Number.POSITIVE_INFINITY : Math.min(this.openedAt, end)
@@ -92,9 +109,38 @@ export class StoredHistory implements PartitionHistory {
     })
   }
 
+  uncheckedFrom(run: string): number | undefined {
+    const unchecked = this.uncheckedOf(run)
+    return unchecked.length === 0 ? undefined : Math.min(...unchecked.map(({ from }) => from))
+  }
+
+  checkTarget(run: string, position: number): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => {
+      const [from, checked] = [this.uncheckedFrom(run), this.uncheckedOf(run)]
+      if (from === undefined) return Effect.void
+      this.setUnchecked((this.row.unchecked ?? []).filter((target) => !checked.includes(target)))
+      // A full disk must not stop a connector that has nothing to send. `expose` repeats this write.
+      if (position <= from) return Effect.ignore(this.store())
+      this.forkAt(from, this.row.rewinds)
+      return this.store()
+    })
+  }
+
+  private uncheckedOf(run: string): ReadonlyArray<UncheckedTarget> {
+    const { row, topic } = this
+    if (row.unchecked === undefined || topic === undefined) return []
+    const target = targetsOf(this.image(), topic).find((one) => one.run === run) ?? { run }
+    return row.unchecked.filter((one) => isSameTarget(one, target))
+  }
+
+  private setUnchecked(targets: ReadonlyArray<UncheckedTarget>): void {
+    const unchecked = targets.length === 0 ? undefined : targets
+    if (JSON.stringify(unchecked) !== JSON.stringify(this.row.unchecked)) this.row = { ...this.row, unchecked }
+  }
+
   private forkAt(offset: number, rewinds: number): void {
     const fork = { id: randomInt(2 ** 47, 2 ** 48), offset, version: this.image().version }
-    this.row = { forks: bounded([...this.row.forks, fork]), rewinds }
+    this.row = { forks: bounded([...this.row.forks, fork]), rewinds, unchecked: this.row.unchecked }
   }
 
   /** Forks that are stored with the records replace the group's own row, which a takeover or a restore may have outdated. */
@@ -119,6 +165,7 @@ export class StoredHistory implements PartitionHistory {
       if (latest === this.durableRow) return
       yield* this.table.store(this.key, latest)
       this.durableRow = latest
+      this.isOpeningPending = false
     })
   }
 }

@@ -168,6 +168,8 @@ export interface Sink extends DeliveryLimits {
   readonly ranges?: {
     /** Where the last began, if it ends after `position`; else that. `isStored`: no batch spans the position. */
     lastFrom(partition: Partition, position: number, isStored: boolean): Effect.Effect<number, Outage>
+    /** The end of the batch from there, if one was claimed. */
+    untilOf(partition: Partition, from: number): Effect.Effect<number | undefined, Outage>
     /** Answers the end that was first claimed for a batch from there. */
     claim(partition: Partition, from: number, until: number): Effect.Effect<number, Outage>
   }

@@ -51,6 +51,8 @@ const noForks: ReadonlyArray<Fork> = []
 const attemptsMax = 1000
 
 export class LogLife {
+  /** The highest offset that this owner has let a sink name without a checksum. */
+  namedUntil = 0
   private anchor: Anchor | undefined = undefined
   /** The highest offset that this owner has let a sink store as its position. */
   private reached = 0
@@ -95,9 +97,19 @@ export class LogLife {
     return this.history?.forks() ?? noForks
   }
 
-  /** No former owner has seen later offsets. The history of a shared store names no such offset. */
+  /** No former owner has seen later offsets. It is infinite for a shared store, which a rollback of a data directory does not affect. */
   get openedAt(): number {
-    return Math.min(this.history?.openedAt ?? Number.POSITIVE_INFINITY, this.shard.committedOffset())
+    return this.history?.openedAt ?? this.shard.committedOffset()
+  }
+
+  /** See `PartitionHistory`. */
+  uncheckedFrom(run: string): number | undefined {
+    return this.history?.uncheckedFrom?.(run)
+  }
+
+  /** See `PartitionHistory`. */
+  checkTarget(run: string, position: number): Effect.Effect<void, Outage> {
+    return Effect.mapError(this.history?.checkTarget?.(run, position) ?? Effect.void, outageOf)
   }
 
   /** Must succeed before an offset up to `until` is sent or stored. */

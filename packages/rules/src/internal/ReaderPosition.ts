@@ -14,6 +14,7 @@
  * | `<run>/target`          | the `targetId` of the sink                                        |
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
  * | `<run>/taken`           | the offset after the last record that the sink has taken          |
+ * | `<run>/checked`         | the position, as a version that checks its target last stored it  |
  * | `<run>/checksums`       | the first offset whose record has a checksum in its id            |
  */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
@@ -28,7 +29,7 @@ import { type Outage, outageOf, type Partition, type Sink } from "./Connector.js
 import type { Job } from "./Job.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
 
-type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checksums"
+type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checked" | "/checksums"
 
 const checksumsSince = "0.7.1"
 
@@ -86,13 +87,14 @@ export class ReaderPosition {
       // A reader that has not run here yet took its start offset when it was defined.
       const isNew = stored === undefined && lifeBefore === undefined
       this.followForks(isNew ? (settings.revision ?? 0) : 0)
+      yield* this.beginChecksums(isNew)
       if (this.offset > shard.committedOffset()) {
         if (stored !== undefined && (yield* life.forkIfUnreached(this.offset))) this.followForks(0)
         this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
       }
       if (settings.isPaused === true) return
+      yield* this.checkTarget(stored !== undefined && isSameLife)
       yield* this.askSink(stored !== undefined && isSameLife)
-      yield* this.beginChecksums()
     })
   }
 
@@ -121,7 +123,8 @@ export class ReaderPosition {
     return Effect.gen(this, function* () {
       const { life, positions, shard, topic } = this.log
       yield* life.expose(until)
-      yield* this.beginChecksums()
+      yield* this.beginChecksums(false)
+      if (this.sink.namesRecords === true && this.checksumsFrom === undefined) life.namedUntil = Math.max(life.namedUntil, until)
       if ((this.sink.ranges ?? this.sink.position) === undefined) return
       // A claim or a position must not outlast the anchor of a log in memory, nor the first offset of its target.
       life.save()
@@ -166,19 +169,47 @@ export class ReaderPosition {
   save(): void {
     this.log.life.save()
     if (this.job.settings.isPaused === true) return
-    this.set("", this.offset)
+    this.setOffset(this.offset)
     this.set("/taken", this.taken)
+  }
+
+  /** Forks where the log was opened if the target has offsets that this connector cannot have sent. `isAtBatch`: as for `askSink`. */
+  private checkTarget(isAtBatch: boolean): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { life } = this.log
+      const { run } = this.job.settings
+      const from = life.uncheckedFrom(run)
+      if (from === undefined) return
+      // A node with an earlier version has owned the partition in the meantime, and has sent records without recording a check.
+      const stored = this.get("") ?? 0
+      if (stored > from && stored !== this.get("/checked")) return yield* life.checkTarget(run, from)
+      const { position, ranges } = this.sink
+      const place = this.placeOf(branchAt(life.forks(), from))
+      const known =
+        ranges === undefined
+          ? yield* position?.(place) ?? Effect.succeed(undefined)
+          : yield* ranges.untilOf(
+              place,
+              yield* ranges.lastFrom(place, Math.min(this.offset, from), isAtBatch && this.offset <= from)
+            )
+      yield* life.checkTarget(run, known ?? 0)
+      this.followForks(0)
+    })
   }
 
   /**
    * Nothing tells a sink that `namesRecords` that a data directory was rolled back, so its ids need checksums. They begin after the records
-   * that an earlier release may have sent, because a repeated record must keep its id.
+   * that may have been sent without one, because a repeated record must keep its id.
+   *
+   * The loss of the stored offset must not change the ids either. So a new reader begins at 0, and a reader of a shared store, whose records
+   * outlive the positions of a lost shard group, does not begin at all.
    */
-  private beginChecksums(): Effect.Effect<void> {
+  private beginChecksums(isNew: boolean): Effect.Effect<void> {
     const { job, log, sink } = this
     if (sink.namesRecords !== true || this.checksumsFrom !== undefined) return Effect.void
-    if (!isEveryNodeAtLeast(job.host.metadata.image(), checksumsSince)) return Effect.void
-    const from = Math.max(this.offset, log.life.openedAt)
+    const { namedUntil, openedAt } = log.life
+    if (!Number.isFinite(openedAt) || !isEveryNodeAtLeast(job.host.metadata.image(), checksumsSince)) return Effect.void
+    const from = isNew ? 0 : Math.max(this.offset, openedAt, namedUntil)
     // A full disk must not stop the connector. Losing this offset can only repeat records.
     return Effect.ignore(log.positions.store(log.topic().topicId, log.shard.id.partition, from, `${job.settings.run}/checksums`))
   }
@@ -246,12 +277,17 @@ export class ReaderPosition {
 
   private goBack(offset: number, reason: string): void {
     const first = this.get("/first")
-    this.offset = offset
-    this.set("", offset)
+    this.setOffset(offset)
     if (this.taken !== undefined) this.taken = Math.min(this.taken, offset)
     this.set("/taken", this.taken)
     if (first !== undefined) this.set("/first", Math.min(first, offset))
     this.job.note(`${this.name()} ${reason}: the ${this.job.kind} continues from offset ${offset}`)
+  }
+
+  private setOffset(offset: number): void {
+    this.offset = offset
+    this.set("", offset)
+    if ((this.sink.ranges ?? this.sink.position) !== undefined) this.set("/checked", offset)
   }
 
   private startOffset(): number | undefined {

@@ -104,6 +104,7 @@ const notEncoded = (error: unknown) => new Outage("a Parquet file cannot be enco
 const padded = (offset: number): string => String(offset).padStart(16, "0")
 /** Readers pass over names that begin with a dot or an underscore. */
 const nameOf = ({ logId, name, partition }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${logId}-${partition}`
+const rangeKeyOf = (partition: Partition, from: number): string => `_ranges/${nameOf(partition)}/${padded(from)}`
 
 const offsetIn = (text: string): Effect.Effect<number, Outage> =>
   /^\d{1,16}$/.test(text)
@@ -180,6 +181,8 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
         return undefined
       })
 
+    const offsetAt = (key: string) => Effect.flatMap(target.read(key), (bytes) => offsetIn(bytes.toString()))
+
     const connector: Connector = {
       sink: {
         recordsMax: Number.POSITIVE_INFINITY,
@@ -193,13 +196,17 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
               const directory = `_ranges/${nameOf(partition)}`
               const last = yield* target.last(directory, isStored ? padded(position) : "0")
               if (last === "0") return position
-              const isAhead = isStored || (yield* offsetIn(String(yield* target.read(`${directory}/${last}`)))) > position
+              const isAhead = isStored || (yield* offsetAt(`${directory}/${last}`)) > position
               return isAhead ? yield* offsetIn(last) : position
             }),
+          untilOf: (partition, from) => {
+            const key = rangeKeyOf(partition, from)
+            return Effect.flatMap(target.has(key), (isClaimed) => (isClaimed ? offsetAt(key) : Effect.succeed(undefined)))
+          },
           claim: (partition, from, until) => {
-            const key = `_ranges/${nameOf(partition)}/${padded(from)}`
+            const key = rangeKeyOf(partition, from)
             return Effect.flatMap(target.create(key, Buffer.from(String(until))), (isNew) =>
-              isNew ? Effect.succeed(until) : Effect.flatMap(target.read(key), (bytes) => offsetIn(bytes.toString()))
+              isNew ? Effect.succeed(until) : offsetAt(key)
             )
           }
         }

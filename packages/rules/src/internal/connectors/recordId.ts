@@ -7,18 +7,20 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { Batch, LogRecord } from "../Connector.js"
 
-const checksumOf = (records: ReadonlyArray<LogRecord>): string => {
+const checksumOf = ({ key, offset, timestampMs, value }: LogRecord): string => {
   let checksum = 0
-  for (const { key, offset, timestampMs, value } of records) {
-    for (const bytes of [Buffer.from(`${offset} ${timestampMs} ${key?.length} ${value?.length}`), key, value]) {
-      if (bytes !== undefined) checksum = crc32c(bytes, 0, bytes.length, checksum)
-    }
+  for (const bytes of [Buffer.from(`${offset} ${timestampMs} ${key?.length} ${value?.length}`), key, value]) {
+    if (bytes !== undefined) checksum = crc32c(bytes, 0, bytes.length, checksum)
   }
   return String(checksum).padStart(10, "0")
 }
 
-/** Names one record, or the records of one request by the first of them. */
+/**
+ * Names one record, or the records of one request by the first of them. Only the last record is in the checksum: a rollback replaces the end
+ * of a log, while compaction can remove the records in between before the request is repeated.
+ */
 export const recordId = (run: string, { checksumsFrom, logId, partition }: Batch, records: ReadonlyArray<LogRecord>): string => {
-  const hasChecksum = checksumsFrom !== undefined && records[records.length - 1].offset >= checksumsFrom
-  return `${run}-${logId}${hasChecksum ? checksumOf(records) : ""}-${partition}-${records[0].offset}`
+  const last = records[records.length - 1]
+  const hasChecksum = checksumsFrom !== undefined && last.offset >= checksumsFrom
+  return `${run}-${logId}${hasChecksum ? checksumOf(last) : ""}-${partition}-${records[0].offset}`
 }
