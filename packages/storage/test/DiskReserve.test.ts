@@ -190,6 +190,19 @@ describe("on a disk that another program keeps full", () => {
     await close()
   })
 
+  it("a segment that found no space leaves no file behind when its shard is removed", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, engine, open } = await startOn(disk)
+    const deleted = await open("deleted")
+    for (let count = 0; count < 15; count++) await write(deleted, 20_000)
+    // The records fit, and their index does not.
+    disk.foreignBytes += disk.availableBytes - deleted.sizeBytes()
+    await run(engine.clean).catch(() => undefined)
+    await run(engine.remove(idOf("deleted")))
+    await until(() => segmentBytes(disk) === 0)
+    await close()
+  })
+
   it("a prepared trim frees a shard without a write to the log, and leaves later records", async () => {
     const disk = diskOf(64 * mebibyte)
     const { close, engine, open } = await startOn(disk)

@@ -274,7 +274,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     return () => {
       if (this.#held === held) this.#held = undefined
       // The directory may be another process's by now, which removes what it does not need.
-      if (this.wal.error?.reason !== "closed") for (const segment of held.splice(0)) this.#unlink(segment)
+      if (this.wal.error?.reason !== "closed") for (const segment of held.splice(0)) this.removeFiles(segment)
     }
   }
 
@@ -385,15 +385,15 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       this.frames.savedFormat = catalog.format
       this.#areCutsSaved = true
       this.discard(this.large.release(catalog))
-      if (this.#held !== undefined) this.#held.push(...garbage)
-      else for (const segment of garbage) this.#unlink(segment)
+      for (const segment of garbage) this.removeFiles(segment)
       if (garbage.length > 0) void this.reserve?.refresh()
     })
     this.#saving = result.catch(() => undefined)
     return result
   }
 
-  #unlink(segment: Segment): void {
+  removeFiles(segment: Segment): void {
+    if (this.#held !== undefined) return void this.#held.push(segment)
     // It is discarded again when the log needs it no more.
     if (this.large.referencesInto(segment) !== undefined) return
     // A file whose large batches were never committed may have become a segment since it was discarded.

@@ -64,6 +64,8 @@ export interface ShardHost {
   dirty(shard: FileShard): void
   /** These segments are no longer the shard's: forget them in the catalog, then remove their files. */
   discard(segments: ReadonlyArray<Segment>): void
+  /** Removes the files of a segment that the catalog on disk does not name, unless the log or a copy still needs them. */
+  removeFiles(segment: Segment): void
 }
 
 export class FileShard extends BaseShard implements Shard {

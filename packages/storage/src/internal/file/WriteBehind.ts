@@ -108,6 +108,8 @@ export class WriteBehind {
       shard.flushed = segment
       const growth = await this.#write(shard, segment, run, limit).catch((error) => {
         shard.endFlush()
+        // No catalog names the new files, so they would stay until the next start if the shard were removed now.
+        if (isNew && isNoSpace(error)) shard.host.removeFiles(segment)
         throw error
       })
       shard.endFlush()
