@@ -98,7 +98,7 @@ it("a client that has missed the refusal reaches each destination once", () => {
   expect([publishAgain(world, "in/a"), storedCounts()]).toEqual([["pubrec"], [1, 1]])
 })
 
-it("a refusal that never left is repeated, so that the message does not follow a later one", () => {
+it("while a refusal waits behind another answer, later messages of its topic are refused too", () => {
   const held: Array<() => void> = []
   world.tenant.space.routes.bindStream({
     topic: "queue",
@@ -112,15 +112,15 @@ it("a refusal that never left is repeated, so that the message does not follow a
   first.publish("in/a", "2", { qos: 2, messageId: 2 })
   fail("first", undefined)
   fail("second", undefined)
-  expect(first.publish("in/a", "3", { qos: 2, messageId: 3 })).toEqual([])
-
-  const second = world.connect("p", persistent)
-  for (const release of held) release()
-  const repeat = () => second.publish("in/a", "2", { qos: 2, messageId: 2, dup: true })
-  expect(repeat()).toMatchObject([{ cmd: "pubrec", messageId: 2, reasonCode: 0x83 }])
+  first.publish("in/a", "3", { qos: 2, messageId: 3 })
+  expect(storedCounts()).toEqual([0, 0])
+  first.publish("in/b", "4", { qos: 2, messageId: 4 })
   expect(storedCounts()).toEqual([1, 1])
-  // The client has now heard the refusal, so it knows that a further attempt is a new message.
-  expect(repeat()).toMatchObject([{ cmd: "pubrec", messageId: 2, reasonCode: 0 }])
+
+  for (const release of held) release()
+  world.settle()
+  const answers = first.publish("in/a", "5", { qos: 2, messageId: 5 })
+  expect(answers).toMatchObject([0, 0x83, 0x83, 0, 0].map((reasonCode, index) => ({ messageId: index + 1, reasonCode })))
 })
 
 it("a restart recognizes the retry of a refused message that was stored nowhere", async () => {

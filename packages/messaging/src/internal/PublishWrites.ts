@@ -123,7 +123,8 @@ export class PublishWrites {
       if (publish.source >= 0) places.add("log")
       if (places.size > 0) failed.set(retryKeyOf(message), places)
       if (failed.size > failedPublishesMax) failed.delete(failed.keys().next().value as string)
-      return places.size > 0
+      // The queues count as one place, so some of them may have stored a message that another has refused.
+      return places.size > 0 || publish.route.streams.some((binding) => placeOf(binding) === "queues")
     }
     return places
   }

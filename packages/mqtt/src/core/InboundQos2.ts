@@ -37,6 +37,8 @@ export interface InboundUse extends StoredUse {
   isStoredInPart?: boolean | undefined
   /** True from a failure until the client sends the PUBLISH again. */
   awaitsRetry?: boolean | undefined
+  /** Of the latest attempt, in a persistent session. It is not stored. */
+  topic?: string | undefined
   /** The session's `retryCount` when the latest attempt began. */
   retriesBefore?: number | undefined
   /** Lets live subscribers have the message, or not. */
@@ -45,23 +47,14 @@ export interface InboundUse extends StoredUse {
   whenReceived?: ((reasonCode: number) => void) | undefined
 }
 
-interface UnsentRefusal extends Pick<InboundUse, "use" | "checksum"> {
-  readonly reasonCode: number
-}
-
 /** Only the last answers can be lost with a connection. */
 const failedUsesMax = 1024
-/** Of the failed uses whose refusal was sent, the latest are stored with the session. */
+/** The latest failed uses are also stored with the session. */
 const storedFailedUsesMax = 64
 /** A client repeats its unanswered messages as soon as it has reconnected [MQTT-4.4.0-1]. After such a pause, its messages are new ones. */
 const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
 const usesPerMs = 1000
-
-const remember = <A>(byPacketId: Map<number, A>, packetId: number, value: A): void => {
-  byPacketId.set(packetId, value)
-  if (byPacketId.size > failedUsesMax) byPacketId.delete(byPacketId.keys().next().value as number)
-}
 
 export class InboundQos2 {
   /** How often a publish has failed that the client will send again. */
@@ -72,10 +65,6 @@ export class InboundQos2 {
   private next = 1
   /** Uses that were answered with a failure, although some places have stored their message. */
   private failedUsesByPacketId: Map<number, Pick<InboundUse, "use" | "checksum">> | undefined
-  /** Refusals that still wait behind the answers to earlier messages. */
-  private unsentRefusalsByPacketId: Map<number, UnsentRefusal> | undefined
-  /** The use that began last. */
-  private latestAttempt = 0
   /** The uses that were pending at a restart. They do not count towards the receive maximum. */
   private interruptedByPacketId: Map<number, InboundUse> | undefined
   /** When the client last continued one of them. */
@@ -120,22 +109,7 @@ export class InboundQos2 {
       settled: false
     }
     this.usesByPacketId.set(packetId, use)
-    this.unsentRefusalsByPacketId?.delete(packetId)
-    this.latestAttempt = use.use
     return use
-  }
-
-  /**
-   * The reason code with which a repeated PUBLISH must be refused again. The client has missed the first refusal, and a later message
-   * has been taken since, so storing this one now would change their order [MQTT-4.6.0-5].
-   */
-  missedRefusal(packetId: number, checksum: number): number | undefined {
-    const refusal = this.unsentRefusalsByPacketId?.get(packetId)
-    return refusal?.checksum === checksum && refusal.use !== this.latestAttempt ? refusal.reasonCode : undefined
-  }
-
-  refusalSent(packetId: number): void {
-    this.unsentRefusalsByPacketId?.delete(packetId)
   }
 
   /**
@@ -189,13 +163,13 @@ export class InboundQos2 {
    * Frees the packet identifier when a failure is reported to the client. If no destination has stored the message, this use of the identifier
    * is forgotten, and a retry gets a new use number. If the retry kept the old number, a restarted broker could treat it as already released.
    */
-  fail(packetId: number, reasonCode?: number): void {
-    const failed = this.usesByPacketId.get(packetId)
-    if (failed === undefined) return
+  fail(packetId: number): void {
+    const use = this.usesByPacketId.get(packetId)
+    if (use === undefined) return
     this.release(packetId)
-    const { checksum, isStoredInPart, use } = failed
-    if (reasonCode !== undefined) remember((this.unsentRefusalsByPacketId ??= new Map()), packetId, { use, checksum, reasonCode })
-    if (isStoredInPart === true) remember((this.failedUsesByPacketId ??= new Map()), packetId, { use, checksum })
+    if (use.isStoredInPart !== true) return
+    const failed = (this.failedUsesByPacketId ??= new Map()).set(packetId, { use: use.use, checksum: use.checksum })
+    if (failed.size > failedUsesMax) failed.delete(failed.keys().next().value as number)
   }
 
   /** Puts back what the last durable progress knew; `fold` and `settle` follow. */
@@ -234,10 +208,8 @@ export class InboundQos2 {
     yield* this.usesByPacketId.values()
     if (this.interruptedByPacketId !== undefined) yield* this.interruptedByPacketId.values()
     // A client that has missed a refusal sends the message again. Without its use, a restart would store it a second time in some places.
-    let laterCount = this.failedUsesByPacketId?.size ?? 0
-    for (const [packetId, { use }] of this.failedUsesByPacketId ?? []) {
-      if (--laterCount < storedFailedUsesMax || this.unsentRefusalsByPacketId?.has(packetId) === true)
-        yield { packetId, use, received: false, settled: false }
-    }
+    if (this.failedUsesByPacketId === undefined) return
+    for (const [packetId, { use }] of [...this.failedUsesByPacketId].slice(-storedFailedUsesMax))
+      yield { packetId, use, received: false, settled: false }
   }
 }

@@ -11,6 +11,7 @@ import { ReasonCode } from "../codec/ReasonCode.js"
 import { type AckKind, AckQueue, type AckSender } from "./AckQueue.js"
 import type { InboundUse } from "./InboundQos2.js"
 import type { Session } from "./Session.js"
+import { UnsentRefusals } from "./UnsentRefusals.js"
 
 /** The connection that the publishes came by. */
 export interface PublisherConnection {
@@ -34,6 +35,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
   private roomAt = 0
   private reasonsByToken: Map<number, string> | undefined = undefined
   private refusalsByToken: Map<number, number> | undefined = undefined
+  unsentRefusals: UnsentRefusals | undefined = undefined
 
   constructor(private readonly publisher: PublisherConnection) {}
 
@@ -110,8 +112,14 @@ export class PublishAnswers implements Acknowledger, AckSender {
     const refusal = this.refusalsByToken?.get(token)
     if (refusal !== undefined) this.refusalsByToken?.delete(token)
     const reasonCode = error !== undefined ? failure(error) : (refusal ?? passed)
+    if (error !== undefined && use === undefined && this.queue.kind(token) === "pubrec") this.noteRefusal(token, reasonCode)
     if (this.queue.kind(token) === "pubrec") this.received(this.queue.packetId(token), token, reasonCode, source >= 0)
     else this.answer(token, reasonCode)
+  }
+
+  private noteRefusal(token: number, reasonCode: number): void {
+    const topic = this.publisher.owner?.inbound.get(this.queue.packetId(token))?.topic
+    if (topic !== undefined) (this.unsentRefusals ??= new UnsentRefusals()).add(token, topic, reasonCode)
   }
 
   /** Older clients have no way to hear of it. */
@@ -176,7 +184,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
       use.whenReceived = undefined
     }
     if (reasonCode >= 0x80) {
-      if (use?.awaitsRetry !== true) session.inbound.fail(packetId, session.durable ? reasonCode : undefined)
+      if (use?.awaitsRetry !== true) session.inbound.fail(packetId)
       finish()
       return
     }
@@ -202,7 +210,7 @@ export class PublishAnswers implements Acknowledger, AckSender {
   sendPubrec(packetId: number, reasonCode: number, token: number): void {
     const { connection, context, version } = this.publisher
     context.counters.acknowledgementsSent++
-    if (reasonCode >= 0x80) this.publisher.owner?.inbound.refusalSent(packetId)
+    this.unsentRefusals?.sent(token)
     encodePubrec(connection, version, packetId, reasonCode, this.diagnosticsOf(token), this.publisher.packetSizeMax)
   }
 }

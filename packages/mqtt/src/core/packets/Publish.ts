@@ -88,17 +88,17 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
     refuse(machine, token, reasonCode)
     return
   }
-  const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
-  const mayHaveMissedRefusal = publish.dup && known === undefined && machine.version === 5
-  const missedRefusal = mayHaveMissedRefusal ? session.inbound.missedRefusal(packetId, checksum) : undefined
-  if (missedRefusal !== undefined) return refuse(machine, token, missedRefusal)
+  const earlierRefusal = known === undefined ? machine.answers.unsentRefusals?.reasonCodeFor(topic) : undefined
+  if (earlierRefusal !== undefined) return refuse(machine, token, earlierRefusal)
   // A retry has the origin of the first attempt, so the places that have stored that one are skipped.
   if (known !== undefined) known.awaitsRetry = false
+  const checksum = session.durable ? crc32c(publish.buffer, publish.payloadStart, publish.payloadEnd) : 0
   const nowMs = session.durable ? machine.context.nowMs() : 0
   const attempt = known ?? session.inbound.begin(packetId, checksum, publish.dup, nowMs, session.connectedAtMs)
   attempt.retriesBefore = session.inbound.retryCount
   let origin: string | undefined
   if (session.durable) {
+    attempt.topic = topic
     origin = originOf(session.clientId, session.incarnation, packetId, attempt.use)
     session.progressMoved()
   }
