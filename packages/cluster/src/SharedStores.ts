@@ -20,6 +20,7 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { finishDeletions } from "./internal/finishDeletions.js"
 import { followOwners } from "./internal/sharedPartitions.js"
 import { notOwner, SharedEngine, topicOfStored } from "./SharedEngine.js"
 
@@ -86,6 +87,14 @@ export class SharedStores implements Sharing {
   readonly following = Layer.scopedDiscard(
     Effect.gen(this, function* () {
       if (!(yield* areMoving)) for (const { ofNode } of this.engines) yield* followOwners(ofNode, this.nodeId)
+    })
+  )
+
+  /** Removes the partitions of deleted topics that their owners have left in the stores. */
+  readonly finishingDeletions = Layer.scopedDiscard(
+    Effect.gen(this, function* () {
+      const stores = this.engines.map(({ store }) => store)
+      if (stores.length > 0) yield* Effect.forkScoped(Effect.interruptible(finishDeletions(stores, this.nodeId)))
     })
   )
 

@@ -6,9 +6,11 @@
 import { haveGroupsChanged, runsSingleJobs } from "@effectmq/metadata/core/Groups"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { OpenedTopic } from "@effectmq/schemas/admin/Storage"
 import type { EngineName } from "@effectmq/schemas/Ids"
+import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -150,8 +152,13 @@ export const openAll: Effect.Effect<ReadonlyArray<OpenedTopic>, StorageError, Co
   function* () {
     const metadata = yield* Metadata
     const opened: Array<OpenedTopic> = []
+    const deleted = new Set(
+      Definitions.list(metadata.image(), deletedTopics).map(({ value }) => nameKey(value.tenant, storedName(value)))
+    )
     for (const { definitions, engine } of keeping((yield* ShardEngines).all)) {
       for (const one of yield* definitions.list) {
+        // Some of its partitions may have been removed already.
+        if (deleted.has(nameKey(one.tenant, one.topic))) continue
         const kept = keptOf(one)
         const about = { tenant: one.tenant, name: kept?.topic.name ?? one.topic, engine }
         const present = topicOf(metadata.image(), about.tenant, about.name)

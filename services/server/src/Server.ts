@@ -152,7 +152,9 @@ const roles = (
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
     Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
-    Layer.provideMerge(Layer.provideMerge(shared.following, Groups.layer(settings, shared, live))),
+    Layer.provideMerge(
+      Layer.provideMerge(Layer.merge(shared.following, shared.finishingDeletions), Groups.layer(settings, shared, live))
+    ),
     Layer.provideMerge(
       Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced)
     ),

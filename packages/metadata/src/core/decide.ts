@@ -29,6 +29,7 @@ import { advanceMove, movePartition } from "./PartitionMoves.js"
 import type { DecideOne } from "./Outcome.js"
 import { checkPreconditions } from "./preconditions.js"
 import { recentCommandOf } from "./RecentCommands.js"
+import { recordDeletedTopics } from "./recordDeletedTopics.js"
 import { checkCommand } from "./validate.js"
 
 const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
@@ -104,9 +105,10 @@ export const decide = (
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
   return Either.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
-    const tooOld = upgradeNeeded(image, outcome.events)
+    const decided = recordDeletedTopics(image, outcome.events)
+    const tooOld = upgradeNeeded(image, decided)
     if (tooOld !== undefined) return Either.left(tooOld)
-    const events = withLevelKept(image, outcome.events)
+    const events = withLevelKept(image, decided)
     const reply = { ...outcome.reply, version: image.version + events.length + 1 } as MetadataReply
     return Either.right({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
   })
