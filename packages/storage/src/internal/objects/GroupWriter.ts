@@ -82,7 +82,7 @@ export class GroupWriter {
   private timer: NodeJS.Timeout | undefined
   /** How many of the oldest entries have waited long enough. */
   private dueCount = 0
-  private isHeld = true
+  private isEnded = false
   private whenIdle: Array<() => void> = []
   private readonly spare: Array<Buffer> = []
   /** The number of the object that comes next. */
@@ -111,7 +111,7 @@ export class GroupWriter {
   }
 
   get isIdle(): boolean {
-    return !this.isHeld && this.pending.length === 0 && this.flying.length === 0
+    return !this.isEnded && this.pending.length === 0 && this.flying.length === 0
   }
 
   push(entry: Entry): void {
@@ -133,16 +133,10 @@ export class GroupWriter {
     this.flush()
   }
 
-  /** Before this, entries only gather. */
-  begin(): void {
-    this.isHeld = false
-    this.flush()
-  }
-
   /** Puts what has gathered, as far as it is due. */
   private flush(): void {
     const { groupBytes, putsMax } = this.options()
-    while (!this.isHeld && this.flying.length < putsMax && (this.dueCount > 0 || this.pendingBytes >= groupBytes))
+    while (!this.isEnded && this.flying.length < putsMax && (this.dueCount > 0 || this.pendingBytes >= groupBytes))
       this.launch(this.take(groupBytes))
     if (this.pending.length > this.dueCount) this.wait()
     if (this.flying.length === 0 && this.pending.length === 0) for (const resolve of this.whenIdle.splice(0)) resolve()
@@ -258,7 +252,7 @@ export class GroupWriter {
       this.host.committed(group)
       this.free(group.bytes)
     }
-    if (this.flying[0]?.state === "sealed" && !this.isHeld) {
+    if (this.flying[0]?.state === "sealed" && !this.isEnded) {
       const entries = this.giveBack()
       this.host.sealed(entries)
     } else this.flush()
@@ -266,7 +260,7 @@ export class GroupWriter {
 
   /** Ends the writer; returns what was not committed. */
   giveBack(): ReadonlyArray<Entry> {
-    this.isHeld = true
+    this.isEnded = true
     clearTimeout(this.timer)
     this.timer = undefined
     const entries = [...this.flying.flatMap((group) => group.entries), ...this.pending]

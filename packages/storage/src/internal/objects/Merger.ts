@@ -161,7 +161,8 @@ export class Merger {
 
   private isFailing(shard: ObjectShard): boolean {
     const failedAtMs = this.failedAtMsByShard.get(shard) ?? Number.NEGATIVE_INFINITY
-    return shard.doubtfulRuns.length > 0 || Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
+    if (shard.doubtfulRuns.length > 0 || shard.renewalFault !== undefined) return true
+    return Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
   }
 
   private isSkipped(run: Run, shard: ObjectShard): boolean {

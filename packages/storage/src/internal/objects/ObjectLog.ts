@@ -18,17 +18,17 @@ import { Backlog } from "./Backlog.js"
 import { BlockReader } from "./BlockReader.js"
 import type { DiskCache } from "./DiskCache.js"
 import { type Entry, type Group, type GroupHost, GroupWriter } from "./GroupWriter.js"
-import { inParallel } from "./inParallel.js"
 import { LogLedger } from "./LogLedger.js"
 import { EndedLogs, putSeal } from "./LogRecovery.js"
 import { firstManifest, inheritedManifest, type Manifest, readManifest, withKeyGeneration, writeManifest } from "./Manifest.js"
 import type { ObjectLogOptions } from "./ObjectLogOptions.js"
 import { isOfLog, logObject, manifestKey, objectKey } from "./ObjectNames.js"
 import { ObjectShard, type ShardHost } from "./ObjectShard.js"
+import { type RenewalHost, Renewals } from "./Renewals.js"
 import { reopenWaitMs } from "./reopenWait.js"
 import type { Run } from "./Run.js"
 import { ShardReader } from "./ShardReader.js"
-import { closedError, hasReason, isDamage, type StoreCalls, toStorageError } from "./StoreCalls.js"
+import { closedError, hasReason, isDamage, type StoreCalls } from "./StoreCalls.js"
 import { deleteShard, storeManifest } from "./StoredShards.js"
 
 /** Of an engine whose store other nodes use too. */
@@ -60,10 +60,8 @@ export interface Replacement {
 
 /** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
 const idleMsMax = 7 * 24 * 60 * 60 * 1000
-/** Manifests that are written at once where a log has to be opened anew. */
-const claimsAtOnce = 16
 
-export class ObjectLog implements ShardHost, GroupHost {
+export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
   readonly shardsByName = new Map<string, ObjectShard>()
   readonly blocks: BlockReader
   /** Belongs to the current log. */
@@ -82,6 +80,7 @@ export class ObjectLog implements ShardHost, GroupHost {
   /** Shards that were removed here, but whose manifests may still be stored. */
   private readonly removing = new Map<string, ObjectShard>()
   private writer: GroupWriter
+  private readonly renewals: Renewals = new Renewals(this, (entry) => this.writer.push(entry))
   private lastObjectNumber = 0
   private lastClaim = 0
   private isClosed = false
@@ -102,7 +101,6 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.reader = new ShardReader(this.blocks, () => options().readAheadBytes)
     this.endedLogs = new EndedLogs(calls, hooks.now)
     this.writer = this.newWriter()
-    this.writer.begin()
   }
 
   get batchBytesMax(): number {
@@ -137,6 +135,10 @@ export class ObjectLog implements ShardHost, GroupHost {
     return ++this.lastObjectNumber
   }
 
+  nextClaim(): number {
+    return ++this.lastClaim
+  }
+
   private newWriter(): GroupWriter {
     const { now, random } = this.hooks
     const name = `${Math.floor(now()).toString(36)}-${Math.floor(random() * 2 ** 48).toString(36)}`
@@ -152,11 +154,12 @@ export class ObjectLog implements ShardHost, GroupHost {
   refusal(shard: ObjectShard, sizeBytes: number): StorageError | undefined {
     if (this.isClosed) return closedError()
     const { gatheredBytesMax } = this.options()
-    if (sizeBytes === 0) return undefined
+    if (sizeBytes === 0) return shard.renewalFault
     if (this.backlogLoad(shard) >= 2)
       return definiteError({ reason: "full", message: `${this.unmergedBytes} bytes in the object store wait to be merged` })
-    if (this.writer.waitingBytes + sizeBytes <= gatheredBytesMax) return undefined
-    const why = this.trouble === undefined ? "" : `; ${this.trouble.message}`
+    if (this.waitingBytes(shard) + sizeBytes <= gatheredBytesMax) return undefined
+    const cause = shard.renewalFault ?? this.trouble
+    const why = cause === undefined ? "" : `; ${cause.message}`
     return definiteError({ reason: "full", message: `${gatheredBytesMax} bytes wait to be stored${why}` })
   }
 
@@ -171,16 +174,21 @@ export class ObjectLog implements ShardHost, GroupHost {
   }
 
   isCongested(shard: ObjectShard): boolean {
-    return this.isWriterCongested() || this.backlogLoad(shard) >= 1
+    return this.isHalfFull(this.waitingBytes(shard)) || this.backlogLoad(shard) >= 1
   }
 
-  private isWriterCongested(): boolean {
-    return this.writer.waitingBytes * 2 > this.options().gatheredBytesMax
+  /** The bytes that count against the limit of the shard's writers. */
+  private waitingBytes(shard: ObjectShard): number {
+    return this.writer.waitingBytes + (this.renewals.holds(shard) ? this.renewals.waitingBytes : 0)
+  }
+
+  private isHalfFull(waitingBytes: number): boolean {
+    return waitingBytes * 2 > this.options().gatheredBytesMax
   }
 
   log(entry: Entry): void {
     if (this.isStale()) this.sealed(this.writer.giveBack())
-    this.writer.push(entry)
+    this.renewals.push(entry)
   }
 
   private isStale(): boolean {
@@ -190,7 +198,9 @@ export class ObjectLog implements ShardHost, GroupHost {
   /** Why nothing is taken: only once no more can wait. */
   fault(): StorageError | undefined {
     if (this.isClosed) return closedError()
-    return this.trouble !== undefined && this.isWriterCongested() ? this.trouble : undefined
+    const { renewals, trouble, writer } = this
+    if (trouble === undefined || this.isHalfFull(writer.waitingBytes)) return trouble
+    return this.isHalfFull(renewals.waitingBytes) && renewals.holdsAll ? trouble : undefined
   }
 
   troubled(error: unknown): void {
@@ -285,7 +295,7 @@ export class ObjectLog implements ShardHost, GroupHost {
       if (sharing !== undefined && found !== undefined && found.manifest.nodeId !== sharing.nodeId)
         await this.calls.run(sharing.mayTake(id))
       const { log } = this.writer
-      const owner = { log, claim: ++this.lastClaim, nodeId: sharing?.nodeId }
+      const owner = { log, claim: this.nextClaim(), nodeId: sharing?.nodeId }
       const before = found?.manifest
       const states = before === undefined || before.log === log ? undefined : await this.endedLogs.end(before.log, log)
       if (states !== undefined) this.wantSweep()
@@ -431,44 +441,13 @@ export class ObjectLog implements ShardHost, GroupHost {
       lastWaitMs: this.reopenMs,
       ageMs: this.hooks.now() - this.openedAtMs
     })
-    const writer = this.newWriter()
-    this.writer = writer
+    this.writer = this.newWriter()
     this.wantSweep()
-    for (const entry of entries) writer.push(entry)
-    void this.goOn(writer)
-  }
-
-  private async goOn(writer: GroupWriter): Promise<void> {
+    for (const entry of entries) this.renewals.push(entry)
     this.calls.tell(
       Effect.logWarning("the log in the object store was ended: shards that no other node has taken go on in a new one")
     )
-    for (;;) {
-      try {
-        await this.calls.sleep(this.reopenMs)
-        const left = [...this.shardsByName.values()].filter(
-          ({ manifest, fault }) => manifest.log !== writer.log && fault === undefined
-        )
-        if (left.length === 0) break
-        await inParallel(left, claimsAtOnce, (shard) => this.renew(shard, writer.log))
-      } catch (error) {
-        if (this.calls.isStopped) return
-        this.troubled(error)
-        this.reopenMs = Math.max(this.reopenMs, this.options().reopenMs)
-      }
-    }
-    writer.begin()
-  }
-
-  private async renew(shard: ObjectShard, log: string): Promise<void> {
-    const claim = ++this.lastClaim
-    try {
-      await this.store(shard, () => shard.nextManifest({ log, claim, endOffset: shard.committedOffset() }))
-    } catch (error) {
-      if (!isDamage(error)) throw error
-      // The new log starts without this shard. The ended log keeps its runs.
-      shard.fault ??= toStorageError("renewing a manifest", error)
-      this.calls.tell(Effect.logWarning("a partition in the object store has a damaged manifest and refuses appends", error))
-    }
+    void this.renewals.run(this.reopenMs)
   }
 
   // --- the end
@@ -478,12 +457,14 @@ export class ObjectLog implements ShardHost, GroupHost {
     this.isClosed = true
     const { writer } = this
     const end = Effect.promise(async () => {
+      await this.renewals.drained()
       await this.calls.run(writer.idle)
       await this.checkpoint().catch(() => {})
       await putSeal(this.calls, writer.log, writer.committedEnd, writer.log)
     })
     await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))
     this.calls.stop()
+    for (const { done } of this.renewals.take()) guard(() => done(closedError(), -1))
     // An object whose put was not answered may be in the store, where the next owner finds it.
     for (const { done } of writer.giveBack()) guard(() => done(withUnknownOutcome(closedError()), -1))
   }

@@ -53,6 +53,8 @@ export class ObjectShard extends BaseShard implements Shard {
   isReleased = false
   /** Set once another owner has taken the shard over. */
   fault: StorageError | undefined
+  /** Why the manifest that names the node's new log could not be stored. Appends wait meanwhile, and trims are refused. */
+  renewalFault: StorageError | undefined
   /** Merges skip the runs before this offset, because a compaction, a key rotation or a sweep works on them. The task may lower it. */
   reservedEnd = 0
   /** Set from a failed merge of this shard until it has caught up. Its backlog does not slow the writers of other shards meanwhile. */

@@ -121,7 +121,7 @@ export class Upkeep {
     let damage: unknown
     for (const { end, shard } of due) {
       try {
-        while (shard.isOwned && shard.committedOffset() < end) await log.calls.sleep(50)
+        while (shard.isOwned && shard.committedOffset() < end) await this.pause(shard)
         for (let offset = 0; offset < end && shard.isOwned; )
           offset = await this.reserve(shard, () => this.convertNext(shard, offset, rewrite))
         if (shard.isOwned) await log.store(shard, () => shard.nextManifest({ keyGeneration: rewrite.generation }))
@@ -147,6 +147,11 @@ export class Upkeep {
     return true
   }
 
+  /** Waits briefly for the shard's appends or for its next manifest. Throws if that manifest cannot be stored. */
+  private pause({ renewalFault }: ObjectShard): Promise<void> {
+    return renewalFault === undefined ? this.log.calls.sleep(50) : Promise.reject(renewalFault)
+  }
+
   /** A segment, or as much of the log as fills one. Answers where to go on. */
   private async convertNext(shard: ObjectShard, offset: number, rewrite: Rewrite): Promise<number> {
     const { log } = this
@@ -162,7 +167,7 @@ export class Upkeep {
       const isStale = isLoose || (await hasBatch(log.blocks, shard.id, sources[0], rewrite.isStale))
       if (isStale && !(log.mayChange(shard) && (await this.rewrite(shard, sources, { endOffset: shard.cleanEnd, filter })))) {
         // Its log was ended meanwhile.
-        await log.calls.sleep(50)
+        await this.pause(shard)
         return offset
       }
     } catch (error) {
@@ -179,7 +184,7 @@ export class Upkeep {
     const moving = [...this.log.shardsByName.values()].map((shard) => {
       const { retentionMs, retentionBytes, cleanup } = shard.options
       if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return undefined
-      if (!shard.isOwned) return undefined
+      if (!this.log.mayChange(shard)) return undefined
       const cut = retentionCut(sized(shard.runs), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs }, shard.keptFrom?.())
       if (cut === undefined) return undefined
       return new Promise<StorageError | undefined>((resolve) => shard.moveStart(cut, resolve))
