@@ -33,6 +33,9 @@ export const delayedExchangeTopic = "$amqp/delayed"
 /** The journal of the tier. */
 export const tierTopic = "__tier"
 
+/** A shard group's catalog of its objects in the shared tier. */
+export const sharedTierTopic = "__effectmq-tier"
+
 export const auditTopic = "__effectmq_audit"
 
 const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]

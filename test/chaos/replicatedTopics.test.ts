@@ -3,8 +3,10 @@
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import { S3Double } from "../../packages/storage/test/S3Double.js"
+import { keyFileWith, newMasterKey } from "../support/KnownSecrets.js"
 import { doubleAccess, s3Settings } from "../support/S3Topics.js"
 import { until } from "../support/Until.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
@@ -188,4 +190,43 @@ it("compaction, the tier and a move between engines reach all replicas, and a da
   await settled()
   await allAreThere()
   await load.verify()
+})
+
+it("encrypted replicas share one copy in the tier, and a rebuilt replica adopts it", async () => {
+  const s3 = await S3Double.start()
+  onTestFinished(() => s3.stop())
+  const settings = {
+    ...s3Settings(doubleAccess(s3), "shared"),
+    "encryption.keyFile": keyFileWith(newMasterKey()),
+    "storage.tier.store": "s3",
+    "storage.tier.shared": true,
+    "storage.tier.allTopics": false,
+    "storage.tier.afterSeconds": 1,
+    "storage.tier.localSeconds": 0
+  }
+  const { admin, cluster, produce, settled, topic, untilKeys, without } = await start({ nodes: 3, settings })
+  const configEntries = [{ name: "remote.storage.enable", value: "true" }]
+  await admin.createTopics({
+    topics: [{ topic: "tiered", replicaAssignment: [{ partition: 0, replicas: [1, 2, 3] }], configEntries }]
+  })
+  await settled()
+  await produce("tiered", ["a", "b", "c"])
+  const objects = () => Effect.runSync(s3.store.list("")).objects.flatMap(({ key }) => (key.includes("/tiered/") ? [key] : []))
+  const localStart = async () =>
+    ((await cluster.call(2, "GET", "topics/tiered/partitions")).body as Array<{ localStartOffset?: number }>)[0]?.localStartOffset
+  await until(async () => (await localStart()) === 3, "only the tier has the records", 60_000)
+  await until(() => objects().every((key) => key.includes("tier/shared/segments/")), "no replica has a copy of its own", 60_000)
+  const stored = objects()
+
+  const first = cluster.node(1)
+  await without(
+    1,
+    () => first.kill9().then(() => rmSync(join(first.dataDir, "shards"), { recursive: true })),
+    () => untilKeys("tiered", ["a", "b", "c"]).then(() => first.start())
+  )
+  await settled()
+  await untilKeys("tiered", ["a", "b", "c"])
+  expect([await localStart(), objects()]).toEqual([3, stored])
+  await topic("delete", "tiered", "--yes")
+  await until(() => objects().length === 0, "the objects are deleted", 60_000)
 })

@@ -141,8 +141,14 @@ const make = (options: MovingGroupsOptions) =>
           .catch(() => resolve(false))
       })
 
-    const replicaOf = (groupId: number): Replica => {
-      const inGroup = (engine: ShardEngineService) => namespace(engine, groupId, nodeId)
+    const localGroupOf = (groupId: number): LocalGroup => {
+      const tier = logEngine.sharedTier?.ofGroup({
+        groupId,
+        engine: namespace(logEngine, groupId, nodeId),
+        incarnationOf: (id) => replica.incarnationOf(id)
+      })
+      const inGroup = (engine: ShardEngineService) =>
+        tier !== undefined && engine.name === logEngine.name ? tier.engine : namespace(engine, groupId, nodeId)
       const local = engines.all.filter(({ isShared }) => isShared !== true).map(inGroup)
       let said = ""
       const warn = (message: string) => {
@@ -150,13 +156,14 @@ const make = (options: MovingGroupsOptions) =>
         said = message
       }
       const volatileEngines = local.filter(({ name }) => name === "memory")
-      return new Replica({
+      const replica: Replica = new Replica({
         engines: local.filter((one) => !volatileEngines.includes(one)),
         volatileEngines,
         logEngine: inGroup(logEngine),
         run,
         warn
       })
+      return new LocalGroup(groupId, replica, host, incarnation, tier)
     }
 
     const follow = (image: Image): void => {
@@ -166,7 +173,7 @@ const make = (options: MovingGroupsOptions) =>
       relay?.retain?.((other) => isAlive(image, other))
       for (const { groupId } of phase === "running" ? groupsOf(image) : []) {
         if (locals.has(groupId)) continue
-        const local = new LocalGroup(groupId, replicaOf(groupId), host, incarnation)
+        const local = localGroupOf(groupId)
         locals.set(groupId, local)
         fork(Effect.annotateLogs(Effect.interruptible(local.run), { group: groupId }))
       }

@@ -142,6 +142,11 @@ export class Owner implements ReplicaWriter, JournalWriter {
     )
   }
 
+  /** Whether every other replica has said that it is set to share one copy in the tier. */
+  get othersShareTier(): boolean {
+    return [...this.followers.values()].every(({ sharesTier }) => sharesTier)
+  }
+
   progressOf(nodeId: number): ReplicaProgress {
     const { fault, tail } = this.replica
     const follower = this.followers.get(nodeId)

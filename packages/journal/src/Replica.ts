@@ -14,10 +14,11 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { ShardIncarnation } from "@effectmq/storage/SharedTier"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import { EntryTail } from "./core/EntryTail.js"
 import { smallEntryBytes } from "./core/limits.js"
-import { asStorageError, type Run } from "./internal/calls.js"
+import { asStorageError, keyOf, type Run } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
 import { Rounds } from "./internal/Rounds.js"
 import { type Cleaning, type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
@@ -95,6 +96,10 @@ export class Replica {
     return this.state.isWhole
   }
 
+  get sharesTier(): boolean {
+    return this.options.logEngine.sharedTier?.isEnabled === true
+  }
+
   /** Why its disk takes no writes now. */
   get fault(): StorageError | undefined {
     return this.options.logEngine.fenced() ?? this.rounds.fault
@@ -105,6 +110,16 @@ export class Replica {
     const { applied, synced, tail } = this
     if (!isWhole) return { lineage, isWhole, end: formerEnd, epochs: tail.epochs }
     return { lineage, isWhole, end: tail.endAt(synced), epochs: tail.epochs, applied: tail.endAt(applied) }
+  }
+
+  /** For a shard of the log's engine. The function returns undefined while the replica lacks the shard or is not whole. */
+  incarnationOf(id: ShardId): () => ShardIncarnation | undefined {
+    const key = keyOf(this.options.logEngine.name, id)
+    return () => {
+      if (this.shards.store === undefined) return { lineage: -1, born: 0 }
+      const held = this.isWhole ? this.shards.held.get(key) : undefined
+      return held && { lineage: this.state.lineage, born: held.born }
+    }
   }
 
   /** Resolves once the replica has read its state from the disk. */

@@ -127,7 +127,8 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
       knowsCleaned: true,
       repeatsCommits: true,
       readsCompact: true,
-      answersPings: true
+      answersPings: true,
+      ...(replica.sharesTier ? { sharesTier: true } : {})
     })
   }
   const failed = (cause: unknown): void => {

@@ -12,6 +12,7 @@
 import type * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
+import type { TieredPrefix } from "./SharedTier.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 /** When an append counts as durable. `fsync`: after fdatasync. `interval`: within `syncIntervalMs`. `os`: once written. */
@@ -125,6 +126,10 @@ export interface Shard {
   tieredEndOffset?(): number
   /** The greatest timestamp of the records that only the tier has; absent or -1: there are none. It is known while the tier is unreachable. */
   tieredTimestampMsMax?(): number
+  /** For a replica with a shared tier: its oldest records, if it has them only there. */
+  tieredPrefix?(): TieredPrefix | undefined
+  /** Whether this replica can read those records from its tier, so that a copy may leave them out. */
+  canAdopt?(prefix: TieredPrefix): Effect.Effect<boolean, StorageError>
   /** The offset up to which the local records have been compacted. */
   compactedOffset?(): number
   /** Present in a store from which another node can take the shard over without the rest of its shard group. */

@@ -12,7 +12,9 @@ import type { KeyStore } from "./KeyStore.js"
 import type { Rewrite, Rewritten } from "./Rewrite.js"
 import type { Shard, ShardOptions } from "./Shard.js"
 import type { ShardDamage, SoundCopy } from "./ShardDamage.js"
+import type { SharedTier } from "./SharedTier.js"
 import type { StorageError } from "./StorageError.js"
+import type { TierWriters } from "./TierWriters.js"
 import type { TopicDefinitions } from "./TopicDefinitions.js"
 
 /** The state of an engine's `DiskReserve`. */
@@ -60,6 +62,10 @@ export interface ShardEngineService {
   readonly hasTier?: boolean
   /** For an engine with a tier, returns the reason why the tier rejects writes, or undefined while it accepts them. */
   tierFault?(): string | undefined
+  /** The marks of this data directory's objects in the tier. */
+  readonly tierWriters?: TierWriters | undefined
+  /** Present if the replicas of a shard group can share one copy in the tier. */
+  readonly sharedTier?: SharedTier<ShardEngineService> | undefined
   /** For an engine that merges its log in an object store: the unmerged bytes, and their share of the limit at which writers are slowed. */
   mergeBacklog?(): { readonly bytes: number; readonly load: number }
   /** Runs retention and compaction now (they also run by themselves). */

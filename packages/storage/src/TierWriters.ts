@@ -18,6 +18,8 @@ export interface TierWriters {
   readonly all: ReadonlySet<string>
   /** Whether objects without one of these marks must stay, even after their records were deleted. Absent: they need not. */
   readonly keepsInherited?: (() => boolean) | undefined
+  /** Makes `keepsInherited` true until the operator ends that. */
+  readonly markAsCopy?: (() => Promise<void>) | undefined
 }
 
 export const copyMarkerName = "keep-tier-objects"
@@ -76,5 +78,10 @@ export const addTierWriter = async (
   }
   const all = [...(isNewCopy ? [] : lines.filter(isWriterId)), current].slice(-writersMax)
   await replaceWhole(disk, path, `${[...all, inode ?? ""].join("\n")}\n`).catch(() => undefined)
-  return { current, all: new Set(all), keepsInherited: () => isMarkedAsCopy(disk, directory) }
+  return {
+    current,
+    all: new Set(all),
+    keepsInherited: () => isMarkedAsCopy(disk, directory),
+    markAsCopy: () => markAsCopy(disk, directory)
+  }
 }

@@ -20,7 +20,8 @@ import { rewriteTier } from "./internal/tier/rewriteTier.js"
 import { TieredShard, type TierHost } from "./internal/tier/TieredShard.js"
 import { sweepOrphans } from "./internal/tier/sweepOrphans.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
-import { type TierLimits, TierUpkeep } from "./internal/tier/TierUpkeep.js"
+import { localOptionsOf, tierLimitsOf, usesTier } from "./internal/tier/tierPolicy.js"
+import { TierUpkeep } from "./internal/tier/TierUpkeep.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
@@ -51,18 +52,9 @@ export interface TieredEngineOptions {
 }
 
 const mebibyte = 1024 * 1024
-/** Larger than most are: what is kept of a shard on the disk is a few of them. */
-const usualSegmentBytes = 128 * mebibyte
 const readAheadBytes = 8 * mebibyte
 const journalTopic = tierTopic
 const journalId: ShardId = { tenant: "default", topic: journalTopic, partition: 0 }
-
-const limitsOf = (options: TieredEngineOptions): TierLimits => ({
-  objectBytes: options.objectBytes ?? 32 * mebibyte,
-  afterMs: options.afterMs ?? 24 * 3_600_000,
-  localBytes: options.localBytes ?? 1024 * mebibyte,
-  localMs: options.localMs ?? 24 * 3_600_000
-})
 
 /** What the broker keeps for itself stays on the disk. */
 const isOwn = ({ topic }: ShardId): boolean => isReservedTopic(topic)
@@ -83,29 +75,13 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const known = yield* Effect.catchAll(journal.load, (error) => (error._tag === "StorageError" ? error : Effect.die(error)))
     let isSweepRequested = false
     const { writers } = live.current
-    const upkeep = new TierUpkeep(store, journal, () => limitsOf(live.current), now, writers)
+    const upkeep = new TierUpkeep(store, journal, () => tierLimitsOf(live.current), now, writers)
     const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
     const reader = new ShardReader(blocks, () => readAheadBytes)
     const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }
     const shards = new Map<string, TieredShard>()
 
-    const isOn = ({ cleanup, tier }: ShardOptions): boolean =>
-      tier !== undefined && !compacts(cleanup) && (tier.isOn ?? live.current.isUsual === true)
-
-    /** Retention by age of what is also elsewhere is not the disk's. What is kept here goes in whole segments: they must end in time. */
-    const localOptions = (options: ShardOptions): ShardOptions => {
-      const { localBytes, localMs } = limitsOf(live.current)
-      const { segmentBytes, segmentMs = Number.POSITIVE_INFINITY, tier } = options
-      const segmentBytesMax = Math.max(mebibyte, (tier?.localBytes ?? localBytes) / 4)
-      return {
-        ...options,
-        retentionMs: undefined,
-        segmentBytes: segmentBytesMax < (segmentBytes ?? usualSegmentBytes) ? Math.floor(segmentBytesMax) : segmentBytes,
-        segmentMs: Math.max(60_000, Math.min(segmentMs, (tier?.localMs ?? localMs) / 4)),
-        // The tier has older records of the same keys: they must not come back.
-        ...(compacts(options.cleanup) ? { tombstoneRetentionMs: Number.MAX_SAFE_INTEGER } : {})
-      }
-    }
+    const isOn = (options: ShardOptions): boolean => usesTier(options, live.current.isUsual)
 
     /** What a crash left, and what lies there of shards that are no more. */
     const names = new Set((yield* inner.list).map(shardIdToString))
@@ -169,7 +145,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         const before = shards.get(name)
         const stored = known.get(name)
         const isTiered = isOn(options) || (before?.runs ?? stored?.runs ?? []).length > 0
-        const local = yield* inner.open(id, isTiered ? localOptions(options) : options)
+        const local = yield* inner.open(id, isTiered ? localOptionsOf(options, tierLimitsOf(live.current)) : options)
         const opened = shards.get(name)
         if (opened !== undefined) {
           opened.isRetainedHere = isTiered
@@ -193,6 +169,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const service: ShardEngineService = {
       ...inner,
       hasTier: true,
+      tierWriters: writers,
       // The disk first: what is copied from there afterwards is not stale.
       ...(inner.rewrite && {
         rewrite: (rewrite) =>

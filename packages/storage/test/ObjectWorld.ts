@@ -110,7 +110,7 @@ export class ObjectWorld {
   }
 
   /** A request that was sent reaches the store, whatever happens to its node meanwhile. */
-  private storeOf(node: ObjectNode): ObjectStoreService {
+  storeOf(node: ObjectNode): ObjectStoreService {
     const { inner, server } = this
     const send = <A, E>(verb: StoreRequest["verb"], key: string, call: Effect.Effect<A, E>) =>
       Effect.async<A, E | ObjectStoreError>((resume) => {

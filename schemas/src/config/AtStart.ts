@@ -53,6 +53,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "the storage tier and HDFS are opened with it",
     keys: [
       "storage.tier.store",
+      "storage.tier.shared",
       "storage.tier.allTopics",
       "storage.tier.objectBytes",
       "storage.tier.afterSeconds",

@@ -10,6 +10,10 @@ export const tierKeys = {
     fallback: "none",
     doc: "Where topics of engine file move old data: the bucket of `storage.s3.*`, or HDFS. See [Storage engines](../concepts/storage.md)."
   }),
+  "storage.tier.shared": flag({
+    fallback: false,
+    doc: "Whether the replicas of a topic [share one copy](../concepts/storage.md#one-copy-for-all-replicas) in the tier. A shard group that has begun to do so does not go back."
+  }),
   "storage.tier.allTopics": flag({
     fallback: true,
     doc: "Default of `remote.storage.enable` for topics. Compacted topics never use the tier."

@@ -29,12 +29,20 @@ export const Position = Schema.Struct({
 })
 export type Position = typeof Position.Type
 
+/** The primary has the records before `endOffset` only in the shared tier. A replica that can read them there does not copy them. */
+const TieredPrefix = Schema.Struct({
+  endOffset: Schema.Number,
+  isEncrypted: Schema.Boolean,
+  probe: Schema.optional(Schema.Struct({ object: Schema.String, sizeBytes: Schema.Number }))
+})
+
 const ShardState = Schema.Struct({
   key: Schema.String,
   /** The index of the entry that created it. It tells a shard from an earlier one of its name. */
   born: Schema.Number,
   options: OpenOptions,
-  end: Schema.Number
+  end: Schema.Number,
+  tiered: Schema.optional(TieredPrefix)
 })
 export type ShardState<Options = OpenOptions> = Omit<typeof ShardState.Type, "options"> & { readonly options: Options }
 
@@ -84,7 +92,9 @@ export const ReplicaMessage = orLaterKinds(
       knowsCleaned,
       repeatsCommits: Schema.optional(Schema.Boolean),
       readsCompact,
-      answersPings: Schema.optional(Schema.Boolean)
+      answersPings: Schema.optional(Schema.Boolean),
+      /** Its node is set to share one copy in the tier with the other replicas. */
+      sharesTier: Schema.optional(Schema.Boolean)
     }),
     kind("pong", { number: Schema.Number }),
     /** What publishers may still write to its disk; absent: plenty. `isExhausted`: the disk's reserve is used up too. */

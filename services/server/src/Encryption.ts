@@ -11,7 +11,7 @@ import type { RaftStore, RaftStoreError } from "@effectmq/raft/RaftStore"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { Disk } from "@effectmq/storage/Disk"
-import { keysFolder } from "@effectmq/storage/Keyring"
+import { Keyring, type KeyringService, keysFolder } from "@effectmq/storage/Keyring"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -54,6 +54,12 @@ export const keyring = (settings: Settings): Layer.Layer<never, StorageError> =>
 
 export const engine = (settings: Settings, plain: Layer.Layer<ShardEngine, StorageError>) =>
   choose(settings, plain, (all) => all.engine(plain))
+
+/** undefined if the node does not encrypt. It needs what `keyring` provides. */
+export const currentKeyring = (settings: Settings): Effect.Effect<KeyringService | undefined> =>
+  isOn(settings)
+    ? (Keyring as Effect.Effect<KeyringService, never, unknown> as Effect.Effect<KeyringService>)
+    : Effect.succeed(undefined)
 
 export const raftStore = (settings: Settings, plain: Layer.Layer<RaftStore, RaftStoreError>) =>
   choose(settings, plain, (all) => all.raftStore(plain))

@@ -23,7 +23,7 @@ import * as HdfsStorage from "./HdfsStorage.js"
 import * as Machine from "./Machine.js"
 import * as S3Storage from "./S3Storage.js"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
-import { withTier } from "./StorageTier.js"
+import { withSharedTier, withTier } from "./StorageTier.js"
 
 type EngineLayer = Layer.Layer<ShardEngine, StorageError>
 
@@ -155,7 +155,7 @@ export const layer = (
           hasFairShares: now["storage.memory.fairShares"]
         })),
         others: [
-          Encryption.engine(live.current, fileWithTier(live, options)),
+          withSharedTier(Encryption.engine(live.current, fileWithTier(live, options)), live),
           ...others(live, shared, options),
           ...extra.map((engine) => Encryption.engine(live.current, engine))
         ]

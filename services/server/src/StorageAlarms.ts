@@ -46,7 +46,8 @@ export const layer = (
           name: "storage-damaged",
           check: () => {
             const [first, ...others] = engines.all.flatMap((engine) => engine.damage?.() ?? [])
-            if (first === undefined) return damagedStores()[0]
+            if (first === undefined)
+              return damagedStores()[0] ?? engines.all.flatMap(({ sharedTier }) => sharedTier?.damage() ?? [])[0]
             const more = others.length > 0 ? `, and ${others.length} more segments are damaged` : ""
             return `records of ${first.id.topic}/${first.id.partition} cannot be read on this node: ${first.message}${more}`
           }

@@ -2,6 +2,7 @@
  * The tier as the settings say: engine file as it is, or with an object store below it.
  */
 import { randomId } from "@effectmq/metadata/Controller"
+import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
@@ -12,9 +13,25 @@ import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { addTierWriter, type TierWriters } from "@effectmq/storage/TierWriters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Encryption from "./Encryption.js"
 import * as HdfsStorage from "./HdfsStorage.js"
 import * as Machine from "./Machine.js"
 import * as S3Storage from "./S3Storage.js"
+
+const storeOf = (settings: Settings, folder: string) => {
+  const where = settings["storage.tier.store"]
+  if (where === "none") return undefined
+  return where === "s3" ? S3Storage.store(settings, folder) : HdfsStorage.store(settings, folder)
+}
+
+const tierOptions = (settings: Settings) => ({
+  isUsual: settings["storage.tier.allTopics"],
+  objectBytes: settings["storage.tier.objectBytes"],
+  afterMs: settings["storage.tier.afterSeconds"] * 1000,
+  localBytes: settings["storage.tier.localBytes"],
+  localMs: settings["storage.tier.localSeconds"] * 1000,
+  cleanIntervalMs: Math.min(10_000, settings["storage.tier.afterSeconds"] * 1000)
+})
 
 export const withTier = (
   engine: Layer.Layer<ShardEngine, StorageError>,
@@ -23,9 +40,11 @@ export const withTier = (
   writersPath: string
 ): Layer.Layer<ShardEngine, StorageError> => {
   const where = settings["storage.tier.store"]
-  if (where === "none") return engine
-  const folder = `tier/node-${settings["node.id"]}`
-  const store = where === "s3" ? S3Storage.store(settings, folder) : HdfsStorage.store(settings, folder)
+  if (where === "none") {
+    const message = "storage.tier.shared is true: set storage.tier.store as well"
+    return settings["storage.tier.shared"] ? Layer.fail(definiteError({ reason: "unsupported", message })) : engine
+  }
+  const store = storeOf(settings, `tier/node-${settings["node.id"]}`)
   if (store === undefined) {
     const missing = where === "s3" ? "storage.s3.bucket" : "storage.hdfs.url"
     return Layer.fail(definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` }))
@@ -34,16 +53,38 @@ export const withTier = (
     TieredEngine.layer(engine, {
       writers,
       takeSweepRequest: () => takeSweepRequest(disk, directory),
-      isUsual: settings["storage.tier.allTopics"],
-      objectBytes: settings["storage.tier.objectBytes"],
-      afterMs: settings["storage.tier.afterSeconds"] * 1000,
-      localBytes: settings["storage.tier.localBytes"],
-      localMs: settings["storage.tier.localSeconds"] * 1000,
-      cleanIntervalMs: Math.min(10_000, settings["storage.tier.afterSeconds"] * 1000)
+      ...tierOptions(settings)
     })
   const opened = Effect.gen(function* () {
     const disk = yield* Disk
     return tiered(disk, yield* Effect.promise(() => addTierWriter(disk, writersPath, randomId().slice(0, 16), directory)))
   })
   return Layer.unwrapEffect(opened).pipe(Layer.provide([store, Machine.disk]))
+}
+
+/** `engine` is the result of `withTier`, with its encryption. Every node with a tier gets this, because its shard groups may share theirs already. */
+export const withSharedTier = (
+  engine: Layer.Layer<ShardEngine, StorageError>,
+  live: Live<Settings>
+): Layer.Layer<ShardEngine, StorageError> => {
+  const settings = live.current
+  const store = storeOf(settings, "tier/shared")
+  if (store === undefined) return engine
+  const opened = Effect.gen(function* () {
+    const { layer } = yield* Machine.load(() => import("@effectmq/storage/SharedTierEngine"))
+    const fixed = {
+      ...tierOptions(settings),
+      isEnabled: settings["storage.tier.shared"],
+      keyring: yield* Encryption.currentKeyring(settings)
+    }
+    return layer(
+      engine,
+      live.map((now) => ({
+        ...fixed,
+        scrubBytesPerSecond: now["storage.scrub.bytesPerSecond"],
+        scrubIntervalMs: now["storage.scrub.intervalSeconds"] * 1000
+      }))
+    )
+  })
+  return Layer.provide(Layer.unwrapEffect(opened), store)
 }

@@ -5,6 +5,8 @@ import type { Replica } from "@effectmq/journal/Replica"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import type { GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { GroupTier } from "@effectmq/storage/SharedTier"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { isDirect } from "../core/ownerStep.js"
@@ -30,7 +32,8 @@ export class LocalGroup {
     private readonly groupId: number,
     readonly replica: Replica,
     private readonly host: TenureHost,
-    private readonly incarnation: string
+    private readonly incarnation: string,
+    private readonly tier?: GroupTier<ShardEngineService> | undefined
   ) {}
 
   /** undefined unless this node is the primary. */
@@ -75,8 +78,8 @@ export class LocalGroup {
         const isClaimed = yield* Effect.isSuccess(changeGroup(host, found, { epoch, incarnation, isOpen: false }))
         if (!isClaimed || this.group?.epoch !== epoch) return yield* this.wakeup.sleep(retryMs / 10)
         // It may have changed since, but not its replicas: only its primary does that within an epoch.
-        this.tenure = new Tenure(this.group, this.replica, host, this.wakeup, this.hasFailed)
-      } else this.tenure = new Tenure(found, this.replica, host, this.wakeup, this.hasFailed)
+        this.tenure = new Tenure(this.group, this.replica, host, this.wakeup, this.hasFailed, this.tier)
+      } else this.tenure = new Tenure(found, this.replica, host, this.wakeup, this.hasFailed, this.tier)
       yield* this.tenure.run
     }).pipe(Effect.ensuring(Effect.sync(() => void (this.tenure = undefined))))
   }

@@ -15,6 +15,8 @@ import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
 import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { GroupTier, TierLead } from "@effectmq/storage/SharedTier"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -63,6 +65,7 @@ export class Tenure {
   private readonly beganMs = performance.now()
   /** Absent while the group is written directly. */
   private owner: Owner | undefined
+  private tierLead: TierLead<ShardEngineService> | undefined
   private serving: Fiber.RuntimeFiber<never, unknown> | undefined
   private proposed: { readonly revision: number; readonly replicas: ReadonlyArray<number> } | undefined
 
@@ -71,7 +74,8 @@ export class Tenure {
     private readonly replica: Replica,
     private readonly host: TenureHost,
     private readonly wakeup: Wakeup,
-    private readonly hasFailed: () => boolean
+    private readonly hasFailed: () => boolean,
+    private readonly tier?: GroupTier<ShardEngineService> | undefined
   ) {
     const { epoch, groupId, owner } = first
     const connect = host.connect(remoteShardsChannel)
@@ -245,7 +249,7 @@ export class Tenure {
       const { activation, first, owner, replica } = this
       const { engines, volatileEngines } = replica.options
       this.serving = yield* Effect.fork<never, unknown, never>(
-        activation.run([...(owner?.engines ?? engines), ...volatileEngines])
+        activation.run([...this.leadingTier(owner?.engines ?? engines), ...volatileEngines])
       )
       this.serving.addObserver(this.wakeup.wake)
       const line =
@@ -253,6 +257,16 @@ export class Tenure {
           ? "this node owns a shard group"
           : `this node stores a shard group for node ${first.owner}`
       yield* Effect.annotateLogs(Effect.logInfo(line), { epoch: first.epoch })
+    })
+  }
+
+  /** Starts the primary's work in the shared tier. Trims and removals must then pass through the engine that it returns. */
+  private leadingTier(engines: ReadonlyArray<ShardEngineService>): ReadonlyArray<ShardEngineService> {
+    const { owner, replica, tier } = this
+    return engines.map((engine) => {
+      if (tier === undefined || engine.name !== replica.options.logEngine.name) return engine
+      this.tierLead = tier.lead({ engine, mayBegin: () => owner?.othersShareTier ?? true })
+      return this.tierLead.engine
     })
   }
 
@@ -381,6 +395,7 @@ export class Tenure {
       this.owner?.close()
       if (this.serving !== undefined) yield* Fiber.interrupt(this.serving)
       while (this.activation.gate.isWriting && !this.host.isStopping()) yield* Effect.sleep(2)
+      if (this.tierLead !== undefined) yield* Effect.promise(this.tierLead.close)
     })
   }
 }

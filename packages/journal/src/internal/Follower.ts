@@ -61,6 +61,8 @@ export class Follower implements PingedReplica {
   copiedBytes = 0
   /** Why it could not be brought up to date. */
   problem: string | undefined
+  /** As it has said in this epoch. */
+  sharesTier = false
   canPing = false
   answeredPing = 0
   private wantedPing = 0
@@ -219,6 +221,7 @@ export class Follower implements PingedReplica {
       const { answersPings, knowsCleaned, position, readsCompact = false, repeatsCommits = false } = answer
       this.canPing = answersPings === true && !link.isClosed
       this.position = position
+      this.sharesTier = answer.sharesTier === true
       this.cleaning = knowsCleaned === true ? new CleaningReports() : undefined
       this.repeatsCommits = repeatsCommits
       this.readsCompact = readsCompact

@@ -10,6 +10,7 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
@@ -17,6 +18,7 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
 import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
@@ -44,6 +46,7 @@ export class ShardDamaged extends Error {
 const keepAll: ShardOptions = { durability: "fsync", cleanup: "delete" }
 /** The shortest that an engine has by default. */
 const tombstoneRetentionMs = 5 * 60_000
+const probesAtOnce = 16
 const smallBatchBytes = 32 * 1024
 /** The catalog's records for this many shards fit into the room that `makeRoomForRemoval` makes. */
 const fullDiskRemovalsMax = 16
@@ -69,12 +72,10 @@ export class ShardSet {
 
   /** Compacted ones first: their compaction waits until they are copied. */
   states(): ReadonlyArray<ShardState> {
-    const states = Array.from(this.held, ([key, { born, options, shard }]) => ({
-      key,
-      born,
-      options,
-      end: shard.committedOffset()
-    }))
+    const states = Array.from(this.held, ([key, { born, options, shard }]) => {
+      const tiered = shard.tieredPrefix?.()
+      return { key, born, options, end: shard.committedOffset(), ...(tiered && { tiered }) }
+    })
     return states.sort((left, right) => Number(compacts(right.options.cleanup)) - Number(compacts(left.options.cleanup)))
   }
 
@@ -165,6 +166,7 @@ export class ShardSet {
       for (const { key } of wanted) if (!kept.has(key)) this.held.delete(key)
       throw error
     })
+    if (wanted.some(({ tiered }) => tiered !== undefined)) await this.skipTiered(wanted)
     return wanted.map(({ key }) => (this.held.get(key) as HeldShard).shard.endOffset())
   }
 
@@ -172,6 +174,32 @@ export class ShardSet {
   hasRecordsOutside(wanted: ReadonlyArray<ShardState>): boolean {
     const bornByKey = new Map(wanted.map(({ born, key }) => [key, born]))
     return [...this.held].some(([key, { born, shard }]) => bornByKey.get(key) !== born && shard.sizeBytes() > smallBatchBytes)
+  }
+
+  /**
+   * Moves the ends of the shards past the records that this replica can read from the shared tier. Their offsets are filled with empty
+   * batches, which must never be read in their place. So a shard counts as damaged until those batches are trimmed.
+   */
+  private async skipTiered(wanted: ReadonlyArray<ShardState>): Promise<void> {
+    const behind = wanted.flatMap(({ tiered, ...state }) => {
+      const { shard } = this.held.get(state.key) as HeldShard
+      return tiered !== undefined && shard.endOffset() < tiered.endOffset ? [{ ...state, shard, tiered }] : []
+    })
+    const adopted = await this.run(
+      Effect.filter(behind, ({ shard, tiered }) => shard.canAdopt?.(tiered) ?? Effect.succeed(false), {
+        concurrency: probesAtOnce
+      })
+    )
+    const writes = new Writes()
+    for (const { key, options } of adopted) await this.put(writes, key, neverBorn, options)
+    await writes.settled()
+    for (const { shard, tiered } of adopted)
+      denseBatches([], shard.endOffset(), tiered.endOffset).every((batch) => writes.append(shard, batch))
+    await writes.settled()
+    for (const { shard, tiered } of adopted) writes.add(this.run(shard.trim(tiered.endOffset)))
+    await writes.settled()
+    for (const { born, key, options } of adopted) await this.put(writes, key, born, options)
+    await writes.settled()
   }
 
   async markDamaged(key: string): Promise<void> {

@@ -78,6 +78,7 @@ export class ShardMoves {
       ...(isShared === undefined ? {} : { isShared }),
       ...(hasTier === undefined ? {} : { hasTier }),
       ...(tierFault === undefined ? {} : { tierFault: tierFault.bind(engine) }),
+      ...(engine.sharedTier === undefined ? {} : { sharedTier: engine.sharedTier }),
       ...(engine.mergeBacklog === undefined ? {} : { mergeBacklog: engine.mergeBacklog.bind(engine) }),
       ...(damage === undefined ? {} : { damage: damage.bind(engine) }),
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),

@@ -3,7 +3,6 @@
  *
  * Each step is made known before it is done, so it can end anywhere: see `TierJournal`.
  */
-import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
@@ -12,43 +11,21 @@ import { retains } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js"
 import { objectKey } from "../objects/ObjectNames.js"
-import { type Run, runBytes } from "../objects/Run.js"
-import { bytesOf, SegmentBuilder } from "../objects/Segment.js"
-import { retentionCut } from "../Retention.js"
+import type { Run } from "../objects/Run.js"
+import { bytesOf, type SegmentBuilder } from "../objects/Segment.js"
+import { gatherSegment } from "./gatherSegment.js"
 import { forget, put, start, type TierJournal } from "./TierJournal.js"
 import type { TieredShard } from "./TieredShard.js"
-
-export interface TierLimits {
-  /** So much is copied as one object. */
-  readonly objectBytes: number
-  /** What has waited for this long is copied though it is less. */
-  readonly afterMs: number
-  /** What is kept on this node of a shard that does not say. */
-  readonly localBytes: number
-  readonly localMs: number
-}
+import { cutOf, localCutOf, retainPauseMs, retainPauseMsMax, type TierLimits } from "./tierPolicy.js"
 
 type Failure = StorageError | ObjectStoreError | OffsetOutOfRange
-
-/** What is not copied yet does not count: it is in addition. */
-const cutOf = (runs: ReadonlyArray<Run>, limits: Parameters<typeof retentionCut>[2]): number | undefined => {
-  const sized = runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
-  return retentionCut(
-    sized,
-    sized.reduce((bytes, run) => bytes + run.sizeBytes, 0),
-    limits
-  )
-}
 
 interface Leftover {
   readonly shard: string
   readonly object: string
 }
 
-const readBytes = 1024 * 1024
 const sweptAtOnceMax = 1000
-
-const retainPauseMsMax = 3_600_000
 
 export class TierUpkeep {
   private made = 0
@@ -95,18 +72,7 @@ export class TierUpkeep {
       }
       const isOld = which === "all" || this.now() - shard.pendingSinceMs >= afterMs
       if (!isOld && shard.pendingBytes < objectBytes) return false
-      const builder = new SegmentBuilder()
-      let offset = from
-      while (builder.sizeBytes < objectBytes && offset < local.committedOffset()) {
-        const [begunAt, sizeBefore] = [performance.now(), builder.sizeBytes]
-        const { batches, nextOffset } = yield* local.read(offset, { bytesMax: readBytes })
-        for (const batch of batches) {
-          if (batchBaseOffset(batch) >= from || builder.sizeBytes === 0) builder.add(batch)
-        }
-        offset = nextOffset
-        // Writers come first: a fifth of the time is enough for a hundred MiB a second.
-        if (builder.sizeBytes - sizeBefore > readBytes / 2) yield* Effect.sleep(4 * (performance.now() - begunAt))
-      }
+      const builder = yield* gatherSegment(local, { from, bytesMax: objectBytes })
       if (builder.sizeBytes < objectBytes && !isOld) {
         // Now it is known exactly.
         shard.pendingBytes = builder.sizeBytes
@@ -191,8 +157,7 @@ export class TierUpkeep {
     if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return Effect.void
     const waitMs = shard.retainAtMs - this.now()
     if (which === "due" && waitMs > 0 && waitMs <= retainPauseMsMax) return Effect.void
-    // To look costs a read of the index.
-    shard.retainAtMs = this.now() + Math.min(retainPauseMsMax, Math.max(10_000, (retentionMs ?? 0) / 20))
+    shard.retainAtMs = this.now() + retainPauseMs(shard.options)
     return Effect.gen(this, function* () {
       if (this.isOvertaken(shard)) yield* shard.trim(shard.local.startOffset())
       const nowMs = this.now()
@@ -206,12 +171,9 @@ export class TierUpkeep {
 
   /** Lets go of local batches that the tier has too. */
   private trimLocal(shard: TieredShard): Effect.Effect<void, Failure> {
-    const { localBytes, localMs } = this.limits()
-    const { tier } = shard.options
     const { local } = shard
-    const limits = { retentionMs: tier?.localMs ?? localMs, retentionBytes: tier?.localBytes ?? localBytes, nowMs: this.now() }
     const both = shard.runs.filter(({ endOffset }) => endOffset > local.startOffset())
-    const cut = cutOf(both, limits)
+    const cut = localCutOf(both, shard.options, this.limits(), this.now())
     return cut === undefined ? Effect.void : local.trim(cut)
   }
 

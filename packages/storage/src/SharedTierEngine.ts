@@ -1,0 +1,95 @@
+/**
+ * Gives an engine a `SharedTier`, in which the replicas of a shard group keep one copy of their old records.
+ *
+ * It wraps a `TieredEngine` that has `writers`, above its encryption. Groups use that engine's own tier until they begin to share one.
+ */
+import assert from "node:assert"
+import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
+import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
+import { StoreAvailability } from "./internal/objects/StoreAvailability.js"
+import { StoreCalls } from "./internal/objects/StoreCalls.js"
+import { storedKeys } from "./internal/objects/StoredKeys.js"
+import { NodeTier } from "./internal/sharedTier/NodeTier.js"
+import { type TierKeys, TierObjects } from "./internal/sharedTier/TierObjects.js"
+import { tierLimitsOf, usesTier } from "./internal/tier/tierPolicy.js"
+import type { EncryptedStore, KeyringService } from "./Keyring.js"
+import { ObjectStore } from "./ObjectStore.js"
+import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
+import type { StorageError } from "./StorageError.js"
+import type { TieredEngineOptions } from "./TieredEngine.js"
+
+export interface SharedTierOptions extends Omit<TieredEngineOptions, "takeSweepRequest" | "writers"> {
+  /** Whether groups begin to share their tier. Without it, the engine only continues the groups that have begun. Default false. */
+  readonly isEnabled?: boolean | undefined
+  /** The keyring of the engine below. Without it, objects are not encrypted. */
+  readonly keyring?: KeyringService | undefined
+  /** How fast a node reads the objects of the groups that it leads, to find damage. 0 turns that off. Default 2 MiB. */
+  readonly scrubBytesPerSecond?: number | undefined
+  /** The pause of the scrub when no object is due. Default 1 minute. */
+  readonly scrubIntervalMs?: number | undefined
+}
+
+const mebibyte = 1024 * 1024
+
+/** Keys are shared only once a group needs them, because nodes that share no tier may have different master keys. */
+const keysOf = (keyring: KeyringService, calls: StoreCalls, rewrite: EncryptedStore["rewrite"], scope: Scope.Scope): TierKeys => {
+  let publish: Effect.Effect<void, StorageError> | undefined
+  const first = Effect.gen(function* () {
+    if (publish !== undefined) return publish
+    const shared = yield* keyring.share(storedKeys(calls))
+    yield* keyring.register({ name: "tier", isShared: true, rewrite })
+    publish = shared
+    return shared
+  }).pipe(Scope.extend(scope), inTurns(1))
+  return { keyring, share: Effect.suspend(() => (publish === undefined ? first : Effect.succeed(publish))) }
+}
+
+export const make = (inner: ShardEngineService, given: Options<SharedTierOptions> = {}) =>
+  Effect.gen(function* () {
+    const live = liveOf(given)
+    const { isEnabled = false, keyring } = live.current
+    const writers = inner.tierWriters
+    assert(writers !== undefined, "a shared tier needs a TieredEngine with writers below it")
+    const [store, clock, scope] = [yield* ObjectStore, yield* nodeClock, yield* Effect.scope]
+    const calls = yield* Effect.acquireRelease(
+      Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
+      (calls) => Effect.sync(() => calls.stop())
+    )
+    const keys = keyring && keysOf(keyring, calls, (progress) => tier.rewrite(progress), scope)
+    let objectCount = 0
+    const tier: NodeTier = new NodeTier({
+      calls,
+      objects: new TierObjects(calls, keys, () => live.current.cacheBytes ?? 64 * mebibyte),
+      writers,
+      isEnabled,
+      limits: () => tierLimitsOf(live.current),
+      usesTier: (options) => usesTier(options, live.current.isUsual),
+      now: () => clock.nowMs(),
+      nextObjectName: () => `${Math.floor(clock.nowMs()).toString(36)}-${(objectCount++).toString(36)}-${writers.current}`,
+      intervalMs: live.current.cleanIntervalMs ?? 10_000,
+      scrubPace: () => ({
+        bytesPerSecond: live.current.scrubBytesPerSecond ?? 2 * mebibyte,
+        intervalMs: live.current.scrubIntervalMs ?? 60_000
+      })
+    })
+    // A key rotation can begin right after the start, and must wrap the keys in the store anew too.
+    if (keys !== undefined && (isEnabled || (yield* inner.list).some(({ topic }) => topic === sharedTierTopic))) yield* keys.share
+    const service: ShardEngineService = { ...inner, sharedTier: tier, tierFault: () => inner.tierFault?.() ?? tier.fault() }
+    return service
+  })
+
+/** The engine of another layer, with an object store that all nodes use. */
+export const layer = <E, R>(
+  engine: Layer.Layer<ShardEngine, E, R>,
+  options: Options<SharedTierOptions> = {}
+): Layer.Layer<ShardEngine, E | StorageError, R | ObjectStore> =>
+  Layer.scoped(
+    ShardEngine,
+    Effect.flatMap(Layer.build(Layer.fresh(engine)), (context) => make(Context.get(context, ShardEngine), options))
+  )

@@ -1,0 +1,166 @@
+/**
+ * The primary's changes to the catalog, and the deletions that follow from them, in one epoch.
+ *
+ * Invariants
+ * - Changes are committed one at a time, and each is decided from all that were committed before. They fail once the epoch is over.
+ * - An object is deleted only when its committed state is `going` or `abandoned`. No change leads out of these states.
+ */
+import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import type { Shard } from "../../Shard.js"
+import type { ShardEngineService } from "../../ShardEngine.js"
+import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js"
+import { definiteError } from "../../WriteOutcome.js"
+import { objectKey } from "../objects/ObjectNames.js"
+import { Turns } from "../objects/Turns.js"
+import {
+  belongsTo,
+  type Change,
+  catalogId,
+  catalogOptions,
+  encodeChanges,
+  forgetObject,
+  type ObjectRow,
+  putKeepers,
+  putObject,
+  putStart
+} from "./TierCatalog.js"
+import type { TierNode, TierReplica } from "./TierReplica.js"
+
+const changesPerBatch = 1000
+const keepersMax = 64
+/** How long the upload of a paused primary may be late and still be deleted. */
+const abandonedMs = 24 * 3_600_000
+
+export class CatalogWriter {
+  isClosed = false
+  private readonly turns = new Turns()
+  private shard: Shard | undefined
+  /** Names that had rows and no shard when the epoch began. A node without the tier has removed those shards. */
+  private orphans: Set<string> | undefined
+  private readonly deletedOnce = new WeakSet<ObjectRow>()
+  private hasWarnedOfCopy = false
+
+  constructor(
+    private readonly replica: TierReplica,
+    private readonly engine: ShardEngineService,
+    private readonly node: TierNode,
+    private readonly writers: TierWriters
+  ) {}
+
+  /** Returns false if `decide` has returned no change. */
+  commit(decide: () => ReadonlyArray<Change>): Promise<boolean> {
+    return this.turns.take(async () => {
+      const changes = decide()
+      for (const some of Arr.chunksOf(changes, changesPerBatch)) {
+        const shard = await this.openShard()
+        await new Promise<void>((resolve, reject) => {
+          shard.append(encodeChanges(some, this.node.now()), (error) => (error === undefined ? resolve() : reject(error)))
+        })
+      }
+      return changes.length > 0
+    })
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true
+    await this.turns.take(() => {})
+  }
+
+  /** Must resolve before a shard is opened. Makes sure that a new shard of this name finds no rows. */
+  async prepare(name?: string): Promise<void> {
+    if (this.orphans === undefined) {
+      await this.replica.loaded()
+      const names = [...this.replica.catalog.rowsByShard.keys()]
+      const stored = new Set(names.length === 0 ? [] : (await this.node.calls.run(this.engine.list)).map(shardIdToString))
+      this.orphans ??= new Set(names.filter((one) => !stored.has(one)))
+    }
+    const { orphans } = this
+    for (const one of name === undefined ? [...orphans] : orphans.has(name) ? [name] : []) {
+      await this.commit(() => (orphans.has(one) ? this.dropping(one) : []))
+      orphans.delete(one)
+    }
+  }
+
+  /** The changes that give up all objects of a shard. Its start goes last, so that a crash between two batches brings no record back. */
+  dropping(name: string): ReadonlyArray<Change> {
+    const rows = this.replica.catalog.rowsByShard.get(name)
+    const objects = [...(rows?.objects.values() ?? [])].flatMap((row) => this.givingUp(row))
+    return rows?.start === undefined ? objects : [...objects, putStart(name, undefined)]
+  }
+
+  givingUp(row: ObjectRow): ReadonlyArray<Change> {
+    if (row.state !== "coming" && row.state !== "there") return []
+    return [putObject({ ...row, state: row.state === "coming" ? "abandoned" : "going", atMs: this.node.now() })]
+  }
+
+  /** Gives up the objects that no shard needs. No upload of this epoch may be running. */
+  async markUnused(): Promise<void> {
+    const { catalog, options } = this.replica
+    // The journal has the catalog without options if it began after the catalog did.
+    await this.turns.take(() => this.openShard())
+    await this.commit(() =>
+      [...catalog.rowsByShard].flatMap(([name, { objects, start }]) => {
+        const incarnation = options.incarnationOf(shardIdFromString(name) as ShardId)()
+        const startOffset = start !== undefined && belongsTo(start, incarnation) ? start.offset : undefined
+        const isUsed = (row: ObjectRow) =>
+          row.state === "there" && belongsTo(row, incarnation) && row.run.endOffset > (startOffset ?? 0)
+        const changes = [...objects.values()].flatMap((row) => (isUsed(row) ? [] : this.givingUp(row)))
+        return start !== undefined && startOffset === undefined ? [...changes, putStart(name, undefined)] : changes
+      })
+    )
+  }
+
+  /**
+   * Records in the catalog whether the group runs on a copy of its data directories. A primary that has joined the copy later gets the
+   * marker file too, so the operator's deletion of that file is the only thing that ends the protection.
+   */
+  async followCopyMarker(): Promise<void> {
+    const { catalog } = this.replica
+    const { all, current, keepsInherited, markAsCopy } = this.writers
+    const isKeeper = catalog.keepers.some((id) => all.has(id))
+    const isMarked = keepsInherited?.() === true
+    if (isKeeper && !isMarked) await this.commit(() => [putKeepers([])])
+    if (isKeeper || !(isMarked || catalog.keepers.length > 0) || this.isClosed) return
+    if (!isMarked && markAsCopy === undefined) return
+    if (!isMarked) await markAsCopy?.()
+    await this.commit(() => [putKeepers([...catalog.keepers, current].slice(-keepersMax))])
+  }
+
+  /** Deletes the objects that were given up. */
+  async deleteUnused(): Promise<void> {
+    const { calls, now } = this.node
+    const { catalog } = this.replica
+    const isFinal = (row: ObjectRow) => row.state === "going" || Math.abs(now() - row.atMs) >= abandonedMs
+    const unused = catalog
+      .objects()
+      .filter((row) => row.state === "going" || (row.state === "abandoned" && (isFinal(row) || !this.deletedOnce.has(row))))
+    const isCopy = unused.length > 0 && (catalog.keepers.length > 0 || this.writers.keepsInherited?.() === true)
+    const deletable = unused.filter(({ run }) => !isCopy || this.writers.all.has(writerOf(run.object)))
+    if (deletable.length < unused.length && !this.hasWarnedOfCopy) {
+      this.hasWarnedOfCopy = true
+      const advice = `delete shards/${copyMarkerName} on all nodes once the original is retired`
+      calls.tell(Effect.logWarning(`this data directory is a copy, so it keeps its original's objects in the tier; ${advice}`))
+    }
+    const keyOf = ({ run, shard }: ObjectRow) => objectKey(this.replica.storedIdOf(shard), run.object)
+    for (const some of Arr.chunksOf(deletable, changesPerBatch)) {
+      const done = some.filter(isFinal)
+      await calls.run(calls.store.deleteMany(some.map(keyOf)))
+      for (const row of some) this.deletedOnce.add(row)
+      await this.commit(() => done.map(forgetObject))
+    }
+  }
+
+  /** A group without a journal has nothing else that stops a late write. */
+  throwIfClosed(): void {
+    if (this.isClosed)
+      throw definiteError({ reason: "not-owner", message: "this node is no longer the primary of the shard group" })
+  }
+
+  private async openShard(): Promise<Shard> {
+    this.throwIfClosed()
+    this.shard ??= await this.node.calls.run(this.engine.open(catalogId, catalogOptions))
+    return this.shard
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * The rules that a node's own tier and the shared tier have in common: which shards use a tier, and what stays on the disk.
+ */
+import { compacts, type ShardOptions } from "../../Shard.js"
+import { type Run, runBytes } from "../objects/Run.js"
+import { retentionCut } from "../Retention.js"
+
+export interface TierLimits {
+  /** So much is copied as one object. */
+  readonly objectBytes: number
+  /** What has waited for this long is copied though it is less. */
+  readonly afterMs: number
+  /** What is kept on this node of a shard that does not say. */
+  readonly localBytes: number
+  readonly localMs: number
+}
+
+const mebibyte = 1024 * 1024
+/** Larger than most are: what is kept of a shard on the disk is a few of them. */
+const usualSegmentBytes = 128 * mebibyte
+
+export const retainPauseMsMax = 3_600_000
+
+export const tierLimitsOf = (options: { readonly [K in keyof TierLimits]?: number | undefined }): TierLimits => ({
+  objectBytes: options.objectBytes ?? 32 * mebibyte,
+  afterMs: options.afterMs ?? 24 * 3_600_000,
+  localBytes: options.localBytes ?? 1024 * mebibyte,
+  localMs: options.localMs ?? 24 * 3_600_000
+})
+
+/** `isUsual` applies to a shard that does not say. */
+export const usesTier = ({ cleanup, tier }: ShardOptions, isUsual: boolean | undefined): boolean =>
+  tier !== undefined && !compacts(cleanup) && (tier.isOn ?? isUsual === true)
+
+/** Retention by age of what is also elsewhere is not the disk's. What is kept here goes in whole segments: they must end in time. */
+export const localOptionsOf = (options: ShardOptions, { localBytes, localMs }: TierLimits): ShardOptions => {
+  const { segmentBytes, segmentMs = Number.POSITIVE_INFINITY, tier } = options
+  const segmentBytesMax = Math.max(mebibyte, (tier?.localBytes ?? localBytes) / 4)
+  return {
+    ...options,
+    retentionMs: undefined,
+    segmentBytes: segmentBytesMax < (segmentBytes ?? usualSegmentBytes) ? Math.floor(segmentBytesMax) : segmentBytes,
+    segmentMs: Math.max(60_000, Math.min(segmentMs, (tier?.localMs ?? localMs) / 4)),
+    // The tier has older records of the same keys: they must not come back.
+    ...(compacts(options.cleanup) ? { tombstoneRetentionMs: Number.MAX_SAFE_INTEGER } : {})
+  }
+}
+
+/** What is not copied yet does not count: it is in addition. */
+export const cutOf = (runs: ReadonlyArray<Run>, limits: Parameters<typeof retentionCut>[2]): number | undefined => {
+  const sized = runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
+  return retentionCut(
+    sized,
+    sized.reduce((bytes, run) => bytes + run.sizeBytes, 0),
+    limits
+  )
+}
+
+/** The offset before which the disk need not keep these runs, which it has too. */
+export const localCutOf = (
+  runs: ReadonlyArray<Run>,
+  { tier }: ShardOptions,
+  limits: TierLimits,
+  nowMs: number
+): number | undefined =>
+  cutOf(runs, { retentionMs: tier?.localMs ?? limits.localMs, retentionBytes: tier?.localBytes ?? limits.localBytes, nowMs })
+
+/** The pause between two checks of a shard's retention. A check costs a read of its index. */
+export const retainPauseMs = ({ retentionMs = 0 }: ShardOptions): number =>
+  Math.min(retainPauseMsMax, Math.max(10_000, retentionMs / 20))
