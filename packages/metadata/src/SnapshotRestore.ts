@@ -7,6 +7,9 @@
 import { reducedTo } from "./core/Groups.js"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import { RaftStore, type RaftStoreError } from "@effectmq/raft/RaftStore"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Data from "effect/Data"
@@ -92,6 +95,16 @@ const keptGroups = (
   return kept
 }
 
+/**
+ * The new cluster does not finish the deletions of the old one. Another cluster on the same bucket may use such a topic again, if it was
+ * restored from an earlier backup.
+ */
+const forgetDeletions = ({ definitions }: Image): ReadonlyArray<MetadataEvent> => {
+  const { kind } = deletedTopics
+  const { byName } = definitions.setOf(kind, defaultTenant)
+  return Array.from(byName.values(), ({ name }) => ({ _tag: "DefinitionDeleted", tenant: defaultTenant, kind, name }))
+}
+
 /** `returnsWithData`: these old nodes stay registered, so that their partitions and messages wait for them until they start. */
 export const restore = (
   chunks: ReadonlyArray<Uint8Array>,
@@ -116,7 +129,7 @@ export const restore = (
       returns(nodeId) ? [] : forgetEncryption(image, nodeId)
     )
     const level = keepLevel(image, { ...image, nodesById }, image.version)
-    const events = [...forgotten, ...recordHistories(image), recordRewind(image), ...level]
+    const events = [...forgotten, ...forgetDeletions(image), ...recordHistories(image), recordRewind(image), ...level]
     const kept = events.reduce((after, event) => apply(after, event, image.version), image)
     // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
     const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()

@@ -1,5 +1,6 @@
 /** Snapshots as bytes: frozen form, chunks cut anywhere, damage, and a new cluster made of one. */
 import { readFileSync } from "node:fs"
+import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { votersMax } from "@effectmq/raft/core/MembershipChange"
@@ -16,6 +17,7 @@ import { implicitGroup } from "../src/core/Groups.js"
 import { emptyImage, type Image } from "../src/core/Image.js"
 import { imageToEvents } from "../src/core/imageToEvents.js"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../src/core/SnapshotFormat.js"
+import * as Definitions from "../src/Definitions.js"
 import * as SnapshotRestore from "../src/SnapshotRestore.js"
 import { anyCommand, command, tenant } from "./commands.js"
 import { MemoryCluster, memberOf, type RunningNode } from "./support/MemoryCluster.js"
@@ -167,6 +169,23 @@ describe("a new cluster from an exported snapshot", () => {
     expect(follower).toMatchObject({ replicas: [2], target: [1, 2] })
     expect(outOfSync).toEqual(all)
     expect(follower?.hash).not.toEqual(all?.hash)
+  })
+
+  it("does not take over the unfinished deletions of topics", async () => {
+    const { kind } = deletedTopics
+    const value = JSON.stringify({ tenant, name: "gone", createdAtMs: 1, engines: ["s3"] })
+    const put = { _tag: "DefinitionPut", tenant, kind, name: "9", revision: 1, value } as const
+    const image = apply(sample.image, put, sample.image.version + 1)
+    const store = makeStore(emptyContents())
+    const staged: Array<Uint8Array> = []
+    await Effect.runPromise(
+      Effect.provideService(SnapshotRestore.restore(written({ ...sample, image }, 100), [memberOf(1)]), RaftStore, {
+        ...store,
+        stageSnapshotChunk: (meta, at, chunk) => Effect.tap(store.stageSnapshotChunk(meta, at, chunk), () => staged.push(chunk))
+      })
+    )
+    const counts = [image, Either.getOrThrow(readBack(staged)).image].map((one) => Definitions.count(one, deletedTopics, tenant))
+    expect(counts).toEqual([1, 0])
   })
 
   it("begins with as many voters as there may be, and with no more", async () => {

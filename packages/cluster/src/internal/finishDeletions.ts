@@ -32,13 +32,16 @@ const isResponsible = (image: Image, nodeId: number): boolean =>
 /** `listed` has the shards of the store, by `nameKey`. */
 const removeTopic = (store: ShardEngineService, listed: Readonly<Record<string, ReadonlyArray<ShardId>>>, topic: DeletedTopic) =>
   Effect.gen(function* () {
-    const image = (yield* Metadata).image()
+    const metadata = yield* Metadata
     const { name, tenant } = topic
     const stored = { tenant, topic: storedName(topic), partition: 0 }
-    if (topicOfStored(image, stored) !== undefined) return
+    const listedAs = (id: ShardId) => listed[nameKey(tenant, id.topic)] ?? []
     // The marker of a move has no time of creation in its name, so it may belong to a newer topic that was moved too.
-    const markers = topicOf(image, tenant, name)?.formerEngines === undefined ? [markerOf({ ...stored, topic: name })] : []
-    const ids = [stored, ...markers].flatMap((id) => listed[nameKey(tenant, id.topic)] ?? [])
+    // The image must therefore be newer than the listing, and the markers are removed right after it.
+    const markers = listedAs(markerOf({ ...stored, topic: name }))
+    const image = markers.length > 0 ? yield* metadata.sync : metadata.image()
+    if (topicOfStored(image, stored) !== undefined) return
+    const ids = [...(topicOf(image, tenant, name)?.formerEngines === undefined ? markers : []), ...listedAs(stored)]
     yield* Effect.validateAll(ids, (id) => store.remove(id), { concurrency: removalsAtOnce, discard: true }).pipe(
       Effect.mapError(([first]) => first)
     )
