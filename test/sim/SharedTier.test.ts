@@ -140,7 +140,33 @@ simulated("keeps the records on a replica that does not find the objects in its 
   expect(cluster.node(4).host.engine.tierFault?.()).toContain("is not in this node's tier")
   await cluster.place(4, 1, 2)
   expect(await localStartOf(cluster, "a")).toBe(0)
+  // As the primary it neither moves the objects to its store, nor forgets those that it cannot delete.
+  await cluster.trim("a", 6)
+  await filled(cluster, 6)
+  expect(cluster.objects.keys(/^elsewhere/)).toEqual([])
+  expect(cluster.node(4).host.engine.tierFault?.()).toContain("give all nodes the same store")
   await cluster.expectRecords()
+  await cluster.place(1, 2, 3)
+  await cluster.settle()
+  await cluster.skipDay()
+  await cluster.expectOneCopy()
+})
+
+simulated("does not put old objects in the place of new records if a shard ends before its objects", {}, async (cluster) => {
+  await cluster.place(1)
+  await filled(cluster, 18)
+  await cluster.trim("a", 8)
+  await cluster.settle()
+  const objects = cluster.objects.keys(segments)
+  // The shard loses its records behind the catalog's back, as in a replica whose copy broke off.
+  await cluster.restart(1, { isOld: true })
+  await cluster.remove("a")
+  await cluster.write("a", 3)
+  cluster.expectStart("a", 3)
+  await cluster.restart(1, { isOld: false })
+  await filled(cluster, 24)
+  await cluster.expectRecords()
+  expect(cluster.objects.keys(segments)).toEqual(expect.arrayContaining([...objects]))
 })
 
 simulated(
@@ -222,9 +248,49 @@ simulated("keeps the original's objects in a copied cluster, also on a node that
   await cluster.remove("a")
   await cluster.settle()
   expect(cluster.objects.keys(segments)).toEqual(inherited)
+  // A file that is missing at the start may have been lost with its folder.
+  cluster.node(4).kill()
+  cluster.node(4).disk.unlink(`/data/${copyMarkerName}`)
+  await cluster.node(4).start()
+  await cluster.place(4, 2, 3)
+  await cluster.settle()
+  expect(cluster.objects.keys(segments)).toEqual(inherited)
   for (const { disk } of cluster.nodes) disk.unlink(`/data/${copyMarkerName}`)
   await cluster.settle()
   expect(cluster.objects.keys(segments)).toEqual([])
+})
+
+simulated("refuses to rotate the stored keys in a copied cluster", { isEncrypted: true }, async (cluster) => {
+  await filled(cluster, 6)
+  const { disk } = cluster.primary
+  await markAsCopy(disk, "/data")
+  await cluster.settle()
+  const rotate = (nodeId: number) => {
+    const node = cluster.node(nodeId)
+    return node.host.run(() => run(node.keyring?.rotate(2) ?? Effect.void))
+  }
+  cluster.requests.length = 0
+  // The second node has no marker file, and knows of the copy from the catalog.
+  for (const nodeId of [1, 2]) await expect(rotate(nodeId)).rejects.toThrow("this cluster is a copy")
+  expect(cluster.requests.filter(({ verb }) => verb === "put")).toEqual([])
+  disk.unlink(`/data/${copyMarkerName}`)
+  await cluster.settle()
+  await rotate(1)
+  expect(cluster.primary.keyring?.current().generation).toBe(2)
+})
+
+it("makes the same requests with the setting off as without a shared tier", async () => {
+  const requestsOf = (settings: TierSettings) =>
+    TierCluster.simulate(settings, async (cluster) => {
+      await filled(cluster, 18)
+      await cluster.trim("a", 8)
+      await cluster.remove("a")
+      await cluster.settle()
+      return cluster.requests.map(({ key, verb }) => `${verb} ${key.split("/")[0]}`).sort()
+    })
+  const before = await requestsOf({ isOld: true })
+  expect(before).toContain("putLarge node-3")
+  expect(await requestsOf({ isEnabled: false, scrubBytesPerSecond: 1e8 })).toEqual(before)
 })
 
 simulated("deletes nothing for a paused former primary whose retention was raised meanwhile", {}, async (cluster) => {

@@ -78,7 +78,7 @@ const withFault = (nth: number, fault: (typeof faults)[number]) =>
 
 it("loses no record and leaks no object, whichever request of the primary meets whichever fault", async () => {
   const verbs = await withFault(0, "error")
-  expect(new Set(verbs)).toEqual(new Set(["putLarge", "head", "deleteMany"]))
+  expect(new Set(verbs)).toEqual(new Set(["put", "putLarge", "head", "deleteMany"]))
   const cases = verbs.flatMap((_, index) => faults.map((fault) => [index + 1, fault] as const))
   for (let at = 3; at < cases.length; at += isFull ? 1 : 13) {
     const [nth, fault] = cases[at]

@@ -19,10 +19,13 @@ import { NodeTier } from "./internal/sharedTier/NodeTier.js"
 import { type TierKeys, TierObjects } from "./internal/sharedTier/TierObjects.js"
 import { tierLimitsOf, usesTier } from "./internal/tier/tierPolicy.js"
 import type { EncryptedStore, KeyringService } from "./Keyring.js"
+import type { KeyStore } from "./KeyStore.js"
 import { ObjectStore } from "./ObjectStore.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
 import type { TieredEngineOptions } from "./TieredEngine.js"
+import { copyMarkerName } from "./TierWriters.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface SharedTierOptions extends Omit<TieredEngineOptions, "takeSweepRequest" | "writers"> {
   /** Whether groups begin to share their tier. Without it, the engine only continues the groups that have begun. Default false. */
@@ -37,12 +40,26 @@ export interface SharedTierOptions extends Omit<TieredEngineOptions, "takeSweepR
 
 const mebibyte = 1024 * 1024
 
+/** A rotation wraps every stored key anew. If a copy did so with another master key, its original could no longer unwrap them. */
+const keepingOriginalKeys = (store: KeyStore, isCopy: () => boolean): KeyStore => ({
+  list: store.list,
+  put: (key) =>
+    Effect.gen(function* () {
+      if (isCopy() && (yield* store.list).some(({ id }) => id === key.id)) {
+        const advice = `delete shards/${copyMarkerName} on all running nodes once the original is retired`
+        const message = `this cluster is a copy, and cannot rotate the keys in the shared tier while its original may use them; ${advice}`
+        return yield* definiteError({ reason: "unsupported", message })
+      }
+      yield* store.put(key)
+    })
+})
+
 /** Keys are shared only once a group needs them, because nodes that share no tier may have different master keys. */
-const keysOf = (keyring: KeyringService, calls: StoreCalls, rewrite: EncryptedStore["rewrite"], scope: Scope.Scope): TierKeys => {
+const keysOf = (keyring: KeyringService, store: KeyStore, rewrite: EncryptedStore["rewrite"], scope: Scope.Scope): TierKeys => {
   let publish: Effect.Effect<void, StorageError> | undefined
   const first = Effect.gen(function* () {
     if (publish !== undefined) return publish
-    const shared = yield* keyring.share(storedKeys(calls))
+    const shared = yield* keyring.share(store)
     yield* keyring.register({ name: "tier", isShared: true, rewrite })
     publish = shared
     return shared
@@ -61,7 +78,8 @@ export const make = (inner: ShardEngineService, given: Options<SharedTierOptions
       Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
       (calls) => Effect.sync(() => calls.stop())
     )
-    const keys = keyring && keysOf(keyring, calls, (progress) => tier.rewrite(progress), scope)
+    const keyStore = keepingOriginalKeys(storedKeys(calls), () => tier.isCopy())
+    const keys = keyring && keysOf(keyring, keyStore, (progress) => tier.rewrite(progress), scope)
     let objectCount = 0
     const tier: NodeTier = new NodeTier({
       calls,

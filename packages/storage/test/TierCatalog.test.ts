@@ -13,6 +13,7 @@ import {
   putKeepers,
   putObject,
   putStart,
+  putStoreMark,
   TierCatalog
 } from "../src/internal/sharedTier/TierCatalog.js"
 
@@ -37,13 +38,22 @@ const load = (lines: string): TierCatalog => {
 it("writes and reads the golden records", () => {
   const rows = [rowOf("one", "there"), rowOf("two", "going"), rowOf("three", "abandoned"), rowOf("four", "coming")]
   const start = { lineage: 2, born: 7, offset: 4 }
+  const mark = "marks/1-0123456789abcdef"
   const stored = new ManualShard()
-  const changes = [begin, putKeepers(["0123456789abcdef"]), ...rows.map(putObject), putStart(shard, start), forgetObject(rows[1])]
+  const changes = [
+    begin,
+    putStoreMark(mark),
+    putKeepers(["0123456789abcdef"]),
+    ...rows.map(putObject),
+    putStart(shard, start),
+    forgetObject(rows[1])
+  ]
   stored.append(encodeChanges(changes, 0), () => {})
   stored.commit()
   expect(linesOf(stored)).toBe(golden)
   const catalog = load(golden)
   expect([catalog.isBegun, catalog.keepers, catalog.rowsByShard.get(shard)?.start]).toEqual([true, ["0123456789abcdef"], start])
+  expect(catalog.storeMark).toBe(mark)
   expect(catalog.objects()).toEqual([rows[0], rows[2], rows[3]])
 })
 

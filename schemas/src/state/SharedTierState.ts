@@ -4,6 +4,7 @@
  * | key | value |
  * | --- | --- |
  * | `shared` | `true`, once the replicas of the group share their tier |
+ * | `mark` | `StoreMark`, from before the group's first upload |
  * | `keepers` | `TierKeepers`, while the group runs on a copy of its data directories |
  * | `<shard>@<object>` | `SharedObject`, until the object is deleted |
  * | `<shard>@` | `SharedStart` |
@@ -32,5 +33,8 @@ export type SharedObject = typeof SharedObject.Type
 export const SharedStart = Schema.Struct({ ...incarnation, offset: Count })
 export type SharedStart = typeof SharedStart.Type
 
-/** The writer ids of the primaries that have the file `keep-tier-objects` on behalf of this group. */
+/** The key of an object by which a primary recognises the store that has the group's objects. Its content does not matter. */
+export const StoreMark = Schema.String
+
+/** The writer ids of the primary processes that have seen the file `keep-tier-objects` on behalf of this group. */
 export const TierKeepers = Schema.Array(Schema.String)

@@ -4,9 +4,11 @@
 import { randomId } from "@effectmq/metadata/Controller"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import { Disk, type DiskService } from "@effectmq/storage/Disk"
-import type { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
@@ -62,6 +64,21 @@ export const withTier = (
   return Layer.unwrapEffect(opened).pipe(Layer.provide([store, Machine.disk]))
 }
 
+/**
+ * A node without the tier must not have a replica of a group that shares one. As the primary it would hide the records in the tier, and
+ * a topic that it created again could later get the objects of the deleted one.
+ */
+const refusingSharedTier = Effect.gen(function* () {
+  const engine = yield* ShardEngine
+  const isCatalog = ({ topic }: ShardId) => topic === sharedTierTopic
+  const refuse = () => {
+    const message = "a shard group of this node has its records in a shared tier: set storage.tier.store as on the other nodes"
+    return Effect.fail(definiteError({ reason: "unsupported", message }))
+  }
+  if ((yield* engine.list).some(isCatalog)) return yield* refuse()
+  return ShardEngine.of({ ...engine, open: (id, options) => (isCatalog(id) ? refuse() : engine.open(id, options)) })
+})
+
 /** `engine` is the result of `withTier`, with its encryption. Every node with a tier gets this, because its shard groups may share theirs already. */
 export const withSharedTier = (
   engine: Layer.Layer<ShardEngine, StorageError>,
@@ -69,7 +86,7 @@ export const withSharedTier = (
 ): Layer.Layer<ShardEngine, StorageError> => {
   const settings = live.current
   const store = storeOf(settings, "tier/shared")
-  if (store === undefined) return engine
+  if (store === undefined) return Layer.provide(Layer.effect(ShardEngine, refusingSharedTier), engine)
   const opened = Effect.gen(function* () {
     const { layer } = yield* Machine.load(() => import("@effectmq/storage/SharedTierEngine"))
     const fixed = {

@@ -225,7 +225,7 @@ export class TierCluster {
   async expectOneCopy(): Promise<void> {
     const live = new Set(await this.expectRecords())
     const unused = [...this.objects.objects()].filter(
-      ([, content]) => !content.match(valuePattern)?.some((value) => live.has(value))
+      ([key, content]) => !key.startsWith("shared/marks/") && !content.match(valuePattern)?.some((value) => live.has(value))
     )
     expect([unused.map(([key]) => key), this.objects.keys(/^node-/)]).toEqual([[], []])
     expect(

@@ -4,16 +4,20 @@
  * Invariants
  * - Changes are committed one at a time, and each is decided from all that were committed before. They fail once the epoch is over.
  * - An object is deleted only when its committed state is `going` or `abandoned`. No change leads out of these states.
+ * - Objects are uploaded and deleted only in the store that has the group's mark.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { Shard } from "../../Shard.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
+import type { StorageError } from "../../StorageError.js"
 import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { objectKey } from "../objects/ObjectNames.js"
+import { hasReason } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
+import type { SharedShard } from "./SharedShard.js"
 import {
   belongsTo,
   type Change,
@@ -24,7 +28,8 @@ import {
   type ObjectRow,
   putKeepers,
   putObject,
-  putStart
+  putStart,
+  putStoreMark
 } from "./TierCatalog.js"
 import type { TierNode, TierReplica } from "./TierReplica.js"
 
@@ -35,6 +40,9 @@ const abandonedMs = 24 * 3_600_000
 
 export class CatalogWriter {
   isClosed = false
+  /** The error with which `requireStore` has last refused this node's store. */
+  wrongStore: StorageError | undefined
+  private hasFoundStore = false
   private readonly turns = new Turns()
   private shard: Shard | undefined
   /** Names that had rows and no shard when the epoch began. A node without the tier has removed those shards. */
@@ -83,6 +91,48 @@ export class CatalogWriter {
     }
   }
 
+  /**
+   * Must resolve before an object is uploaded or deleted. A node with the wrong bucket finds all objects missing. It would replace them by
+   * objects that no other replica can read, and forget the deleted ones without deleting them.
+   */
+  async requireStore(): Promise<void> {
+    if (this.hasFoundStore) return
+    const { calls } = this.node
+    const { catalog, options } = this.replica
+    const key = catalog.storeMark ?? `marks/${options.groupId}-${this.writers.current}`
+    if (catalog.storeMark === undefined) {
+      await calls.run(calls.store.put(key, Buffer.from("A shard group recognises its store by this object. Do not delete it.\n")))
+      await this.commit(() => [putStoreMark(key)])
+    } else {
+      await calls.run(calls.store.head(key)).catch((cause: unknown) => {
+        if (!hasReason(cause, "absent")) throw cause
+        const advice = "give all nodes the same store, or create that object if this is the right one"
+        this.wrongStore = definiteError({ reason: "io", message: `${key} is not in this node's shared tier: ${advice}`, cause })
+        throw this.wrongStore
+      })
+    }
+    this.hasFoundStore = true
+  }
+
+  /**
+   * A group that continues from an incomplete replica can have objects with offsets that its shard has not reached. New records get those
+   * offsets, and the objects would be read in their place. So the catalog forgets these objects, and they stay in the store.
+   */
+  async forgetBeyondEnd(shard: SharedShard): Promise<void> {
+    const { calls } = this.node
+    if (Math.max(shard.tiered.endOffset, shard.tiered.startOffset) <= shard.committedOffset()) return
+    const endOffset = shard.committedOffset()
+    const isChanged = await this.commit(() => {
+      const { rows, startOffset } = shard.tiered
+      const incarnation = shard.incarnation()
+      const forgotten = rows.filter(({ run }) => run.endOffset > shard.committedOffset()).map(forgetObject)
+      if (incarnation === undefined || startOffset <= shard.committedOffset()) return forgotten
+      return [...forgotten, putStart(shard.name, { ...incarnation, offset: shard.committedOffset() })]
+    })
+    const message = "a partition ends before its objects in the tier; the later objects stay in the store, but are no longer read"
+    if (isChanged) calls.tell(Effect.annotateLogs(Effect.logWarning(message), { shard: shard.name, endOffset }))
+  }
+
   /** The changes that give up all objects of a shard. Its start goes last, so that a crash between two batches brings no record back. */
   dropping(name: string): ReadonlyArray<Change> {
     const rows = this.replica.catalog.rowsByShard.get(name)
@@ -114,12 +164,13 @@ export class CatalogWriter {
 
   /**
    * Records in the catalog whether the group runs on a copy of its data directories. A primary that has joined the copy later gets the
-   * marker file too, so the operator's deletion of that file is the only thing that ends the protection.
+   * marker file too. The protection ends only when a running primary sees the file disappear, because a file that is missing at the start
+   * may have been lost with its folder.
    */
   async followCopyMarker(): Promise<void> {
     const { catalog } = this.replica
-    const { all, current, keepsInherited, markAsCopy } = this.writers
-    const isKeeper = catalog.keepers.some((id) => all.has(id))
+    const { current, keepsInherited, markAsCopy } = this.writers
+    const isKeeper = catalog.keepers.includes(current)
     const isMarked = keepsInherited?.() === true
     if (isKeeper && !isMarked) await this.commit(() => [putKeepers([])])
     if (isKeeper || !(isMarked || catalog.keepers.length > 0) || this.isClosed) return
@@ -140,9 +191,10 @@ export class CatalogWriter {
     const deletable = unused.filter(({ run }) => !isCopy || this.writers.all.has(writerOf(run.object)))
     if (deletable.length < unused.length && !this.hasWarnedOfCopy) {
       this.hasWarnedOfCopy = true
-      const advice = `delete shards/${copyMarkerName} on all nodes once the original is retired`
+      const advice = `delete shards/${copyMarkerName} on all running nodes once the original is retired`
       calls.tell(Effect.logWarning(`this data directory is a copy, so it keeps its original's objects in the tier; ${advice}`))
     }
+    if (deletable.length > 0) await this.requireStore()
     const keyOf = ({ run, shard }: ObjectRow) => objectKey(this.replica.storedIdOf(shard), run.object)
     for (const some of Arr.chunksOf(deletable, changesPerBatch)) {
       const done = some.filter(isFinal)

@@ -64,6 +64,11 @@ export class NodeTier implements SharedTier<ShardEngineService> {
     }
   }
 
+  /** Whether this node, or one of its groups, runs on a copy of another cluster's data. */
+  isCopy(): boolean {
+    return this.node.writers.keepsInherited?.() === true || this.replicas.some(({ catalog }) => catalog.keepers.length > 0)
+  }
+
   damage(): string | undefined {
     const [first, ...others] = [...this.primaries].flatMap(({ replica }) => [...replica.damage.current().messagesByRow])
     if (first === undefined) return undefined

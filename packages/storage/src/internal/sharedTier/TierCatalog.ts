@@ -9,7 +9,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { SharedObject, SharedStart, TierKeepers } from "@effectmq/schemas/state/SharedTierState"
+import { SharedObject, SharedStart, StoreMark, TierKeepers } from "@effectmq/schemas/state/SharedTierState"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import type { AppendCallback, Shard, ShardOptions } from "../../Shard.js"
 import type { ShardIncarnation } from "../../SharedTier.js"
@@ -36,6 +36,8 @@ export type Change = readonly [key: string, value: unknown]
 
 export const begin: Change = ["shared", true]
 
+export const putStoreMark = (key: string): Change => ["mark", key]
+
 export const putKeepers = (keepers: ReadonlyArray<string>): Change => ["keepers", keepers.length === 0 ? undefined : keepers]
 
 export const putStart = (shard: string, start: SharedStart | undefined): Change => [`${shard}@`, start]
@@ -60,6 +62,7 @@ export const belongsTo = (row: ShardIncarnation, shard: ShardIncarnation | undef
 
 export class TierCatalog {
   isBegun = false
+  storeMark: string | undefined
   keepers: ReadonlyArray<string> = []
   readonly rowsByShard = new Map<string, ShardRows>()
   private revision = 0
@@ -86,6 +89,7 @@ export class TierCatalog {
 
   clear(): void {
     this.isBegun = false
+    this.storeMark = undefined
     this.keepers = []
     this.rowsByShard.clear()
   }
@@ -96,6 +100,10 @@ export class TierCatalog {
         this.isBegun = true
         this.onBegun()
       }
+    }
+    if (key === "mark") {
+      const storeMark = value === undefined ? undefined : parseChecked(StoreMark, value)
+      return () => void (this.storeMark = storeMark)
     }
     if (key === "keepers") {
       const keepers = value === undefined ? [] : parseChecked(TierKeepers, value)

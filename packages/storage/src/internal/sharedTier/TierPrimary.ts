@@ -105,7 +105,8 @@ export class TierPrimary {
     const { replica, writer } = this
     const errors: Array<unknown> = []
     const note = (error: unknown) => void (error instanceof OffsetOutOfRange || errors.push(error))
-    const isAway = () => errors.some((error) => error instanceof ObjectStoreError && isOutage(error))
+    const isAway = () =>
+      errors.some((error) => error === writer.wrongStore || (error instanceof ObjectStoreError && isOutage(error)))
     if (!(await this.prepare())) return { hasCopied: false, errors }
     const shards = [...replica.shardsByName.values()]
     for (const shard of shards) await this.retain(shard).catch(note)
@@ -142,6 +143,7 @@ export class TierPrimary {
     const id = this.replica.storedIdOf(row.shard)
     const cipher = await objects.cipherOf(id)
     if (cipher === undefined || !this.replica.catalog.has(row)) return
+    await this.writer.requireStore()
     const { generation } = cipher
     const builder = new SegmentBuilder()
     for await (const block of objects.blocks(id, row.run)) {
@@ -161,6 +163,7 @@ export class TierPrimary {
     const opened = await this.node.calls.run(this.options.engine.open(id, options))
     const shard = this.replica.shardsByName.get(name)
     if (shard === undefined) return opened
+    await this.writer.forgetBeyondEnd(shard)
     const wrapper = this.wrappers.get(opened) ?? new PrimaryShard(opened, (offset) => this.recordTrim(shard, offset))
     this.wrappers.set(opened, wrapper)
     return wrapper
@@ -242,6 +245,7 @@ export class TierPrimary {
     }
     const isOverdue = from < shard.diskStart || now() - shard.pendingSinceMs >= afterMs
     if (!isOverdue && shard.pendingBytes < objectBytes) return false
+    await this.writer.requireStore()
     const cipher = await objects.cipherOf(shard.storedId)
     const generation = cipher?.generation ?? 0
     const builder = await calls.run(gatherSegment(local, { from, bytesMax: objectBytes, convert: cipher?.encrypt.bind(cipher) }))
@@ -264,6 +268,7 @@ export class TierPrimary {
     if (shard === undefined) return
     const from = Math.max(row.run.firstOffset, shard.startOffset())
     if (from < shard.local.startOffset()) return
+    await this.writer.requireStore()
     const cipher = await objects.cipherOf(shard.storedId)
     const generation = cipher?.generation ?? 0
     const gathering = { from, to: row.run.endOffset, bytesMax: Number.POSITIVE_INFINITY, convert: cipher?.encrypt.bind(cipher) }

@@ -89,7 +89,7 @@ export class TierReplica {
     const isLocal = ({ endOffset }: Run) => endOffset > local.startOffset()
     const cut = localCutOf(tiered.runs.filter(isLocal), shard.options, limits(), now()) ?? 0
     // Records before the disk's start are in the node's own tier, which is not needed for them any more.
-    const end = Math.min(Math.max(cut, diskStart), settledEnd)
+    const end = Math.min(Math.max(cut, diskStart), settledEnd, local.committedOffset())
     for (const row of tiered.rows.filter(({ run }) => isLocal(run) && run.endOffset <= end)) {
       const problem = await objects.problemOf(shard.storedId, { isEncrypted: row.generation > 0, probe: probeOf(row.run) })
       if (shard.isRemoved || !this.catalog.has(row)) return undefined
