@@ -24,8 +24,18 @@ const readingAgeMsMax = 10_000
 const waitMsMax = 2_000
 const waitStepMs = 20
 
+/** A node sends its next heartbeat sooner than this only if the previous one was answered. */
+const answeredWithinMs = 1_000
+
+interface Reading {
+  readonly clockMs: number
+  /** The uptime at which it arrived. */
+  readonly atMs: number
+}
+
 export class TimeKeeper {
-  private readonly readingsByNode = new Map<number, { readonly clockMs: number; readonly atMs: number }>()
+  private readonly readingsByNode = new Map<number, Reading>()
+  private readonly latestByNode = new Map<number, Reading>()
 
   constructor(
     private readonly clock: AgreedClock,
@@ -37,8 +47,7 @@ export class TimeKeeper {
   /** Takes the reading in a heartbeat. Returns the time for the answer, or null if this node has none to tell. */
   exchange(nodeId: number, clockMs: number | undefined): TimeBounds | null {
     if (!this.voting.isLeader()) return null
-    if (clockMs !== undefined && this.voting.voters().includes(nodeId))
-      this.readingsByNode.set(nodeId, { clockMs, atMs: uptimeMsNow() })
+    if (clockMs !== undefined && this.voting.voters().includes(nodeId)) this.take(nodeId, { clockMs, atMs: uptimeMsNow() })
     // Later readings wait for the next review: after a stall, the first heartbeats to arrive are outdated.
     if (!this.clock.isKnown) this.review()
     return this.clock.bounds() ?? null
@@ -64,6 +73,19 @@ export class TimeKeeper {
     for (let waitedMs = 0; !this.clock.isKnown && waitedMs < waitMsMax; waitedMs += waitStepMs)
       yield* Effect.promise(() => new Promise((resolve) => setTimeout(resolve, waitStepMs)))
   })
+
+  /**
+   * A heartbeat that was delayed looks like a clock that is behind, and a starved leader delays those of all nodes. So a reading that is
+   * behind the agreed time counts only when the next heartbeat shows that it arrived promptly.
+   */
+  private take(nodeId: number, reading: Reading): void {
+    const previous = this.latestByNode.get(nodeId)
+    this.latestByNode.set(nodeId, reading)
+    const isBehind = reading.clockMs < (this.clock.carriedMs ?? 0) - toleranceMs / 2
+    if (!isBehind) this.readingsByNode.set(nodeId, reading)
+    else if (previous !== undefined && Math.abs(reading.clockMs - previous.clockMs) < answeredWithinMs)
+      this.readingsByNode.set(nodeId, previous)
+  }
 
   private agreement(voters: ReadonlyArray<number>): TimeBounds | undefined {
     const atMs = uptimeMsNow()
