@@ -3,7 +3,7 @@
  *
  * A replica normally removes a topic's shards when it applies the removal from its group's journal. That needs space for all earlier entries,
  * and a majority of replicas that can still write. So a node without space acts on the metadata instead, and trims its own copies to their ends.
- * The shards keep their offsets, so the journal applies the remaining entries and the removal as usual once there is space.
+ * The shards keep their offsets, and need no space for further batches, so the journal can apply the remaining entries and the removal.
  */
 import { nameKey } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"

@@ -30,7 +30,10 @@ export interface EngineSpace {
    * at once, before other writers take the room.
    */
   makeRoomForRemoval?(): Promise<void>
-  /** The chosen shards that have records. `trim` removes the records that a shard has now, and needs no free space. */
+  /**
+   * The chosen shards, whose topics are deleted. `trim` removes the records that a shard has now, and needs no free space. Until the shard is
+   * opened again, `appendStored` then stores a batch that finds no space without its records.
+   */
   prepareTrims?(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }>
 }
 

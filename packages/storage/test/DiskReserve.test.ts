@@ -1,6 +1,7 @@
 /**
  * The file engine on a small disk: publishers stop at the reserve, and space can be freed after another program has filled the disk.
  */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
 import { Disk, type DiskService } from "../src/Disk.js"
@@ -200,6 +201,32 @@ describe("on a disk that another program keeps full", () => {
     await run(engine.clean).catch(() => undefined)
     await run(engine.remove(idOf("deleted")))
     await until(() => segmentBytes(disk) === 0)
+    await close()
+  })
+
+  it("a trimmed shard of a deleted topic takes the offsets of a batch that finds no space, until it is opened again", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, engine, open, reserve } = await startOn(disk)
+    const [deleted, offsets] = [await open("deleted"), await open("offsets")]
+    const apply = () => {
+      const builder = new RecordBatchBuilder()
+      for (const key of ["a", "b"]) builder.append(1, key, Buffer.alloc(150_000))
+      return new Promise((resolve) => deleted.appendStored?.(builder.finish(), (error) => resolve(error?.reason)))
+    }
+    const end = fillGreedily(() => disk)
+    try {
+      while (engine.fenced() === undefined) await write(offsets, 20_000).catch(() => undefined)
+      reserve.measure()
+      engine.space?.expectRemoval()
+      await until(() => engine.fenced() === undefined)
+      expect(await apply()).toBe("full")
+      for (const { trim } of engine.space?.prepareTrims?.(({ topic }) => topic === "deleted") ?? []) trim()
+      expect([await apply(), deleted.startOffset(), deleted.committedOffset()]).toEqual([undefined, 2, 2])
+      await open("deleted")
+      expect(await apply()).toBe("full")
+    } finally {
+      end()
+    }
     await close()
   })
 

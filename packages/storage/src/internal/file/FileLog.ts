@@ -167,6 +167,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     const known = this.shardsByName.get(name)
     if (known !== undefined) {
       known.options = options
+      known.isAbandoned = false
       return known
     }
     if (shardIdFromString(name) === undefined)

@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import { withChecked } from "../../CheckedBatch.js"
 import type { Reserve } from "../../DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import { giveBack } from "../../LentBatch.js"
@@ -18,6 +19,7 @@ import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { handOver } from "../Handover.js"
 import { BaseShard } from "../BaseShard.js"
 import { BatchTail } from "../BatchTail.js"
+import { withoutRecords } from "../compaction/RetainedRecords.js"
 import type { RetainedRun } from "../Retention.js"
 import type { ReadAhead } from "./ReadAhead.js"
 import type { Segment } from "./Segment.js"
@@ -79,6 +81,8 @@ export class FileShard extends BaseShard implements Shard {
   unsynced = 0
   /** Wall-clock ms since which the tail has held batches. */
   tailSinceMs = 0
+  /** Its topic is deleted, and it only waits for its removal. Opening it again ends that. */
+  isAbandoned = false
   /** Batches that were trimmed while a flush may have been writing them. */
   #trimmed: Array<Uint8Array> | undefined
 
@@ -112,6 +116,18 @@ export class FileShard extends BaseShard implements Shard {
 
   isCongested(): boolean {
     return this.host.isCongested()
+  }
+
+  /** A journal must apply all earlier batches before it can remove the shard. On a full disk, only their offsets are stored. */
+  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+    if (!this.isAbandoned || this.refusal(batch.length) === undefined) return super.appendStored(batch, done)
+    const empty = withoutRecords(batch)
+    giveBack(batch)
+    const trimmed: AppendCallback = (error, offset) => {
+      this.moveStart(this.committed)
+      done(error, offset)
+    }
+    return withChecked(empty, () => super.appendStored(empty, trimmed))
   }
 
   protected refusal(batchBytes: number): StorageError | undefined {

@@ -38,10 +38,14 @@ class LogSpace implements DiskUser, EngineSpace {
 
   prepareTrims(isChosen: (id: ShardId) => boolean): ReadonlyArray<{ readonly id: ShardId; readonly trim: () => void }> {
     return [...this.log.shardsByNumber.values()]
-      .filter(({ committed, id, start }) => start < committed && isChosen(id))
+      .filter(({ id }) => isChosen(id))
       .map((shard) => {
         const { committed, id } = shard
-        return { id, trim: () => shard.moveStart(committed) }
+        const trim = () => {
+          shard.isAbandoned = true
+          shard.moveStart(committed)
+        }
+        return { id, trim }
       })
   }
 
