@@ -31,7 +31,7 @@ const tried = async (reasons: ReadonlyArray<MetadataUnavailable["reason"]>, isOu
   const registering = Effect.runPromise(
     Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) => register(parts, registered))
   )
-  await vi.runAllTimersAsync()
+  await vi.advanceTimersByTimeAsync(600_000)
   await registering
   const distinct = [...new Set(ids)]
   return ids.map((id) => distinct.indexOf(id))

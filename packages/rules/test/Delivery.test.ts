@@ -17,6 +17,16 @@ import { Tallies } from "../src/internal/Tallies.js"
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance", "Date"] }))
 afterEach(() => void vi.useRealTimers())
 
+/** Test files share a process, so a periodic timer of an earlier file may move to the fake clock. Running all timers would then never end. */
+const runTimersUntil = async (promise: Promise<unknown>): Promise<void> => {
+  let isSettled = false
+  const settled = promise.finally(() => (isSettled = true))
+  const run = async () => {
+    while (!isSettled) await vi.advanceTimersToNextTimerAsync()
+  }
+  await Promise.all([settled, run()])
+}
+
 type Target = (records: ReadonlyArray<LogRecord>, outcomes: Outcomes) => Objection
 
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
@@ -62,7 +72,7 @@ const connector = (target: Target, limits: Partial<Sink> = {}) => {
     const batch = { name: "in", logId: "1", partition, from: 0, records }
     return Effect.runPromise(deliverBatch(job, { recordsMax: count, bytesMax: 1, send, ...limits }, batch, reader))
   }
-  const deliver = (count: number, partition = 0) => Promise.all([start(count, partition), vi.runAllTimersAsync()])
+  const deliver = (count: number, partition = 0) => runTimersUntil(start(count, partition))
   return { deadLetters, deliver, job, requests, start, state, tallies }
 }
 
@@ -100,7 +110,8 @@ it("waits for Retry-After in all partitions, also after the last attempt, and do
   })
   const first = start(100)
   await vi.advanceTimersByTimeAsync(500)
-  await Promise.all([first, deliver(100, 1)])
+  await deliver(100, 1)
+  await runTimersUntil(first)
   await deliver(100, 2)
   expect([requests.length, deadLetters.length]).toEqual([6, 300])
   // Requests that begin at the same instant cannot know each other's answers.
@@ -138,7 +149,7 @@ it("waits for a dead letter without asking the target again, and gives a repeate
   await vi.advanceTimersByTimeAsync(5000)
   expect([requests.length, state.positions]).toEqual([1, []])
   state.isDeadLetterTopicFull = false
-  await Promise.all([first, vi.runAllTimersAsync()])
+  await runTimersUntil(first)
   await deliver(1)
   await deliver(1, 1)
   const ids = deadLetters.map(({ sourceId }) => sourceId)
