@@ -1,4 +1,5 @@
 /** Schemas and payloads that are small for the work they ask for. Without its bound, each case takes minutes or gigabytes. */
+import { emptyImage } from "@effectmq/metadata/core/Image"
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
@@ -171,6 +172,7 @@ describe("a comparison gives up", () => {
     const stored = { ...sourceOf("AVRO", schema), references: [], guid: "" }
     const check = (versions: number) => {
       const catalog = {
+        image: emptyImage,
         config: () => ({ compatibility: "FULL_TRANSITIVE" }),
         allVersions: () => times(versions, (at) => ({ id: at + 1, version: at + 1 })),
         schema: () => stored
