@@ -10,7 +10,7 @@ import * as FileEngine from "../src/FileEngine.js"
 import type { Shard } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
 import { reserveReached, withinReserve } from "../src/withinReserve.js"
-import { append, idOf, plainOptions, readAll, run, seeded, start, until } from "./Support.js"
+import { append, idOf, plainOptions, readAll, run, seeded, start, startBare, until } from "./Support.js"
 
 const mebibyte = 2 ** 20
 const defaults = { directory: "/data", reserveBytes: 256 * mebibyte, reservePercent: 5, ballastBytesMax: 64 * mebibyte }
@@ -200,6 +200,27 @@ describe("on a disk that another program keeps full", () => {
     disk.foreignBytes += disk.availableBytes - deleted.sizeBytes()
     await run(engine.clean).catch(() => undefined)
     await run(engine.remove(idOf("deleted")))
+    await until(() => segmentBytes(disk) === 0)
+    await close()
+  })
+
+  it("the end of a backup leaves the files of a segment that found no space at first, while the catalog names them", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, fileLog } = await startBare(disk)
+    const shard = fileLog.open(idOf("logs"), plainOptions)
+    await write(shard, 100)
+    const endBackup = fileLog.holdSegments()
+    disk.foreignBytes += disk.availableBytes
+    await expect(fileLog.flush(shard)).rejects.toMatchObject({ code: "ENOSPC" })
+    disk.foreignBytes = 0
+    await fileLog.checkpoint()
+    await fileLog.seal(shard.segments[0])
+    // The process dies before it has saved a catalog without the segment.
+    shard.drop(0, 1)
+    endBackup()
+    const recovered = await startBare(disk.restarted("kept"))
+    expect(await readAll(await recovered.open("logs"))).toHaveLength(1)
+    await recovered.close()
     await until(() => segmentBytes(disk) === 0)
     await close()
   })

@@ -70,8 +70,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly #compactionWriter: SegmentWriter
   readonly compaction: Compaction
   readonly segmentsDirectory: string
-  /** Segments whose files stay for a copy that is being made. */
-  #held: Array<Segment> | undefined
+  /** Segments whose files stay for a copy, by name. If a later segment of that name is discarded, the files wait for the next catalog. */
+  #held: Map<string, Segment> | undefined
   #garbage: Array<Segment> = []
   #checkpoint: Promise<void> | undefined
   #checkpointAgain = false
@@ -270,12 +270,13 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** Files of segments stay until the answer is called, whatever becomes of the segments. */
   holdSegments(): () => void {
-    const held: Array<Segment> = []
+    const held = new Map<string, Segment>()
     this.#held = held
     return () => {
       if (this.#held === held) this.#held = undefined
       // The directory may be another process's by now, which removes what it does not need.
-      if (this.wal.error?.reason !== "closed") for (const segment of held.splice(0)) this.removeFiles(segment)
+      if (this.wal.error?.reason !== "closed") for (const segment of held.values()) this.removeFiles(segment)
+      held.clear()
     }
   }
 
@@ -347,6 +348,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     for (const segment of segments) {
       segment.dropped = true
       this.tables.drop(segment)
+      this.#held?.delete(segment.name)
       this.#garbage.push(segment)
     }
     if (segments.length > 0 && !this.#saveWanted) this.#saveSoon()
@@ -394,7 +396,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   removeFiles(segment: Segment): void {
-    if (this.#held !== undefined) return void this.#held.push(segment)
+    if (this.#held !== undefined) return void this.#held.set(segment.name, segment)
     // It is discarded again when the log needs it no more.
     if (this.large.referencesInto(segment) !== undefined) return
     // A file whose large batches were never committed may have become a segment since it was discarded.
