@@ -152,6 +152,14 @@ it("a message that was held back learns that it would overtake a retry, and the 
   expect([wouldOvertake(1), wouldOvertake(2)]).toEqual([true, false])
 })
 
+it("a message that fails although the log has it is not refused, since a restart would keep its identifier in use", () => {
+  world.tenant.space.publish = (_, acknowledger, token = 0) => {
+    acknowledger?.acknowledged(token, refusal, 1, 0, 0)
+    return 1
+  }
+  expect(publish(5)).toEqual(["disconnect"])
+})
+
 /** Binds a queue that notes the source ids which it is given, and answers only if `isAnswering`. */
 const bindQueue = (to: MqttWorld, sourceIds: Array<string | undefined>, isAnswering: boolean) =>
   to.tenant.space.routes.bindStream({

@@ -4,7 +4,7 @@
  */
 import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
 import type { Connection } from "@effectmq/network/Connection"
-import type { StorageError } from "@effectmq/storage/StorageError"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { encodePuback, encodePubrec } from "../codec/Acknowledgement.js"
 import type { Diagnostics, ProtocolVersion } from "../codec/Packets.js"
 import { ReasonCode } from "../codec/ReasonCode.js"
@@ -104,7 +104,10 @@ export class PublishAnswers implements Acknowledger, AckSender {
 
   // --- Acknowledger: the broker has taken the publish over, or failed to. The connection may be gone by then; the session may not.
 
-  acknowledged(token: number, error: StorageError | undefined, matched: number, source: number): void {
+  acknowledged(token: number, given: StorageError | undefined, matched: number, source: number): void {
+    // A restart counts a logged message as received. After a refusal, it would drop the next message with this identifier as a repeat.
+    const mustNotRefuse = source >= 0 && this.queue.kind(token) === "pubrec" && this.publisher.owner?.durable === true
+    const error = given !== undefined && mustNotRefuse ? withUnknownOutcome(given) : given
     const use = error !== undefined && this.queue.kind(token) === "pubrec" ? this.keepForRetry(token, error) : undefined
     if (error !== undefined && (error.isOutcomeUnknown === true || use?.failure === "unknown")) this.askForRetry(failure(error))
     // Nobody subscribed is a success that version 5 can tell [MQTT5 3.4.2.1].
