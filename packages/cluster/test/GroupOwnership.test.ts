@@ -8,7 +8,7 @@ import { GroupOwnership } from "../src/internal/GroupOwnership.js"
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "performance"] }))
 afterEach(() => void vi.useRealTimers())
 
-const make = () => {
+const make = (hasOneReplica = false) => {
   type Answer = (isProven: boolean) => void
   const node = {
     isCutOff: false,
@@ -21,7 +21,12 @@ const make = () => {
   const doubt = new Doubt(performance.now())
   const observe = () => doubt.observe(performance.now(), node.isCutOff, node.mayBeFenced)
   const ownership = new GroupOwnership(
-    { groupId: 1, isLost: () => node.isLost, askReplicas: () => new Promise((resolve) => node.replicas.push(resolve)) },
+    {
+      groupId: 1,
+      hasOneReplica: () => hasOneReplica,
+      isLost: () => node.isLost,
+      askReplicas: () => new Promise((resolve) => node.replicas.push(resolve))
+    },
     { doubt, observe, catchUp: () => new Promise((resolve) => node.metadata.push(resolve)) }
   )
   const settle = () => vi.advanceTimersByTimeAsync(0)
@@ -139,4 +144,15 @@ it("a node whose heartbeats go unanswered delivers and takes publishes only as l
   node.mayBeFenced = false
   await pass(1250)
   expect([ownership.isInDoubt(), ...state()]).toEqual([false, true, true])
+})
+
+it("with one replica and unanswered heartbeats, a group takes publishes only just after a read of the metadata", async () => {
+  const { answer, node, ownership, pass, waiter } = make(true)
+  node.mayBeFenced = true
+  await pass(250)
+  expect(ownership.hasCaughtUp(waiter)).toBe(false)
+  await answer(node.metadata, true)
+  expect([node.wakes, ownership.hasCaughtUp(waiter)]).toEqual([1, true])
+  await pass(500)
+  expect([ownership.hasCaughtUp(waiter), node.replicas]).toEqual([false, []])
 })

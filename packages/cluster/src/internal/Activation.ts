@@ -3,7 +3,7 @@
  */
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
-import { groupOf } from "@effectmq/metadata/core/Groups"
+import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
@@ -72,7 +72,8 @@ export class Activation implements ActiveGroup, LinkOwner {
     private readonly host: ActivationHost,
     askReplicas: () => Promise<boolean>
   ) {
-    this.ownership = new GroupOwnership({ groupId, isLost: () => this.isOver, askReplicas }, host.ownership)
+    const hasOneReplica = () => !isReplicated(host.metadata.image(), groupId)
+    this.ownership = new GroupOwnership({ groupId, isLost: () => this.isOver, askReplicas, hasOneReplica }, host.ownership)
     this.isDedicated = groupOf(host.metadata.image(), groupId)?.isDedicated === true
   }
 

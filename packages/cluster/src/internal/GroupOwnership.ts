@@ -33,6 +33,8 @@ export interface OwnedGroup {
   isLost(): boolean
   /** Resolves with true if a majority of the replicas still follows this epoch. */
   askReplicas(): Promise<boolean>
+  /** Such a group has no successor, but goes offline when its node is fenced. Only the metadata can tell that. */
+  hasOneReplica?(): boolean
 }
 
 /** How long a proof allows deliveries, and how long a waiter rests after a failed proof. */
@@ -89,6 +91,8 @@ export class GroupOwnership implements Ownership {
   private isRenewing = false
   /** The value of `Doubt.count` before the last successful read of the metadata. */
   private caughtUpAtCount: number
+  /** Until then, that read also stands in for heartbeats that go unanswered. */
+  private caughtUpUntilMs = Number.NEGATIVE_INFINITY
   private isCatchingUp = false
 
   constructor(
@@ -125,13 +129,18 @@ export class GroupOwnership implements Ownership {
   hasCaughtUp(waiter: OwnershipWaiter): boolean {
     this.host.observe()
     const { count, isCutOff } = this.host.doubt
-    if (count === this.caughtUpAtCount) return !this.host.doubt.isUnheard(performance.now()) || this.allows(waiter)
+    if (count === this.caughtUpAtCount) {
+      const nowMs = performance.now()
+      if (!this.host.doubt.isUnheard(nowMs) || nowMs < this.caughtUpUntilMs) return true
+      if (this.group.hasOneReplica?.() !== true) return this.allows(waiter)
+    }
     if (isCutOff || this.isCatchingUp) return false
     this.isCatchingUp = true
     this.confirmByMetadata((error) => {
       this.isCatchingUp = false
       if (error !== undefined) return
       this.caughtUpAtCount = count
+      this.caughtUpUntilMs = performance.now() + leaseMs
       waiter.wake()
     })
     return false
