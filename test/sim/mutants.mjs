@@ -219,7 +219,7 @@ export const mutants = {
     path: "packages/metadata/src/core/decide.ts",
     find: "if (earlier !== undefined) {",
     replace: "if (earlier !== undefined && image.version < 0) {",
-    seed: 4
+    seed: 5
   },
   "a snapshot forgets which commands were carried out": {
     suite: "metadata",
@@ -323,21 +323,21 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "majorityOf(replicas.length) + 1",
     replace: "majorityOf(replicas.length)",
-    seed: 1
+    seed: 4
   },
   "a new owner opens although a replica is ahead": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "compareEnds(one.end, end) <= 0",
     replace: "true",
-    seed: 1
+    seed: 4
   },
   "a longer log of an older epoch wins": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "left.epoch - right.epoch || ",
     replace: "",
-    seed: 22
+    seed: 25
   },
   "a returning replica keeps what the owner does not have": {
     suite: "journal",
@@ -351,35 +351,35 @@ export const mutants = {
     path: "packages/journal/src/internal/JournalStore.ts",
     find: 'durability: "fsync", cleanup: "delete"',
     replace: 'durability: "os", cleanup: "delete"',
-    seed: 2
+    seed: 3
   },
   "a lost disk answers that it is empty": {
     suite: "journal",
     path: "packages/journal/src/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 1
+    seed: 4
   },
   "entries are applied before they are committed": {
     suite: "journal",
     path: "packages/journal/src/Replica.ts",
     find: "Math.min(this.committed, this.synced), roundBytesMax",
     replace: "this.synced, roundBytesMax",
-    seed: 1
+    seed: 2
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 2
+    seed: 11
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 10
+    seed: 7
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 1
+    seed: 7
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -419,7 +419,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 13
+    seed: 9
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
@@ -433,7 +433,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/GroupOwnership.ts",
     find: "this.proof.request(done)",
     replace: "queueMicrotask(() => done(undefined))",
-    seed: 1
+    seed: 2
   },
   "a former owner delivers the messages of its queues": {
     suite: "owners",
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 115
+    seed: 149
   }
 }
