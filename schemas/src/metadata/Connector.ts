@@ -68,7 +68,7 @@ const Shovel = Schema.Struct({
   from: optional(ShovelEnd),
   to: ShovelEnd,
   prefetch: optional(between(1, 65_535)),
-  /** Of a record of a topic that the other broker nacks although its queue is empty. Absent: no limit. */
+  /** The attempts for a topic's record that the other broker nacks although its queue is empty. There is no limit by default. */
   attemptsMax: optional(between(1, 1_000_000)),
   ...common
 })

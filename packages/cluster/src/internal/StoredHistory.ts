@@ -77,7 +77,7 @@ export class StoredHistory implements PartitionHistory {
     const isUnforked = this.row.forks.length === 0 && this.row.exposedUntil === undefined
     const hasLostGroup = !isShared && isUnforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
     const hasLostTail = end < (this.row.exposedUntil ?? 0)
-    // After a backup, the connectors go on and send its records. A target that has them proves no rollback.
+    // Connectors keep sending after a backup is taken. After a restore, a target that is ahead is therefore no sign of a rollback.
     if (rewinds !== this.row.rewinds) this.setUnchecked([])
     // A rollback does not affect a shared store, and it empties a log in memory.
     if (isShared || topic.engine === "memory") this.setUnchecked([])

@@ -37,7 +37,7 @@ export interface InboundUse extends StoredUse {
   isStoredInPart?: boolean | undefined
   /** True from a failure until the client sends the PUBLISH again. */
   awaitsRetry?: boolean | undefined
-  /** Of the latest attempt, in a persistent session. It is not stored. */
+  /** The topic of the latest attempt. It is set only in a persistent session, and is not stored. */
   topic?: string | undefined
   /** The session's `retryCount` when the latest attempt began. */
   retriesBefore?: number | undefined

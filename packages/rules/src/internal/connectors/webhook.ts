@@ -56,7 +56,7 @@ interface Request {
 
 interface Lines {
   readonly record: LogRecord
-  /** Of a document in Elasticsearch. */
+  /** The id of the document in Elasticsearch. */
   readonly id: string
   readonly text: string
 }

@@ -8,9 +8,9 @@ import { retentionCut } from "../Retention.js"
 export interface TierLimits {
   /** So much is copied as one object. */
   readonly objectBytes: number
-  /** What has waited for this long is copied though it is less. */
+  /** Records that have waited this long are copied even if they do not fill an object. */
   readonly afterMs: number
-  /** What is kept on this node of a shard that does not say. */
+  /** The bytes that this node keeps of a shard that sets no local retention. */
   readonly localBytes: number
   readonly localMs: number
 }
@@ -32,7 +32,7 @@ export const tierLimitsOf = (options: { readonly [K in keyof TierLimits]?: numbe
 export const usesTier = ({ cleanup, tier }: ShardOptions, isUsual: boolean | undefined): boolean =>
   tier !== undefined && !compacts(cleanup) && (tier.isOn ?? isUsual === true)
 
-/** Retention by age of what is also elsewhere is not the disk's. What is kept here goes in whole segments: they must end in time. */
+/** The tier applies retention by age, not the disk. Local records are removed in whole segments, so segments must end in time. */
 export const localOptionsOf = (options: ShardOptions, { localBytes, localMs }: TierLimits): ShardOptions => {
   const { segmentBytes, segmentMs = Number.POSITIVE_INFINITY, tier } = options
   const segmentBytesMax = Math.max(mebibyte, (tier?.localBytes ?? localBytes) / 4)
@@ -46,7 +46,7 @@ export const localOptionsOf = (options: ShardOptions, { localBytes, localMs }: T
   }
 }
 
-/** What is not copied yet does not count: it is in addition. */
+/** Records that are not copied yet do not count towards the limits. */
 export const cutOf = (runs: ReadonlyArray<Run>, limits: Parameters<typeof retentionCut>[2]): number | undefined => {
   const sized = runs.map((run) => ({ ...run, sizeBytes: runBytes(run) }))
   return retentionCut(
