@@ -1,7 +1,7 @@
 /**
  * Preloaded into every broker process of the benchmark. On SIGUSR2 it runs the request in the file `request` of the folder
  * `BENCH_PROBE_DIR`, and writes the result to `answer-PID`. With `BENCH_SLOW`, the clocks and timers of the process run that many times slower.
- * With `BENCH_STALLS`, it measures the longest turn of the event loop from the start on.
+ * With `BENCH_STALLS`, it measures the longest turn of the event loop from the start on. With `BENCH_STEP_PROFILES`, it also profiles the start.
  */
 const { readFileSync, renameSync, writeFileSync } = require("node:fs")
 const { join } = require("node:path")
@@ -30,51 +30,85 @@ const answer = (value) => {
   renameSync(`${path}.partial`, path)
 }
 
-/** A turn is measured as the main thread's processor time between two ticks of a timer, so other load on the machine does not add to it. */
+const nowUs = () => Number(process.hrtime.bigint() / 1000n)
+
+/**
+ * A turn is measured as the main thread's processor time between two ticks of a timer, so other load on the machine does not add to it.
+ * The share of that interval which the garbage collector took is left out.
+ */
 const turns = {
+  /** The intervals that took long, and the collections, in microseconds of the monotonic clock. */
+  long: [],
+  collections: [],
   longestMs: 0,
   usedMs: 0,
+  tickedAtUs: nowUs(),
   timer: undefined,
   tick() {
     const usedMs = Number.parseInt(readFileSync(`/proc/self/task/${process.pid}/schedstat`, "latin1"), 10) / 1e6
-    turns.longestMs = Math.max(turns.longestMs, usedMs - turns.usedMs)
+    const turn = { ms: usedMs - turns.usedMs, fromUs: turns.tickedAtUs, toUs: nowUs() }
+    if (turn.ms > 30) turns.long.push(turn)
+    else turns.longestMs = Math.max(turns.longestMs, turn.ms)
     turns.usedMs = usedMs
+    turns.tickedAtUs = turn.toUs
+  },
+  withoutCollections({ fromUs, ms, toUs }) {
+    const within = turns.collections.filter(({ atUs }) => atUs >= fromUs && atUs < toUs)
+    return ms * Math.max(0, 1 - within.reduce((sum, { us }) => sum + us, 0) / (toUs - fromUs))
   },
   /** Begins a new measurement, and returns the result of the last one. */
   restart(tickMs) {
-    turns.tick()
-    const { longestMs } = turns
-    turns.longestMs = 0
+    const longestMs = turns.long.reduce((most, turn) => Math.max(most, turns.withoutCollections(turn)), turns.longestMs)
+    Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], collections: [] })
     clearInterval(turns.timer)
     turns.timer = setInterval(turns.tick, tickMs).unref()
     return longestMs
+  },
+  start() {
+    const originUs = nowUs() - performance.now() * 1000
+    ;new (require("node:perf_hooks").PerformanceObserver)((list) => {
+      for (const { duration, startTime } of list.getEntries())
+        turns.collections.push({ atUs: originUs + startTime * 1000, us: duration * 1000 })
+    }).observe({ entryTypes: ["gc"] })
+    turns.restart(10)
   }
 }
 
 let inspector
+const startProfile = () => {
+  inspector = new (require("node:inspector").Session)()
+  inspector.connect()
+  inspector.post("Profiler.enable")
+  inspector.post("Profiler.start")
+}
+
 const requests = {
   memory: () => {
     globalThis.gc()
     globalThis.gc()
     answer(process.memoryUsage())
   },
-  longestTurn: (tickMs) => answer(turns.restart(tickMs)),
+  // Node reports collections a turn or two later.
+  longestTurn: (tickMs) => {
+    turns.tick()
+    setTimeout(() => setImmediate(() => answer(turns.restart(tickMs))), 1)
+  },
   startProfile: () => {
-    inspector = new (require("node:inspector").Session)()
-    inspector.connect()
-    inspector.post("Profiler.enable")
-    inspector.post("Profiler.start", () => answer(true))
+    if (inspector === undefined) startProfile()
+    answer(true)
   },
   stopProfile: (prefix) =>
     inspector.post("Profiler.stop", (_, { profile }) => {
-      writeFileSync(`${prefix}-${process.pid}.cpuprofile`, JSON.stringify(profile))
+      writeFileSync(`${prefix}-${process.pid}.cpuprofile`, JSON.stringify({ ...profile, longTurns: turns.ended }))
       inspector.disconnect()
+      inspector = undefined
       answer(true)
     })
 }
 
 if (require("node:worker_threads").isMainThread) {
-  if (process.env.BENCH_STALLS) turns.restart(10)
+  if (process.env.BENCH_STALLS) turns.start()
+  if (process.env.BENCH_STEP_PROFILES) startProfile()
   process.on("SIGUSR2", () => {
     const [name, argument] = JSON.parse(readFileSync(join(folder, "request"), "utf8"))
     requests[name](argument)

@@ -2,6 +2,7 @@
  * One case on new brokers. Each step prints a row with what it has cost every node.
  */
 import assert from "node:assert/strict"
+import { join } from "node:path"
 import { keys } from "@effectmq/schemas/config/Keys"
 import { sleep } from "../processes.mjs"
 import { Cluster } from "../scale/Cluster.mjs"
@@ -86,12 +87,15 @@ export class Run {
   async step(name, work, tickMs = 10) {
     const { cluster } = this
     const usedMs = () => new Map(cluster.counters().map(({ cpu }, at) => [cluster.pids[at], cpu / 1000]))
+    const profiles = process.env.BENCH_STEP_PROFILES
+    if (profiles !== undefined) await cluster.probe("startProfile")
     await cluster.probe("longestTurn", tickMs)
     const [before, fromMs] = [usedMs(), performance.now()]
     const result = await work()
     const seconds = (performance.now() - fromMs) / 1000
     const used = Array.from(usedMs(), ([pid, ms]) => ms - (before.get(pid) ?? 0))
     const turns = await cluster.probe("longestTurn", 10)
+    if (profiles !== undefined) await cluster.probe("stopProfile", join(profiles, name.replace(/\W+/g, "-")))
     const verdict = Math.max(...turns) > stallMsMax ? ", missed" : ""
     this.say(
       `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${typeof result === "string" ? result : ""} |`

@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- size`: what many partitions, queues, sessions and other objects cost, in processor time, stalls and bytes.
  */
+import { mkdirSync } from "node:fs"
 import { amqpCases } from "./amqpCases.mjs"
 import { kafkaCases } from "./kafkaCases.mjs"
 import { mqttCases } from "./mqttCases.mjs"
@@ -21,6 +22,12 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
   if (!isValid || !chosen.every((name) => Object.hasOwn(cases, name))) {
     say(`usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1] [--sizes 1,3] [--set key=value]`)
     return 2
+  }
+  // The nodes are killed, so Node's own flag would write no profile. Each step gets one instead.
+  if (flags.profiles !== undefined) {
+    mkdirSync(process.env.BENCH_PROFILES, { recursive: true })
+    process.env.BENCH_STEP_PROFILES = process.env.BENCH_PROFILES
+    delete process.env.BENCH_PROFILES
   }
   say(machine)
   let failures = 0
