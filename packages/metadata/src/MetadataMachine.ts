@@ -171,11 +171,11 @@ export class MetadataMachine implements StateMachine {
         if (content.point.index > index) {
           return Effect.fail({ message: `the snapshot at entry ${index} holds what was applied up to ${content.point.index}` })
         }
-        const before = this.replica.image
-        this.replica.replace(content)
-        this.show({ before, after: content.image, events: undefined })
-        this.view.wake()
-        return Effect.void
+        return Effect.map(this.view.changeToSnapshot(this.replica.image, content.image), (change) => {
+          this.replica.replace(content)
+          this.show(change)
+          this.view.wake()
+        })
       })
     )
   }

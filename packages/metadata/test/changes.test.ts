@@ -2,7 +2,10 @@ import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterEach, expect, it, vi } from "vitest"
+import { apply } from "../src/core/apply.js"
+import { emptyImage } from "../src/core/Image.js"
 import { Table } from "../src/core/Table.js"
+import { makeImageHash } from "../src/internal/imageHash.js"
 import { ImageView } from "../src/internal/ImageView.js"
 
 afterEach(() => vi.restoreAllMocks())
@@ -26,3 +29,24 @@ it.each([
     expect([after.version, config.added.size, keys.mock.calls.length > 0]).toEqual([count, count, isWhole])
   }).pipe(Effect.scoped, Effect.runPromise)
 )
+
+it("listeners hear only of what a snapshot has changed, and the event loop turns during the comparison", async () => {
+  const imageOf = (from: number, superuserAt: number) => {
+    let image = emptyImage
+    for (let at = from; at < from + 2000; at++)
+      image = apply(image, { _tag: "UserPut", tenant: "t", name: `${at}`, superuser: at === superuserAt, updatedAtMs: 1 }, 1)
+    return image
+  }
+  const view = new ImageView()
+  const heard: Array<unknown> = []
+  view.onChange(({ users }) => heard.push([users.removed, users.changed, users.added].map((part) => [...part.keys()])))
+  setImmediate(() => heard.push("a turn"))
+  view.show(await Effect.runPromise(view.changeToSnapshot(imageOf(0, -1), imageOf(1, 7))))
+  expect(heard).toEqual(["a turn", [["t/0"], ["t/7"], ["t/2000"]]])
+})
+
+it("a large image has no hash", () => {
+  const usersByName = Object.create(emptyImage.usersByName, { size: { value: 100_001 } })
+  expect(Effect.runSync(makeImageHash()({ ...emptyImage, usersByName }))).toBe("")
+  expect(Effect.runSync(makeImageHash()(emptyImage))).toHaveLength(64)
+})

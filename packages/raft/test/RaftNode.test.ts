@@ -39,6 +39,17 @@ describe("a group of one", () => {
     expect(again.node.storeId).toBe(first.node.storeId)
   })
 
+  it("applies a long log in steps at a restart, and leads only then", async () => {
+    const one = group([1])
+    const first = await one.start(1)
+    for (let at = 0; at < 8; at++) await one.put("x".repeat(100_000))
+    await first.stop()
+    const { registry } = await one.start(1)
+    await until(() => registry.texts.length === 8 && registry.told.includes("began 3"))
+    expect(registry.told.filter((call) => call.startsWith("apply"))).toHaveLength(8)
+    expect(registry.uncommitted.filter(({ kind }) => kind === "command").length).toBeLessThan(3)
+  })
+
   it("waits for no election timeout, at the first start nor later", async () => {
     const one = group([1], { electionMsMin: 3_600_000, electionMsMax: 3_600_000 })
     const first = await one.start(1)

@@ -79,8 +79,13 @@ export class DefinitionTable {
 
   /** The same order for equal tables. */
   *inOrder(): Generator<Definition> {
+    for (const definition of this.inOrderInSteps()) if (definition !== undefined) yield definition
+  }
+
+  /** The same order. It yields undefined where the caller may pause. */
+  *inOrderInSteps(): Generator<Definition | undefined> {
     for (const [, byTenant] of this.byKind.inOrder()) {
-      for (const [, { byName }] of byTenant.inOrder()) for (const [, definition] of byName.inOrder()) yield definition
+      for (const [, { byName }] of byTenant.inOrder()) for (const entry of byName.inOrderInSteps()) yield entry?.[1]
     }
   }
 
@@ -107,4 +112,7 @@ export class DefinitionTable {
   }
 }
 
-const keysOfBoth = <V>(left: Table<V>, right: Table<V>): ReadonlySet<string> => new Set([...left.keys(), ...right.keys()])
+function* keysOfBoth<V>(left: Table<V>, right: Table<V>): Generator<string> {
+  yield* left.keys()
+  for (const key of right.keys()) if (!left.has(key)) yield key
+}

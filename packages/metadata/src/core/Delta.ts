@@ -1,6 +1,7 @@
 /**
  * The difference of two images: per table, what came, what is different and what went.
  */
+import { sameData } from "@effectmq/schemas/config/Live"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
@@ -116,13 +117,15 @@ export interface TouchedByTable {
   readonly config: Iterable<string>
 }
 
+const isAnotherTopic = (before: Topic, after: Topic): boolean => before.topicId !== after.topicId
+
 /** `touched` spares the comparison of whole tables; without it every key is looked at. */
 export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): Delta => ({
   before,
   after,
   nodes: tableDelta(before.nodesById, after.nodesById, touched?.nodes),
   tenants: tableDelta(before.tenantsById, after.tenantsById, touched?.tenants, (old, now) => old.createdAtMs !== now.createdAtMs),
-  topics: tableDelta(before.topicsByName, after.topicsByName, touched?.topics, (old, now) => old.topicId !== now.topicId),
+  topics: tableDelta(before.topicsByName, after.topicsByName, touched?.topics, isAnotherTopic),
   users: tableDelta(before.usersByName, after.usersByName, touched?.users),
   ...aclDeltas(before, after, touched?.aclRules),
   bans: tableDelta(before.bansByKey, after.bansByKey, touched?.bans),
@@ -130,3 +133,63 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
   definitions: definitionsDelta(before, after, touched?.definitions),
   config: tableDelta(before.configByKey, after.configByKey, touched?.config)
 })
+
+const keysPerStep = 1024
+
+type Lookup<V> = Pick<Table<V>, "get">
+
+function* comparedInSteps<V>(
+  before: Lookup<V>,
+  after: Lookup<V>,
+  keys: Iterable<string>,
+  reborn: (before: V, after: V) => boolean = () => false
+): Generator<undefined, TableDelta<V>> {
+  const delta = {
+    added: new Map<string, V>(),
+    changed: new Map<string, { before: V; after: V }>(),
+    removed: new Map<string, V>()
+  }
+  let count = 0
+  for (const key of keys) {
+    if (++count % keysPerStep === 0) yield undefined
+    const [old, now] = [before.get(key), after.get(key)]
+    if (sameData(old, now)) continue
+    if (old !== undefined && now !== undefined && !reborn(old, now)) {
+      delta.changed.set(key, { before: old, after: now })
+      continue
+    }
+    if (old !== undefined) delta.removed.set(key, old)
+    if (now !== undefined) delta.added.set(key, now)
+  }
+  return delta
+}
+
+/** A key that both tables have comes twice. */
+function* keysOfEach<V>(before: Table<V>, after: Table<V>): Generator<string> {
+  yield* before.keys()
+  yield* after.keys()
+}
+
+/**
+ * The delta to an image that was read from a snapshot, and so shares no object with the earlier one. The large tables are compared by
+ * value, so that listeners hear only of real changes. It yields where the caller may pause.
+ */
+export function* snapshotDeltaInSteps(before: Image, after: Image): Generator<undefined, Delta> {
+  const compared = <V>(tableOf: (image: Image) => Table<V>, reborn?: (before: V, after: V) => boolean) =>
+    comparedInSteps(tableOf(before), tableOf(after), keysOfEach(tableOf(before), tableOf(after)), reborn)
+  const { topicsByName, usersByName, bansByKey, amqpByKey, definitions } = after
+  const small = deltaOf({ ...before, topicsByName, usersByName, bansByKey, amqpByKey, definitions }, after)
+  return {
+    ...small,
+    before,
+    topics: yield* compared((image) => image.topicsByName, isAnotherTopic),
+    users: yield* compared((image) => image.usersByName),
+    bans: yield* compared((image) => image.bansByKey),
+    amqp: yield* compared((image) => image.amqpByKey),
+    definitions: yield* comparedInSteps<Definition>(
+      before.definitions,
+      definitions,
+      before.definitions.keysDifferingFrom(definitions)
+    )
+  }
+}

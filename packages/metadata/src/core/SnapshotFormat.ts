@@ -39,6 +39,8 @@ export interface SnapshotContent {
 
 /** Events written or read between two pauses. */
 const eventsPerSlice = 256
+/** A slice of large events ends at this length. */
+const sliceLengthMax = 256 * 1024
 
 /**
  * Writes a snapshot as chunks of at most `bytesMax`. Gives undefined where whoever asks for more may pause.
@@ -77,7 +79,7 @@ export function* writeSnapshot(content: SnapshotContent, bytesMax: number): Gene
       continue
     }
     text += `${metadataEventCodec.encode(event)}\n`
-    if (++lines % eventsPerSlice === 0) {
+    if (++lines % eventsPerSlice === 0 || text.length >= sliceLengthMax) {
       yield* full()
       yield undefined
     }
@@ -98,6 +100,8 @@ export class SnapshotReader {
   private image = emptyImage
   private lines = 0
   private ended = false
+  /** Read since the last pause. */
+  private slice = { lines: 0, bytes: 0 }
   /** The beginning of a line that is not whole yet: put together once, when it is, however many chunks it takes. */
   private rest: Array<Uint8Array> = []
   private readonly digest = createHash("sha256")
@@ -111,7 +115,6 @@ export class SnapshotReader {
   *read(chunk: Uint8Array): Generator<undefined> {
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)
     let from = 0
-    let taken = 0
     while (this.problemFound === undefined) {
       const to = bytes.indexOf(10, from)
       if (to < 0) break
@@ -119,7 +122,10 @@ export class SnapshotReader {
       this.line(this.rest.length === 0 ? end : Buffer.concat([...this.rest, end]))
       this.rest = []
       from = to + 1
-      if (++taken % eventsPerSlice === 0) yield undefined
+      this.slice.bytes += end.length
+      if (++this.slice.lines < eventsPerSlice && this.slice.bytes < sliceLengthMax) continue
+      this.slice = { lines: 0, bytes: 0 }
+      yield undefined
     }
     if (this.problemFound !== undefined) this.rest = []
     else if (from < bytes.length) this.rest.push(Buffer.from(bytes.subarray(from)))

@@ -23,6 +23,19 @@ function* merged(runs: ReadonlyArray<ReadonlyArray<string>>): Generator<string, 
   for (; right !== undefined; right = rights.next().value) yield right
 }
 
+/** Sorts a few thousand texts at a time and merges them. It yields undefined where the caller may pause. */
+export function* sortedInSteps(texts: Iterable<string>): Generator<string | undefined> {
+  const runs: Array<Array<string>> = []
+  let run: Array<string> = []
+  for (const text of texts) {
+    if (run.push(text) < runLength) continue
+    runs.push(run.sort())
+    run = []
+    yield undefined
+  }
+  yield* merged([...runs, run.sort()])
+}
+
 export class Table<V> implements Iterable<readonly [string, V]> {
   private constructor(
     private readonly entriesByKey: HashMap.HashMap<string, V>,
@@ -100,17 +113,9 @@ export class Table<V> implements Iterable<readonly [string, V]> {
     for (const key of Array.from(this.keys()).sort()) yield [key, this.get(key) as V]
   }
 
-  /** The same order, but the keys are sorted a few thousand at a time and merged. It yields undefined where the caller may pause. */
+  /** The same order, in steps. It yields undefined where the caller may pause. */
   *inOrderInSteps(): Generator<readonly [key: string, value: V] | undefined> {
-    const runs: Array<Array<string>> = []
-    let run: Array<string> = []
-    for (const key of this.keys()) {
-      if (run.push(key) < runLength) continue
-      runs.push(run.sort())
-      run = []
-      yield undefined
-    }
-    for (const key of merged([...runs, run.sort()])) yield [key, this.get(key) as V]
+    for (const key of sortedInSteps(this.keys())) yield key === undefined ? undefined : [key, this.get(key) as V]
   }
 
   sorted(): ReadonlyArray<readonly [key: string, value: V]> {

@@ -34,10 +34,10 @@ export function* imageEventsInSteps(image: Image): Generator<MetadataEvent | und
   yield* inSteps(image.topicsByName, (topic) => ({ _tag: "TopicCreated", ...topic }))
   yield* inSteps(image.usersByName, (user) => ({ _tag: "UserPut", ...user }))
   for (const rules of values(image.aclRulesByTenant)) for (const rule of rules) yield { _tag: "AclPut", ...rule }
-  for (const ban of values(image.bansByKey)) yield { _tag: "BanPut", ...ban }
+  yield* inSteps(image.bansByKey, (ban) => ({ _tag: "BanPut", ...ban }))
   yield* inSteps(image.amqpByKey, (definition, key) => ({ _tag: "AmqpPut", tenant: key.slice(0, key.indexOf("/")), definition }))
-  for (const configs of values(image.configsByKey)) yield { _tag: "ConfigsPut", ...configs }
-  for (const definition of image.definitions.inOrder()) yield { _tag: "DefinitionPut", ...definition }
+  yield* inSteps(image.configsByKey, (configs) => ({ _tag: "ConfigsPut", ...configs }))
+  for (const definition of image.definitions.inOrderInSteps()) yield definition && { _tag: "DefinitionPut", ...definition }
   for (const [key, value] of image.configByKey.inOrder()) yield { _tag: "ConfigSet", key, value }
   // The older generation is full whenever it is not empty, so that remembering the newer one makes it the older again.
   yield* remembered(image.recentCommands.older)

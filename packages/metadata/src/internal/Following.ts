@@ -132,7 +132,7 @@ export class Following {
     { data, last }: Extract<Followed, { readonly _tag: "SnapshotChunk" }>,
     source: Member
   ): Effect.Effect<void, FollowRefused> {
-    const { replica } = this.parts
+    const { replica, view } = this.parts
     return Effect.gen(this, function* () {
       for (const _ of reader.read(data)) yield* nextTurn
       if (!last && reader.problem === undefined) return
@@ -142,9 +142,10 @@ export class Following {
         this.stop(`the snapshot of node ${source.nodeId} cannot be used: ${content.left}`)
         return yield* Effect.fail(new FollowRefused({ reason: "fenced", message: content.left }))
       }
-      const before = replica.image
+      const change = yield* view.changeToSnapshot(replica.image, content.right.image)
+      if (this.failed) return yield* Effect.fail(over)
       replica.replace(content.right)
-      this.show({ before, after: content.right.image, events: undefined })
+      this.show(change)
     })
   }
 

@@ -7,9 +7,10 @@
  */
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { type Delta, deltaOf } from "../core/Delta.js"
+import { type Delta, deltaOf, snapshotDeltaInSteps } from "../core/Delta.js"
 import { emptyImage, type Image } from "../core/Image.js"
 import { touchedKeys } from "../core/touchedKeys.js"
 import { UnreadChanges } from "./UnreadChanges.js"
@@ -19,6 +20,8 @@ export interface Change {
   readonly after: Image
   /** All events between them; undefined where they are not known, as after a snapshot. */
   readonly events: ReadonlyArray<MetadataEvent> | undefined
+  /** Present if it has been computed in advance. */
+  readonly delta?: Delta
 }
 
 interface Waiter {
@@ -37,13 +40,25 @@ export class ImageView {
     return this.imageNow
   }
 
+  /** The change to the image of a snapshot. Its delta is computed in steps, during which the caller must show nothing else. */
+  changeToSnapshot(before: Image, after: Image): Effect.Effect<Change> {
+    return Effect.gen(this, function* () {
+      const change = { before, after, events: undefined }
+      if (this.listeners.size === 0) return change
+      const steps = snapshotDeltaInSteps(before, after)
+      let step = steps.next()
+      for (; step.done !== true; step = steps.next()) yield* nextTurn
+      return { ...change, delta: step.value }
+    })
+  }
+
   /** Answers what listeners threw, which none may. */
   show(change: Change): ReadonlyArray<unknown> {
     this.imageNow = change.after
     const problems: Array<unknown> = []
     if (this.listeners.size > 0 && change.before !== change.after) {
       const { before, after, events } = change
-      const delta = { ...deltaOf(before, after, events === undefined ? undefined : touchedKeys(events)), events }
+      const delta = { ...(change.delta ?? deltaOf(before, after, events && touchedKeys(events))), events }
       for (const listener of this.listeners) {
         try {
           listener(delta)

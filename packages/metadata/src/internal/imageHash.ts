@@ -1,18 +1,33 @@
 /**
  * SHA-256 over the event lines of an image's snapshot, as 64 hex digits: equal for equal images. Made when asked for, in slices,
  * and kept for the image it was made of last.
+ *
+ * A large image has no hash, because a node would not answer a request for its report in time. The hash chain still compares the nodes.
  */
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import { createHash } from "node:crypto"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import * as Effect from "effect/Effect"
-import type { Image } from "../core/Image.js"
+import { aclsOf, type Image } from "../core/Image.js"
 import { imageEventsInSteps } from "../core/imageToEvents.js"
 
 const eventsPerSlice = 256
+const hashedObjectsMax = 100_000
+
+const objectCountOf = (image: Image): number =>
+  [
+    image.topicsByName,
+    image.usersByName,
+    image.bansByKey,
+    image.amqpByKey,
+    image.configsByKey,
+    image.definitions,
+    ...aclsOf(image).values()
+  ].reduce((sum, { size }) => sum + size, 0)
 
 const hashOf = (image: Image): Effect.Effect<string> =>
   Effect.gen(function* () {
+    if (objectCountOf(image) > hashedObjectsMax) return ""
     const digest = createHash("sha256")
     let events = 0
     for (const event of imageEventsInSteps(image)) {

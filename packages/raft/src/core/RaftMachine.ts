@@ -77,6 +77,11 @@ export class RaftMachine {
   get appliedIndex(): number {
     return this.raft.log.appliedIndex
   }
+  /** Whether more is committed and not applied than one `Ready` gives out. */
+  get hasApplyBacklog(): boolean {
+    const { log, options } = this.raft
+    return log.endOf(log.appliedIndex + 1, log.commitIndex, options.applyBytesMax) < log.commitIndex
+  }
   get snapshot(): SnapshotMeta | undefined {
     return this.raft.snapshot
   }

@@ -8,6 +8,7 @@
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { ChunkRead, ReceivedChunk } from "../core/Ready.js"
@@ -84,7 +85,11 @@ export const restore = (
 ): Effect.Effect<void, string | RaftStoreError> =>
   Effect.gen(function* () {
     const chunks: Array<Uint8Array> = []
-    for (let chunk = 0; chunk < snapshot.chunks; chunk++) chunks.push(yield* store.readSnapshotChunk(snapshot.index, chunk))
+    const pause = makePause()
+    for (let chunk = 0; chunk < snapshot.chunks; chunk++) {
+      if (chunk > 0) yield* pause
+      chunks.push(yield* store.readSnapshotChunk(snapshot.index, chunk))
+    }
     yield* Effect.mapError(
       stateMachine.restore(snapshot.index, chunks),
       (failure) => `the snapshot at ${snapshot.index} cannot be used: ${failure.message}`

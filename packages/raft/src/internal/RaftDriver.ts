@@ -36,6 +36,7 @@ import { TickTimer } from "./TickTimer.js"
 
 /** Commands applied in a turn before others get theirs. */
 const appliedPerTurnMax = 5_000
+const appliedBytesPerTurnMax = 64 * 1024
 
 export interface DriverParts {
   readonly options: RaftNodeOptions
@@ -54,6 +55,8 @@ export class RaftDriver {
   private closed = false
   private readonly inbox: Inbox
   private tickDue = false
+  /** Of the entries that this turn has applied. */
+  private appliedBytes = 0
   /** What a tick between two turns threw. */
   private failure: { readonly cause: unknown } | undefined
   private readonly timer: TickTimer
@@ -213,6 +216,7 @@ export class RaftDriver {
 
   private readonly turn: Effect.Effect<void, RaftStoreError> = Effect.suspend(() => {
     this.woken = false
+    this.appliedBytes = 0
     if (this.failure !== undefined) throw this.failure.cause
     this.takeInputs()
     return this.carryOut(this.parts.meters.applied.value)
@@ -239,7 +243,8 @@ export class RaftDriver {
   /** Undefined where the turn goes on; otherwise how it ends, for others to have theirs. */
   private handled(appliedBefore: number): Effect.Effect<void, RaftStoreError> | undefined {
     this.settle()
-    if (this.parts.meters.applied.value - appliedBefore < appliedPerTurnMax) return undefined
+    const appliedCount = this.parts.meters.applied.value - appliedBefore
+    if (appliedCount < appliedPerTurnMax && this.appliedBytes < appliedBytesPerTurnMax) return undefined
     this.wake()
     return Effect.zipRight(
       Effect.sleep(0),
@@ -361,6 +366,7 @@ export class RaftDriver {
     }
     if (commands.length > 0) this.parts.stateMachine.apply(commands)
     this.parts.meters.applied.value += commands.length
+    this.appliedBytes += bytes
     this.snapshots.applied(committed.length, bytes)
   }
 
@@ -390,7 +396,8 @@ export class RaftDriver {
     const { machine, parts } = this
     const leads = machine.role === "leader"
     if (this.ledTerm !== 0 && (!leads || machine.term !== this.ledTerm)) this.endLeadership()
-    if (leads && this.ledTerm === 0) {
+    // The state machine takes in all unapplied entries in one call, so a long backlog is applied in steps first.
+    if (leads && this.ledTerm === 0 && !machine.hasApplyBacklog) {
       this.ledTerm = machine.term
       parts.stateMachine.leadershipBegan(machine.term, machine.entries(machine.appliedIndex + 1, machine.lastIndex))
     }

@@ -36,7 +36,7 @@ const file = Flags.text("file", "path of the metadata file")
 const checkAddress = (text: string) =>
   isNodeAddress(text) ? Effect.void : Effect.fail(usage(`expected host:port of the node's RPC listener, got ${text}`))
 
-const short = (hash: string | undefined): string | undefined => hash?.slice(0, 12)
+const short = (hash: string | undefined): string | undefined => hash?.slice(0, 12) || undefined
 
 const status = Command.make("status", nodeOptions, (options) =>
   Effect.gen(function* () {

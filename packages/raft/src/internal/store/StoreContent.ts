@@ -5,6 +5,7 @@
 import type { SqlError } from "@effect/sql/SqlError"
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { LogRows } from "./LogRows.js"
 import { decodeChunk, decodeSnapshotMeta } from "./SnapshotRecord.js"
@@ -53,8 +54,10 @@ const readWrites = (database: Database, start: number) =>
     if (typeof head === "string") return yield* refuse("damaged", `write ${newest.slot}, the last one, ${head}`)
 
     const writes: Array<WriteRecord & { readonly slot: number; readonly checksum: number }> = []
+    const pause = makePause()
     let next = head.firstSlot
     while (next <= newest.slot) {
+      if (next > head.firstSlot) yield* pause
       const statement = "SELECT slot, content FROM writes WHERE slot >= ? ORDER BY slot LIMIT ?"
       const page = yield* database.rows<WriteRow>(statement, next, rowsPerPage)
       for (const { slot, content } of page) {
@@ -104,7 +107,11 @@ const readSnapshot = (database: Database, start: number, id: number): Effect.Eff
     const snapshot = decodeSnapshotMeta(rows[0].content, start)
     if (typeof snapshot === "string") return yield* refuse("damaged", `its snapshot ${snapshot}`)
     let bytes = 0
-    for (let chunk = 0; chunk < snapshot.chunks; chunk++) bytes += (yield* readChunk(database, start, id, chunk)).length
+    const pause = makePause()
+    for (let chunk = 0; chunk < snapshot.chunks; chunk++) {
+      if (chunk > 0) yield* pause
+      bytes += (yield* readChunk(database, start, id, chunk)).length
+    }
     if (bytes !== snapshot.bytes) return yield* refuse("damaged", `its snapshot has ${bytes} bytes instead of ${snapshot.bytes}`)
     return snapshot
   })
