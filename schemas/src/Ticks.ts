@@ -123,3 +123,58 @@ export const forEachInSteps = <A, E, R>(
       yield* step(item)
     }
   })
+
+/** Paces one long job that is written with promises or callbacks: `if (steps.isDue()) await steps.pause()` between its items. */
+export class Steps {
+  private count = 0
+  private untilMs = performance.now() + stepMsMax
+
+  isDue(): boolean {
+    return ++this.count > unpausedSteps && performance.now() >= this.untilMs
+  }
+
+  /** Calls back after a turn of the event loop. */
+  resume(task: () => void): void {
+    setImmediate(() => {
+      this.untilMs = performance.now() + stepMsMax
+      task()
+    })
+  }
+
+  pause(): Promise<void> {
+    return new Promise((resolve) => this.resume(resolve))
+  }
+}
+
+/** Runs a job that yields between its items. A short job has ended when this returns, and a long one continues in later turns. */
+export const runInSteps = (job: Iterator<unknown>, steps = new Steps()): void => {
+  while (job.next().done !== true) if (steps.isDue()) return steps.resume(() => runInSteps(job, steps))
+}
+
+/** The same for a caller that waits for the job's result. */
+export const finishInSteps = async <A>(job: Iterator<unknown, A>): Promise<A> => {
+  for (const steps = new Steps(); ; ) {
+    const result = job.next()
+    if (result.done === true) return result.value
+    if (steps.isDue()) await steps.pause()
+  }
+}
+
+/** The same as an effect. */
+export const inSteps = <A>(job: () => Iterator<unknown, A>): Effect.Effect<A> =>
+  Effect.gen(function* () {
+    const [steps, begun] = [new Steps(), job()]
+    for (;;) {
+      const result = begun.next()
+      if (result.done === true) return result.value
+      if (steps.isDue()) yield* Effect.async<void>((resume) => steps.resume(() => resume(Effect.void)))
+    }
+  })
+
+/** Runs such a job without a pause. */
+export const finishAtOnce = <A>(job: Iterator<unknown, A>): A => {
+  for (;;) {
+    const result = job.next()
+    if (result.done === true) return result.value
+  }
+}

@@ -4,7 +4,7 @@
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { decodeCommit, encodeSynced } from "@effectmq/schemas/journal/CompactMessage"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
-import { OwnerMessage, type ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
+import { OwnerMessage, type ReplicaMessage, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { Ticker } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { reportedRoom } from "./core/groupRoom.js"
@@ -29,6 +29,8 @@ const repeatCommitMs = 1_000
 class RemoteOwner implements ReplicaWriter {
   private isFollowing = false
   private copyBeganMs = 0
+  /** What the messages `shards` have brought. */
+  private readonly firstShards: Array<ReadonlyArray<ShardState>> = []
   private reported = ""
   private reportedRoom: { readonly bytes: number | undefined; readonly isExhausted: boolean } = {
     bytes: undefined,
@@ -75,6 +77,10 @@ class RemoteOwner implements ReplicaWriter {
     this.link.close("the replica has another writer")
   }
 
+  private withFirstShards(last: ReadonlyArray<ShardState>): ReadonlyArray<ShardState> {
+    return [...this.firstShards.splice(0), last].flat()
+  }
+
   async take(message: Message): Promise<void> {
     const { link, replica } = this
     if (Buffer.isBuffer(message)) {
@@ -89,9 +95,14 @@ class RemoteOwner implements ReplicaWriter {
       case "ping":
         // A later epoch would have closed the link.
         return link.send({ is: "pong", number: message.number })
+      case "shards":
+        return void this.firstShards.push(message.shards)
       case "copy":
         this.copyBeganMs = agreedNowMs()
-        return link.send({ is: "have", ends: await replica.beginCopy(this, message.lineage, message.shards) })
+        return link.send({
+          is: "have",
+          ends: await replica.beginCopy(this, message.lineage, this.withFirstShards(message.shards))
+        })
       case "follow":
         if (message.wholeAt === undefined) replica.cutAfter(message.after.index)
         else await replica.endCopy(this, message.after, message.wholeAt, this.copyBeganMs)
@@ -101,7 +112,10 @@ class RemoteOwner implements ReplicaWriter {
         // The trims start when a copy has begun, or with the next commit, which is repeated every second.
         return replica.shards.primary.note(message.shards)
       case "volatile":
-        return link.send({ is: "have", ends: await replica.beginVolatileCopy(this, this.epoch, message.shards) })
+        return link.send({
+          is: "have",
+          ends: await replica.beginVolatileCopy(this, this.epoch, this.withFirstShards(message.shards))
+        })
       default:
         throw new Error(`the owner sent "${message.is}" out of turn`)
     }
@@ -128,6 +142,7 @@ export const acceptOwner = (host: ReplicaHost, nodeLink: NodeLink): NodeLinkHand
       repeatsCommits: true,
       readsCompact: true,
       answersPings: true,
+      takesShards: true,
       ...(replica.sharesTier ? { sharesTier: true } : {})
     })
   }

@@ -125,3 +125,25 @@ it("a follower that cannot store a removal is copied, also by an owner that did 
     return follower.replica.shards.held.size === 0
   })
 })
+
+it("a follower copies thousands of shards, and learns the start of each", { timeout: 60_000 }, async () => {
+  const options: ShardOptions = { durability: "fsync", cleanup: "delete" }
+  const { follower, owner, primary } = await replicated(options)
+  owner.configure([[1]], [])
+  const engine = owner.engines[0] as ShardEngineService
+  await Promise.all(
+    Array.from({ length: 2500 }, async (_, at) =>
+      append(await run(engine.open(idOf(`t${at}`), options)), [{ key: "k", value: "v" }])
+    )
+  )
+  await until(() => primary.replica.tail.base === primary.replica.tail.last)
+  owner.configure([[1, 2]], [])
+  const offsetsOf = ({ shards }: Replica) =>
+    Array.from(shards.held, ([key, { shard }]) => `${key} ${shard.startOffset()} ${shard.committedOffset()}`).sort()
+  const isEqual = () => offsetsOf(follower.replica).join() === offsetsOf(primary.replica).join()
+  await until(isEqual)
+  // As retention does it, without an entry.
+  for (const { shard } of primary.replica.shards.held.values()) await run(shard.trim(1))
+  await until(isEqual)
+  expect(follower.replica.shards.held.size).toBe(2501)
+})

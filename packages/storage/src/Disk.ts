@@ -34,6 +34,8 @@ export interface DiskService {
   makeDirectory(path: string): void
   /** The names in a directory, in no order. */
   list(directory: string): ReadonlyArray<string>
+  /** The same beside other work, for a directory that may have very many files. */
+  readonly listLater?: (directory: string) => Promise<ReadonlyArray<string>>
   /** `write` reads too, and makes the file where it is not. */
   open(path: string, mode: "read" | "write"): DiskFile
   close(file: DiskFile): void

@@ -18,6 +18,7 @@ import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
 import { Disk, type DiskService } from "./Disk.js"
 import type { FileLog } from "./internal/file/FileLog.js"
+import type { FileShard } from "./internal/file/FileShard.js"
 import { removeLeftCopy } from "./internal/file/FileLogCopy.js"
 import { fileLogDefaults, type FileLogOptions, resolveFileLogOptions } from "./internal/file/FileLogOptions.js"
 import { watchSpace } from "./internal/file/LogSpace.js"
@@ -47,8 +48,12 @@ const segmentsPerDiskMin = 64
 
 const secondsBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 
-/** @param cleanSoon runs retention in the background. */
-const service = (log: FileLog, cleanSoon: Effect.Effect<void>, reports: ScrubReports): ShardEngineService => ({
+/** @param cleanSoon runs the retention of a shard in the background. */
+const service = (
+  log: FileLog,
+  cleanSoon: (shard: FileShard) => Effect.Effect<void>,
+  reports: ScrubReports
+): ShardEngineService => ({
   name: "file",
   batchBytesMax: log.batchBytesMax,
   open: (id, options) =>
@@ -61,7 +66,7 @@ const service = (log: FileLog, cleanSoon: Effect.Effect<void>, reports: ScrubRep
       const isSet = (["retentionMs", "retentionBytes", "segmentMs"] as const).some((name) => before?.[name] !== options[name])
       return before !== undefined && isSet ? Effect.tap(opening, cleanSoon) : opening
     }),
-  list: Effect.sync(() => [...log.shardsByNumber.values()].map((shard) => shard.id)),
+  list: Effect.sync(() => Array.from(log.shardsByNumber.values(), (shard) => shard.id)),
   remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: (cause) => toStorageError("removing a shard", cause) }),
   clean: Effect.tryPromise({ try: () => log.clean("all"), catch: (cause) => toStorageError("cleaning", cause) }),
   fenced: () => log.wal.error,
@@ -169,15 +174,13 @@ export const make = (given: Options<FileEngineOptions>) =>
         log.wal.error === undefined ? 0 : 1
       )
     }
-    const cleanDue = () => {
-      trimFrames()
-      return log.clean("due")
-    }
-    const cleaning = Effect.tryPromise({ try: cleanDue, catch: (cause) => toStorageError("cleaning", cause) })
-    const cleaned = Effect.catchAll(cleaning, (error: StorageError) =>
-      Effect.logError("retention or compaction found a damaged segment", error)
-    )
-    yield* cleaned.pipe(Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)), Effect.forkScoped)
+    const clean = (shards?: ReadonlyArray<FileShard>) =>
+      Effect.catchAll(
+        Effect.tryPromise({ try: () => log.clean("due", shards), catch: (cause) => toStorageError("cleaning", cause) }),
+        (error: StorageError) => Effect.logError("retention or compaction found a damaged segment", error)
+      )
+    const cleanAll = Effect.zipRight(Effect.sync(trimFrames), clean())
+    yield* cleanAll.pipe(Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)), Effect.forkScoped)
     yield* Effect.promise(() => log.tick()).pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
     const stop = live.onChange((changed) =>
       log.configure(withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes, ...changed })))
@@ -186,16 +189,21 @@ export const make = (given: Options<FileEngineOptions>) =>
     const scope = yield* Effect.scope
     // One that runs, and one that begins when it has ended, serve everybody who asked.
     const oneClean = yield* Effect.makeSemaphore(1)
-    let isWaiting = false
-    const cleanSoon = Effect.suspend(() => {
-      if (isWaiting) return Effect.void
-      isWaiting = true
-      const begin = Effect.suspend(() => {
-        isWaiting = false
-        return cleaned
-      })
-      return Effect.asVoid(Effect.forkIn(oneClean.withPermits(1)(begin), scope))
+    const waiting = new Set<FileShard>()
+    const cleanWaiting = Effect.suspend(() => {
+      const shards = [...waiting].filter(({ removed }) => !removed)
+      waiting.clear()
+      return clean(shards)
     })
+    const beginCleaning = Effect.asVoid(Effect.forkIn(Effect.interruptible(oneClean.withPermits(1)(cleanWaiting)), scope))
+    const cleanSoon = (shard: FileShard): Effect.Effect<void> =>
+      Effect.uninterruptible(
+        Effect.suspend(() => {
+          const isFirst = waiting.size === 0
+          waiting.add(shard)
+          return isFirst ? beginCleaning : Effect.void
+        })
+      )
     const { reports, ...repairs } = yield* watchDamage(log, live, Option.getOrUndefined(meters))
     const space = reserve && (yield* watchSpace(log, reserve))
     const whole: ShardEngineService = { ...service(log, cleanSoon, reports), ...repairs, space }

@@ -98,6 +98,7 @@ const space: NonNullable<DiskService["space"]> = (directory) => {
 export const make: DiskService = {
   makeDirectory: (path) => attempt("make the directory", path, () => makeDirectories(path)),
   list: (directory) => attempt("list", directory, () => fs.readdirSync(directory)),
+  listLater: (directory) => settle("list", directory, (done) => fs.readdir(directory, done)),
   open: (path, mode) => {
     const flags = mode === "read" ? fs.constants.O_RDONLY : fs.constants.O_RDWR | fs.constants.O_CREAT
     const file: OpenFile = { path, descriptor: attempt("open", path, () => fs.openSync(path, flags, 0o640)) }

@@ -153,3 +153,19 @@ describe("formats on disk, frozen", () => {
     expect(() => decodeCatalog(bytesOf("00"))).toThrow(/checksum/)
   })
 })
+
+it("writes a long catalog in lines that earlier releases read as one JSON text", () => {
+  const shards = Array.from({ length: 1001 }, (_, at) => ({
+    number: at + 1,
+    name: `default/orders/${at}`,
+    startOffset: 0,
+    storedOffset: at,
+    segments: [new Segment(at + 1, 0, 0, 5)]
+  }))
+  const cuts = [{ shardNumber: 1, walSequence: 2, offset: 3 }]
+  const catalog = { format: 3, cuts, walSequence: 2, nextShardNumber: 1002, shards } as const
+  const bytes = encodeCatalog(catalog)
+  expect(decodeCatalog(bytes)).toEqual(catalog)
+  const text = JSON.parse(bytes.toString("utf8", 9))
+  expect([text.cuts, text.shards.length, text.shards[1000][1]]).toEqual([cuts, 1001, "default/orders/1000"])
+})

@@ -1,7 +1,7 @@
 /**
  * What an owner and a replica send each other on the stream `journal/1`. The owner connects. A message is JSON, a `CompactMessage` or a `JournalEntry`.
  *
- *     hello -> position;  then, if the replica's log cannot be continued:  copy -> have;  entries with index 0 -> stored, each;
+ *     hello -> position;  then, if the replica's log cannot be continued:  shards, if there are many;  copy -> have;  entries with index 0 -> stored, each;
  *     follow;  entries and commit -> synced
  *     at any time after position:  ping -> pong
  */
@@ -68,6 +68,8 @@ export const OwnerMessage = orLaterKinds(
       readsCompact,
       readsRoom: Schema.optional(Schema.Boolean)
     }),
+    /** The first shards of the next `copy` or `volatile`. It is not answered, and is sent only to a replica that has announced `takesShards`. */
+    kind("shards", { shards: Schema.Array(ShardState) }),
     kind("copy", { lineage: Schema.Number, shards: Schema.Array(ShardState) }),
     /** Entries come from `after` on. After a copy the replica is whole once it has synced up to `wholeAt`. */
     kind("follow", { after: LogEnd, wholeAt: Schema.optional(Schema.Number) }),
@@ -93,6 +95,7 @@ export const ReplicaMessage = orLaterKinds(
       repeatsCommits: Schema.optional(Schema.Boolean),
       readsCompact,
       answersPings: Schema.optional(Schema.Boolean),
+      takesShards: Schema.optional(Schema.Boolean),
       /** Its node is set to share one copy in the tier with the other replicas. */
       sharesTier: Schema.optional(Schema.Boolean)
     }),

@@ -102,7 +102,12 @@ export class Tenure {
     const others = [...new Set([...group.replicas, ...group.target])].filter((nodeId) => nodeId !== group.primary)
     return {
       groupId: group.groupId,
-      sizeBytes: [...replica.shards.held.values()].reduce((sum, { shard }) => sum + shard.sizeBytes(), 0),
+      // The metrics read the progress often, and do not need this sum over all shards.
+      get sizeBytes() {
+        let bytes = 0
+        for (const { shard } of replica.shards.held.values()) bytes += shard.sizeBytes()
+        return bytes
+      },
       problem: owner.problem,
       followers: others.map((nodeId) => {
         const { copiedBytes, lagBytes } = owner.progressOf(nodeId)

@@ -3,7 +3,9 @@
  * Every other group has its number after the tenant: `default~1001/orders/0`.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 
 /** The tenant of a shard as the node's engine lists it, whichever group it belongs to. */
@@ -12,20 +14,30 @@ export const tenantOfStored = ({ tenant }: ShardId): string => tenant.split("~")
 export const namespace = (engine: ShardEngineService, groupId: number, nodeId: number): ShardEngineService => {
   const suffix = groupId === nodeId ? undefined : String(groupId)
   const stored = (id: ShardId): ShardId => (suffix === undefined ? id : { ...id, tenant: `${id.tenant}~${suffix}` })
-  /** Empty if the shard is another group's. */
-  const inGroup = (id: ShardId): ReadonlyArray<ShardId> => {
-    const [tenant = "", of] = id.tenant.split("~")
-    return of === suffix ? [{ ...id, tenant }] : []
+  const ending = `~${suffix}`
+  /** Returns undefined if the shard is another group's. */
+  const inGroup = (id: ShardId): ShardId | undefined => {
+    const { partition, tenant, topic } = id
+    if (suffix === undefined) return tenant.includes("~") ? undefined : id
+    return tenant.endsWith(ending) ? { tenant: tenant.slice(0, -ending.length), topic, partition } : undefined
+  }
+  const ownOf = (all: ReadonlyArray<ShardId>): Effect.Effect<ReadonlyArray<ShardId>> => {
+    const ids: Array<ShardId> = []
+    const add = (one: ShardId): void => {
+      const id = inGroup(one)
+      if (id !== undefined) ids.push(id)
+    }
+    return Effect.as(visitInSteps(all, add), ids)
   }
   const { damage, repair } = engine
   return {
     ...engine,
-    ...(damage && { damage: () => damage().flatMap((one) => inGroup(one.id).map((id) => ({ ...one, id }))) }),
+    ...(damage && { damage: () => damage().flatMap((one) => Arr.fromNullable(inGroup(one.id)).map((id) => ({ ...one, id }))) }),
     ...(repair && { repair: (id, copy) => repair(stored(id), copy) }),
     // Moves between engines are made above the journal, so that all replicas see them.
     open: (id, options) =>
       engine.open(stored(id), options.formerEngines === undefined ? options : { ...options, formerEngines: undefined }),
     remove: (id) => engine.remove(stored(id)),
-    list: Effect.map(engine.list, (ids) => ids.flatMap(inGroup))
+    list: Effect.flatMap(engine.list, ownOf)
   }
 }

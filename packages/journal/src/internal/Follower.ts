@@ -3,7 +3,8 @@
  */
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { decodeSynced, encodeCommit } from "@effectmq/schemas/journal/CompactMessage"
-import { type OwnerMessage, type Position, ReplicaMessage, type ShardState } from "@effectmq/schemas/journal/JournalMessage"
+import { type OwnerMessage, type Position, ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { TailEntry } from "../core/EntryTail.js"
 import { plentyOfRoom } from "../core/groupRoom.js"
 import { commonIndex, contradicts } from "../core/Quorum.js"
@@ -39,6 +40,8 @@ const lagMsMax = 3_000
 /** A replica of 0.6.0 does its periodic work only when it gets a commit, so it gets an unchanged one after so many ticks. */
 const repeatCommitTicks = 4
 const reportCleaningTicks = 8
+/** A message about so many shards takes a few milliseconds to write and to read. */
+const shardsPerMessage = 1000
 /** The group is not served during a handover, so the owner waits only so many ticks for a successor that sends nothing. */
 const handoverSilentTicksMax = 20
 const contradiction =
@@ -81,6 +84,7 @@ export class Follower implements PingedReplica {
   private commit: { readonly index: number; readonly floor: number } | undefined
   private repeatsCommits = false
   private readsCompact = false
+  private takesShards = false
   private ticks = 0
   /** Absent for a replica that cleans by itself. */
   private cleaning: CleaningReports | undefined
@@ -107,7 +111,8 @@ export class Follower implements PingedReplica {
   tick(): void {
     if (this.handoverSilentTicks !== undefined && ++this.handoverSilentTicks > handoverSilentTicksMax)
       this.link?.close("the replica does not answer during a handover")
-    if (++this.ticks % reportCleaningTicks === 0 && this.sent !== undefined) this.reportCleaning(this.cleaning)
+    const isReportDue = ++this.ticks % reportCleaningTicks === 0 || this.cleaning?.isBehind === true
+    if (isReportDue && this.sent !== undefined) this.reportCleaning(this.cleaning)
     this.skipEntriesIfFull()
     const isRepeatDue = !this.repeatsCommits && this.ticks % repeatCommitTicks === 0
     // A replica of 0.6.0 reports that it can own the group again only in answer to a commit.
@@ -177,7 +182,7 @@ export class Follower implements PingedReplica {
   }
 
   private reportCleaning(reports: CleaningReports | undefined): void {
-    const shards = reports?.next(this.parts.replica.shards.held) ?? []
+    const shards = reports?.next(this.parts.replica.shards.held, shardsPerMessage) ?? []
     if (shards.length > 0) this.link?.send({ is: "cleaned", shards })
   }
 
@@ -225,6 +230,7 @@ export class Follower implements PingedReplica {
       this.cleaning = knowsCleaned === true ? new CleaningReports() : undefined
       this.repeatsCommits = repeatsCommits
       this.readsCompact = readsCompact
+      this.takesShards = answer.takesShards === true
       progressed()
       await opened
       if (!link.isClosed) await this.catchUp(link, position)
@@ -250,9 +256,9 @@ export class Follower implements PingedReplica {
     const after = tail.endAt(isCopied ? replica.applied : common)
     this.needsAfter = after.index
     // The replica may need this space for the copy. The regular reports repeat everything, because a copy can replace shards.
-    if (isCopied && this.cleaning !== undefined && position.lineage === replica.position.lineage)
-      this.reportCleaning(new CleaningReports())
-    if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() })
+    const reports = this.cleaning && position.lineage === replica.position.lineage ? new CleaningReports() : undefined
+    if (isCopied)
+      await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() }, reports)
     if (link.isClosed) return
     this.isCopyWanted = false
     this.lateCopies = after.index < tail.base ? this.lateCopies + 1 : 0
@@ -264,11 +270,20 @@ export class Follower implements PingedReplica {
   private async copy(
     link: Link,
     set: ShardSet,
-    begin: OwnerMessage & { readonly shards: ReadonlyArray<ShardState> }
+    begin: Extract<OwnerMessage, { readonly is: "copy" | "volatile" }>,
+    reports?: CleaningReports
   ): Promise<void> {
     const release = this.parts.replica.holdCompaction()
     try {
-      const { ends } = await this.ask(link, begin, "have")
+      const steps = new Steps()
+      for (this.reportCleaning(reports); reports?.isMidway === true && !link.isClosed; this.reportCleaning(reports))
+        await steps.pause()
+      let sent = 0
+      for (; this.takesShards && begin.shards.length - sent > shardsPerMessage && !link.isClosed; sent += shardsPerMessage) {
+        link.send({ is: "shards", shards: begin.shards.slice(sent, sent + shardsPerMessage) })
+        await steps.pause()
+      }
+      const { ends } = await this.ask(link, { ...begin, shards: begin.shards.slice(sent) }, "have")
       for await (const piece of copyPieces(set, begin.shards, ends, this.parts.replica.options.run, release)) {
         await this.ask(link, piece, "stored")
         this.copiedBytes += piece.length

@@ -12,6 +12,7 @@ import { Catalogued, Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { type Destination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords, takeLent } from "@effectmq/storage/FrameMemory"
@@ -21,6 +22,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { TailEntry } from "../core/EntryTail.js"
 import { type Run, toJson, Writes } from "./calls.js"
+import { sharedOptions } from "./sharedOptions.js"
 
 export const journalTopic = "__effectmq-journal"
 
@@ -80,10 +82,14 @@ export class JournalStore {
     )
     const checkpoint = values.get(checkpointKey)
     values.delete(checkpointKey)
-    return {
-      checkpoint: checkpoint && parseChecked(Checkpoint, checkpoint),
-      catalog: new Map(Array.from(values, ([key, value]) => [key, parseChecked(Catalogued, value)]))
+    const catalog = new Map<string, Catalogued>()
+    const steps = new Steps()
+    for (const [key, value] of values) {
+      const { born, options } = parseChecked(Catalogued, value)
+      catalog.set(key, { born, options: sharedOptions(options) })
+      if (steps.isDue()) await steps.pause()
     }
+    return { checkpoint: checkpoint && parseChecked(Checkpoint, checkpoint), catalog }
   }
 
   /** An entry of which a crash left only the first pieces is passed over. */

@@ -16,25 +16,45 @@ type Held = ReadonlyMap<string, HeldShard>
 export const isCleaned = ({ cleanup, retentionBytes, retentionMs }: ShardOptions): boolean =>
   compacts(cleanup) || (retentionMs ?? retentionBytes) !== undefined
 
+/** One report looks at so many shards at most, so that an idle group costs the same however many shards it has. */
+const looksMax = 4096
+
 /** The primary's side, for one link to a follower. */
 export class CleaningReports {
-  private readonly reported = new WeakMap<HeldShard["shard"], CleanedShard>()
+  /** The last report was full, so the next one should follow soon. */
+  isBehind = false
+  private readonly reported = new WeakMap<HeldShard["shard"], Pick<CleanedShard, "start" | "compacted">>()
+  private pass: Iterator<[string, HeldShard]> | undefined
 
-  /** The shards that were cleaned further since the last call. */
-  next(held: Held): ReadonlyArray<CleanedShard> {
+  /** Whether the last report ended before the last shard. */
+  get isMidway(): boolean {
+    return this.pass !== undefined
+  }
+
+  /** Shards that were cleaned further since they were last reported. Each call continues where the one before it has ended. */
+  next(held: Held, countMax: number): ReadonlyArray<CleanedShard> {
     const changed: Array<CleanedShard> = []
-    for (const [key, { born, options, shard }] of held) {
+    const pass = (this.pass ??= held.entries())
+    for (let looks = 0; looks < looksMax && changed.length < countMax; looks++) {
+      const next = pass.next()
+      if (next.done === true) {
+        this.pass = undefined
+        break
+      }
+      const [key, { born, options, shard }] = next.value
       const start = shard.startOffset()
       const compacted = compacts(options.cleanup) ? (shard.compactedOffset?.() ?? shard.committedOffset()) : 0
       const before = this.reported.get(shard)
       if (start === (before?.start ?? 0) && compacted === (before?.compacted ?? 0)) continue
-      const cleaned = { key, born, start, compacted }
-      this.reported.set(shard, cleaned)
-      changed.push(cleaned)
+      this.reported.set(shard, { start, compacted })
+      changed.push({ key, born, start, compacted })
     }
+    this.isBehind = changed.length >= countMax
     return changed
   }
 }
+
+const trimsPerRoundMax = 256
 
 /** A follower's side. */
 export class PrimaryCleaning {
@@ -66,13 +86,13 @@ export class PrimaryCleaning {
   }
 
   /** What replaces the primary's options in a follower's copy. */
-  optionsOf(key: string, { retentionMs, segmentMs }: ShardOptions): Partial<ShardOptions> {
+  optionsOf(key: string, { cleanup, retentionMs, segmentMs }: ShardOptions): Partial<ShardOptions> {
     return {
       retentionMs: undefined,
       retentionBytes: undefined,
       // Space is freed in whole segments, so one that grows slowly must end as early as it would with retention.
       segmentMs: retentionMs === undefined ? segmentMs : Math.min(segmentMs ?? Number.POSITIVE_INFINITY, retentionMs / 4),
-      compactionEndMax: () => this.of(key)?.compacted ?? 0
+      ...(compacts(cleanup) && { compactionEndMax: () => this.of(key)?.compacted ?? 0 })
     }
   }
 
@@ -81,6 +101,7 @@ export class PrimaryCleaning {
     if (this.untrimmed.size === 0) return undefined
     const trims: Array<Promise<void>> = []
     for (const key of this.untrimmed) {
+      if (trims.length >= trimsPerRoundMax) break
       const [cleaned, shard] = [this.of(key), this.held.get(key)?.shard]
       if (cleaned === undefined || shard === undefined) {
         // A follower that lags may not have created the shard yet.

@@ -10,19 +10,22 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { forEachInSteps, Steps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { TailEntry } from "../core/EntryTail.js"
-import { keyOf, placeOf, type Run, toJson, Writes } from "./calls.js"
+import { keyOf, placeOf, type Run, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
 import { isCleaned, PrimaryCleaning } from "./PrimaryCleaning.js"
+import { sharedOptions, textOfOptions } from "./sharedOptions.js"
 
 export interface HeldShard extends Catalogued {
   readonly shard: Shard
@@ -50,6 +53,7 @@ const probesAtOnce = 16
 const smallBatchBytes = 32 * 1024
 /** The catalog's records for this many shards fit into the room that `makeRoomForRemoval` makes. */
 const fullDiskRemovalsMax = 16
+const removalsMax = 256
 /** Matches no shard of the owner, so the next copy replaces it. */
 const neverBorn = -1
 
@@ -60,6 +64,8 @@ export class ShardSet {
 
   readonly primary: PrimaryCleaning
   private cleaning: Cleaning = "none"
+  /** The results of `engineOptions` under the current `cleaning`. */
+  private commonOptions = new WeakMap<ShardOptions, ShardOptions>()
 
   constructor(
     private readonly engines: ReadonlyArray<ShardEngineService>,
@@ -72,15 +78,19 @@ export class ShardSet {
 
   /** Compacted ones first: their compaction waits until they are copied. */
   states(): ReadonlyArray<ShardState> {
-    const states = Array.from(this.held, ([key, { born, options, shard }]) => {
+    const [compacted, others]: [Array<ShardState>, Array<ShardState>] = [[], []]
+    for (const [key, { born, options, shard }] of this.held) {
+      const state = { key, born, options, end: shard.committedOffset() }
       const tiered = shard.tieredPrefix?.()
-      return { key, born, options, end: shard.committedOffset(), ...(tiered && { tiered }) }
-    })
-    return states.sort((left, right) => Number(compacts(right.options.cleanup)) - Number(compacts(left.options.cleanup)))
+      ;(compacts(options.cleanup) ? compacted : others).push(tiered === undefined ? state : { ...state, tiered })
+    }
+    return compacted.concat(others)
   }
 
-  async load(catalog: ReadonlyMap<string, Catalogued>): Promise<void> {
-    for (const [key, { born, options }] of catalog) this.held.set(key, { born, options, shard: await this.open(key, options) })
+  async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
+    const hold = ([key, { born, options }]: readonly [string, Catalogued]) =>
+      Effect.map(this.opening(key, options), (shard) => this.held.set(key, { born, options, shard }))
+    await this.run(forEachInSteps(catalog, hold))
   }
 
   /**
@@ -102,8 +112,8 @@ export class ShardSet {
   /** Takes in all that the engines have, as it is. */
   async adopt(): Promise<void> {
     this.held.clear()
-    for (const key of await this.storedKeys())
-      this.held.set(key, { born: 0, options: keepAll, shard: await this.open(key, keepAll) })
+    const adopted: Catalogued = { born: 0, options: keepAll }
+    await this.load((await this.storedKeys()).map((key) => [key, adopted]))
     // The shards may have been written without syncs, and the checkpoint that vouches for them syncs only the store's engine.
     for (const { name, sync } of this.engines) if (sync !== undefined && name !== this.storeEngine) await this.run(sync)
     await this.catalogueAll()
@@ -111,7 +121,11 @@ export class ShardSet {
 
   async catalogueAll(): Promise<void> {
     const writes = new Writes()
-    for (const [key, { born, options }] of this.held) this.store?.catalogue(writes, key, { born, options })
+    const steps = new Steps()
+    for (const [key, { born, options }] of this.held) {
+      this.store?.catalogue(writes, key, { born, options })
+      if (steps.isDue()) await steps.pause()
+    }
     await writes.settled()
   }
 
@@ -125,7 +139,8 @@ export class ShardSet {
   allow(cleaning: Cleaning): Promise<void> | undefined {
     if (cleaning === this.cleaning) return undefined
     this.cleaning = cleaning
-    return this.load(new Map([...this.held].filter(([, { options }]) => isCleaned(options))))
+    this.commonOptions = new WeakMap()
+    return this.load([...this.held].filter(([, { options }]) => isCleaned(options)))
   }
 
   async clear(): Promise<void> {
@@ -150,7 +165,9 @@ export class ShardSet {
    */
   async prepareCopy(wanted: ReadonlyArray<ShardState>, behindMs: number): Promise<ReadonlyArray<number>> {
     const kept = new Set<string>()
+    const steps = new Steps()
     for (const { born, end, key, options } of wanted) {
+      if (steps.isDue()) await steps.pause()
       const held = this.held.get(key)
       const isOld = compacts(options.cleanup) && behindMs > (options.tombstoneRetentionMs ?? tombstoneRetentionMs) / 2
       if (held?.born === born && !(isOld && held.shard.endOffset() < end)) kept.add(key)
@@ -158,8 +175,9 @@ export class ShardSet {
     await this.removeAll((await this.storedKeys()).filter((key) => !kept.has(key)))
     const writes = new Writes()
     for (const { born, key, options } of wanted) {
+      if (steps.isDue()) await steps.pause()
       const held = this.held.get(key)
-      if (held === undefined || !toJson(held.options).equals(toJson(options))) await this.put(writes, key, born, options)
+      if (held === undefined || textOfOptions(held.options) !== textOfOptions(options)) await this.put(writes, key, born, options)
     }
     await writes.settled().catch((error) => {
       // The catalog may lack them.
@@ -220,11 +238,17 @@ export class ShardSet {
     removesEarly?: IsRemovedLater
   ): Promise<void> {
     const writes = new Writes()
+    const steps = new Steps()
     try {
       for (const { bytes, isOwn, logged } of entries) {
         const index = entryIndex(bytes) || Number.POSITIVE_INFINITY
         // The batches wait in the engines until a checkpoint, so they are views of the pooled copy, and `bytes` can die young.
         for (const operation of entryOperations(logged ?? bytes)) {
+          if (steps.isDue()) {
+            await steps.pause()
+            // A batch that the engine has refused meanwhile explains the gap that its shard's next batch would find.
+            if (writes.hasFailed) return
+          }
           const { key, kind, payload } = operation
           const held = this.held.get(key)
           // A later entry has created it anew.
@@ -273,7 +297,8 @@ export class ShardSet {
   }
 
   /** The catalog names a shard before it has records. */
-  private async put(writes: Writes, key: string, born: number, options: ShardOptions): Promise<void> {
+  private async put(writes: Writes, key: string, born: number, given: ShardOptions): Promise<void> {
+    const options = sharedOptions(given)
     const isNew = !this.held.has(key)
     const shard = await (isNew ? this.create(key, options) : this.open(key, options))
     const { name, sync } = this.engineOf(key)
@@ -300,28 +325,44 @@ export class ShardSet {
 
   /** A full disk may never have room to record all removals at once. It removes a few shards at a time, and the largest first. */
   private removalSteps(keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> {
-    if (keys.length <= fullDiskRemovalsMax || !this.engines.some(({ space }) => space?.isExhausted() === true)) return [keys]
+    if (keys.length <= fullDiskRemovalsMax) return [keys]
+    if (!this.engines.some(({ space }) => space?.isExhausted() === true)) return Arr.chunksOf(keys, removalsMax)
     const sized = keys.map((key) => ({ key, sizeBytes: this.held.get(key)?.shard.sizeBytes() ?? 0 }))
     const largestFirst = sized.sort((left, right) => right.sizeBytes - left.sizeBytes).map(({ key }) => key)
     return Arr.chunksOf(largestFirst, fullDiskRemovalsMax)
   }
 
-  /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */
   private open(key: string, options: ShardOptions): Promise<Shard> {
-    const { engine, id } = placeOf(key)
-    return this.run(
-      this.engineOf(key).open(id, {
-        ...options,
-        ...(this.cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
-        ...(this.cleaning === "following" ? this.primary.optionsOf(key, options) : {}),
-        ...(this.cleaning === "all" || this.cleaning === "following" ? {} : withoutCompaction),
-        durability: engine === this.storeEngine ? "os" : "fsync"
-      })
-    )
+    return this.run(this.opening(key, options))
+  }
+
+  private opening(key: string, options: ShardOptions): Effect.Effect<Shard, StorageError> {
+    return Effect.suspend(() => {
+      const engine = this.engineOf(key)
+      return engine.open(placeOf(key).id, this.engineOptions(key, options, engine.name === this.storeEngine))
+    })
+  }
+
+  /** The log keeps an entry until the next checkpoint, which syncs the store's engine and no other. */
+  private engineOptions(key: string, options: ShardOptions, isInStoreEngine: boolean): ShardOptions {
+    const { cleaning } = this
+    // The options of a compacted shard may follow the reports about that one shard.
+    const isCommon = isInStoreEngine && !compacts(options.cleanup)
+    const known = isCommon ? this.commonOptions.get(options) : undefined
+    if (known !== undefined) return known
+    const effective: ShardOptions = {
+      ...options,
+      ...(cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
+      ...(cleaning === "following" ? this.primary.optionsOf(key, options) : {}),
+      ...(cleaning === "all" || cleaning === "following" ? {} : withoutCompaction),
+      durability: isInStoreEngine ? "os" : "fsync"
+    }
+    if (isCommon) this.commonOptions.set(options, effective)
+    return effective
   }
 
   private engineOf(key: string): ShardEngineService {
-    const { engine: name } = placeOf(key)
+    const name = key.slice(0, key.indexOf("/"))
     const engine = this.engines.find((one) => one.name === name)
     if (engine === undefined)
       throw noEngine(
@@ -333,8 +374,12 @@ export class ShardSet {
 
   private async storedKeys(): Promise<ReadonlyArray<string>> {
     const keys: Array<string> = []
+    const steps = new Steps()
     for (const engine of this.engines) {
-      for (const id of await this.run(engine.list)) if (id.topic !== journalTopic) keys.push(keyOf(engine.name, id))
+      for (const id of await this.run(engine.list)) {
+        if (id.topic !== journalTopic) keys.push(keyOf(engine.name, id))
+        if (steps.isDue()) await steps.pause()
+      }
     }
     return keys
   }

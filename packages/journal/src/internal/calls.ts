@@ -33,18 +33,24 @@ export const placeOf = (key: string): { readonly engine: string; readonly id: Sh
 }
 
 /** Options use Infinity for "no limit", which JSON lacks. */
-export const toJson = (value: unknown): Buffer => {
+export const toJsonText = (value: unknown): string => {
   // A replacer makes `stringify` several times slower, and Infinity shows as null.
   const plain = JSON.stringify(value)
-  if (!plain.includes("null")) return Buffer.from(plain)
-  return Buffer.from(JSON.stringify(value, (_, one) => (one === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : one)))
+  if (!plain.includes("null")) return plain
+  return JSON.stringify(value, (_, one) => (one === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : one))
 }
+
+export const toJson = (value: unknown): Buffer => Buffer.from(toJsonText(value))
 
 /** Writes that are started together and awaited together. */
 export class Writes {
   private open = 0
   private error: unknown
   private wake: (() => void) | undefined
+
+  get hasFailed(): boolean {
+    return this.error !== undefined
+  }
 
   /** False if it was refused: nothing may be appended after it. `isChecked`: this process has sealed or validated the batch. */
   append(shard: Shard, batch: Uint8Array, { isChecked = false } = {}): boolean {

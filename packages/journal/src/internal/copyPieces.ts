@@ -4,6 +4,7 @@
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange } from "@effectmq/storage/StorageError"
@@ -38,8 +39,10 @@ export async function* copyPieces(
   pastCompacted: () => void
 ): AsyncGenerator<Buffer> {
   const operations: Array<Operation> = []
+  const steps = new Steps()
   let bytes = 0
   for (const [at, { born, end, key, options }] of states.entries()) {
+    if (steps.isDue()) await steps.pause()
     if (!compacts(options.cleanup)) pastCompacted()
     const shardNow = () => (set.held.get(key)?.born === born ? set.held.get(key)?.shard : undefined)
     let shard = shardNow()

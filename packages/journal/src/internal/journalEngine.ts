@@ -2,11 +2,13 @@
  * An engine behind a journal: shards are created, configured and removed on all replicas.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { asStorageError, keyOf, placeOf, toJson } from "./calls.js"
 import { JournalShard, type JournalWriter, type ShardCopy } from "./JournalShard.js"
+import { textOfOptions } from "./sharedOptions.js"
 
 /** The primary's shards, by key. */
 export interface ShardCopies {
@@ -22,7 +24,8 @@ export const journalEngine = (
   shards: ShardCopies,
   writer: JournalWriter
 ): ShardEngineService => {
-  const opened = new Map<string, { readonly shard: JournalShard; options: Buffer | undefined }>()
+  const opened = new Map<string, { readonly shard: JournalShard; options: string | undefined }>()
+  const keyPrefix = `${engine.name}/`
   const turns = new Map<string, Promise<unknown>>()
 
   /** One call at a time for each name: a shard is created anew only when the one before it is gone. */
@@ -40,20 +43,22 @@ export const journalEngine = (
 
   const open = async (key: string, given: ShardOptions): Promise<JournalShard> => {
     const wanted = { ...given, formerEngines: undefined }
-    const options = toJson(wanted)
+    const options = textOfOptions(wanted)
     let known = opened.get(key)
     if (known === undefined) {
       if (writer.failure !== undefined) throw writer.failure
       const copy = await shards.copyOf(key, wanted)
       known = {
         shard: new JournalShard(key, copy.shard, writer, engine.batchBytesMax ?? usualBatchBytesMax),
-        options: copy.options && toJson(copy.options)
+        options: copy.options && textOfOptions(copy.options)
       }
       opened.set(key, known)
     }
     // Appends come later in the journal, so there is nothing to wait for.
-    if (known.options?.equals(options) !== true) writer.submit({ kind: "open", key, payload: options }, () => {})
-    known.options = options
+    if (known.options !== options) {
+      writer.submit({ kind: "open", key, payload: Buffer.from(options) }, () => {})
+      known.options = options
+    }
     return known.shard
   }
 
@@ -69,11 +74,13 @@ export const journalEngine = (
     ...engine,
     open: (id, options) => inTurn(id, (key) => open(key, options)),
     remove: (id) => inTurn(id, remove),
-    list: Effect.sync(() =>
-      Array.from(new Set([...shards.held.keys(), ...opened.keys()]), placeOf).flatMap((one) =>
-        one.engine === engine.name ? [one.id] : []
-      )
-    ),
+    list: Effect.suspend(() => {
+      const keys = [...shards.held.keys()]
+      for (const key of opened.keys()) if (!shards.held.has(key)) keys.push(key)
+      const ids: Array<ShardId> = []
+      const add = (key: string) => key.startsWith(keyPrefix) && ids.push(opened.get(key)?.shard.id ?? placeOf(key).id)
+      return Effect.as(visitInSteps(keys, add), ids)
+    }),
     space: {
       roomBytes: () => writer.roomBytes(),
       isExhausted: () => engine.space?.isExhausted() === true,

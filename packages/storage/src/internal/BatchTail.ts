@@ -47,6 +47,19 @@ export class BatchTail {
   #head = 0
   #cursor: RecordCursor | undefined
 
+  /** `total` is kept at the sum of the sizes of all tails that share it. */
+  constructor(private total?: { sizeBytes: number }) {}
+
+  leaveTotal(): void {
+    if (this.total !== undefined) this.total.sizeBytes -= this.sizeBytes
+    this.total = undefined
+  }
+
+  #grow(bytes: number): void {
+    this.sizeBytes += bytes
+    if (this.total !== undefined) this.total.sizeBytes += bytes
+  }
+
   get count(): number {
     return this.#batches.length - this.#head
   }
@@ -62,8 +75,10 @@ export class BatchTail {
   }
 
   push(batch: Uint8Array): void {
-    this.#batches.push(batch)
-    this.sizeBytes += batch.length
+    // The first push to an empty array would reserve room for 17 batches, in each of very many quiet shards.
+    if (this.#batches.length === 0) this.#batches = [batch]
+    else this.#batches.push(batch)
+    this.#grow(batch.length)
   }
 
   /** Index of the first batch that ends past `offset`; `count` where there is none. */
@@ -81,7 +96,7 @@ export class BatchTail {
   /** Drops the oldest `count` batches. */
   dropFirst(count: number): void {
     for (let index = 0; index < count; index++) {
-      this.sizeBytes -= this.at(index).length
+      this.#grow(-this.at(index).length)
       // The array holds on to its front for a while; a thousand large batches there would be a gibibyte.
       this.#batches[this.#head + index] = nothing
     }
@@ -98,7 +113,7 @@ export class BatchTail {
   /** Drops what begins at `offset` or later. */
   dropFrom(offset: number): void {
     while (this.count > 0 && batchBaseOffset(this.#batches[this.#batches.length - 1]) >= offset) {
-      this.sizeBytes -= (this.#batches.pop() as Uint8Array).length
+      this.#grow(-(this.#batches.pop() as Uint8Array).length)
     }
   }
 
@@ -106,8 +121,8 @@ export class BatchTail {
   replace(batches: Array<Uint8Array>): void {
     this.#batches = batches
     this.#head = 0
-    this.sizeBytes = 0
-    for (const batch of batches) this.sizeBytes += batch.length
+    this.#grow(-this.sizeBytes)
+    for (const batch of batches) this.#grow(batch.length)
   }
 
   /** The batches that end at `limitOffset` or before, for retention and compaction. */

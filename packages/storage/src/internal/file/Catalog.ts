@@ -1,18 +1,23 @@
 /**
- * What segments there are, as of the last checkpoint: a small file, written anew and swapped in whole.
+ * What segments there are, as of the last checkpoint: one file, written anew and swapped in whole.
  *
  * Text: the CRC-32C of what follows in hexadecimal, a line break, and JSON. Everything newer is in the write-ahead log from file
  * `walSequence` on; replaying it over the catalog gives the state at the crash, and replaying more than is needed changes nothing.
+ * The shards of a long catalog stand on lines of their own, between the first line of the JSON and its last, so that they can be read in steps.
  *
  * Format 2 says that the log may refer to batches in segment files. Releases before 0.6.0 would remove those, and refuse this format.
  * Format 3 says that it may also refer to batches in its own earlier frames. Release 0.6.0 refuses it.
  */
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
+import { finishAtOnce, finishInSteps } from "@effectmq/schemas/Ticks"
 import { type DiskService, readWhole, writeFully } from "../../Disk.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { Segment } from "./Segment.js"
 import { corrupt } from "./StorageFailure.js"
+
+const checksumBytes = 9
+const shardsPerLine = 250
 
 export type CatalogFormat = 1 | 2 | 3
 
@@ -76,7 +81,8 @@ const segmentFromRow = (shardNumber: number, row: SegmentRow): Segment => {
   return segment
 }
 
-export const encodeCatalog = (catalog: Catalog): Buffer => {
+/** The catalog's segments are read before the first step ends. */
+function* encode(catalog: Catalog): Generator<undefined, Buffer> {
   const text: CatalogText = {
     format: catalog.format,
     walSequence: catalog.walSequence,
@@ -90,16 +96,46 @@ export const encodeCatalog = (catalog: Catalog): Buffer => {
     ]),
     ...(catalog.cuts.length > 0 ? { cuts: catalog.cuts } : {})
   }
-  const json = Buffer.from(JSON.stringify(text))
-  return Buffer.concat([Buffer.from(`${crc32c(json).toString(16).padStart(8, "0")}\n`), json])
+  const { shards, ...rest } = text
+  const isLong = shards.length > shardsPerLine
+  const lines = [Buffer.from(isLong ? `${JSON.stringify(rest).slice(0, -1)},"shards":[` : JSON.stringify(text))]
+  if (isLong) {
+    for (let at = 0; at < shards.length; at += shardsPerLine) {
+      lines.push(Buffer.from(`\n${at === 0 ? " " : ","}${JSON.stringify(shards.slice(at, at + shardsPerLine)).slice(1, -1)}`))
+      yield
+    }
+    lines.push(Buffer.from("\n]}"))
+  }
+  const bytes = Buffer.concat([Buffer.alloc(checksumBytes, "\n"), ...lines])
+  bytes.write(checksumOf(bytes), "latin1")
+  return bytes
 }
 
-/** Throws `corrupt` where the text is not what was written. */
-export const decodeCatalog = (bytes: Buffer, path = "the catalog"): Catalog => {
-  if (bytes.length < 9 || bytes.toString("latin1", 0, 8) !== crc32c(bytes, 9).toString(16).padStart(8, "0")) {
+export const encodeCatalog = (catalog: Catalog): Buffer => finishAtOnce(encode(catalog))
+
+const checksumOf = (bytes: Buffer): string => crc32c(bytes, checksumBytes).toString(16).padStart(8, "0")
+
+const verify = (bytes: Buffer, path: string): void => {
+  if (bytes.length < checksumBytes || bytes.toString("latin1", 0, 8) !== checksumOf(bytes))
     throw corrupt(`${path} fails its checksum`)
-  }
-  const text = JSON.parse(bytes.toString("utf8", 9)) as CatalogText
+}
+
+const shardFromRow = ([number, name, startOffset, storedOffset, segments]: ShardRow): CatalogShard => ({
+  number,
+  name,
+  startOffset,
+  storedOffset,
+  segments: segments.map((row) => segmentFromRow(number, row))
+})
+
+function* decode(bytes: Buffer, path: string): Generator<undefined, Catalog> {
+  verify(bytes, path)
+  const [firstEnd, lastStart] = [bytes.indexOf("\n", checksumBytes), bytes.lastIndexOf("\n")]
+  const outer =
+    firstEnd < 0
+      ? bytes.toString("utf8", checksumBytes)
+      : bytes.toString("utf8", checksumBytes, firstEnd) + bytes.toString("utf8", lastStart)
+  const text = JSON.parse(outer) as CatalogText
   if (text.format !== 1 && text.format !== 2 && text.format !== 3) {
     // It is not reported as damage, which a node of a cluster would answer by rebuilding its replicas.
     throw definiteError({
@@ -107,28 +143,35 @@ export const decodeCatalog = (bytes: Buffer, path = "the catalog"): Catalog => {
       message: `the catalog has format ${text.format}, this version reads 1 to 3`
     })
   }
-  return {
-    format: text.format,
-    cuts: text.cuts ?? [],
-    walSequence: text.walSequence,
-    nextShardNumber: text.nextShardNumber,
-    shards: text.shards.map(([number, name, startOffset, storedOffset, segments]) => ({
-      number,
-      name,
-      startOffset,
-      storedOffset,
-      segments: segments.map((row) => segmentFromRow(number, row))
-    }))
+  const shards = text.shards.map(shardFromRow)
+  for (let start = firstEnd; start >= 0 && start < lastStart; ) {
+    const end = bytes.indexOf("\n", start + 1)
+    for (const row of JSON.parse(`[${bytes.toString("utf8", start + 2, end)}]`) as Array<ShardRow>) shards.push(shardFromRow(row))
+    start = end
+    yield
   }
+  const { cuts = [], format, nextShardNumber, walSequence } = text
+  return { format, cuts, walSequence, nextShardNumber, shards }
 }
+
+/** Throws `corrupt` where the text is not what was written. */
+export const decodeCatalog = (bytes: Buffer, path = "the catalog"): Catalog => finishAtOnce(decode(bytes, path))
 
 export const loadCatalog = async (disk: DiskService, directory: string): Promise<Catalog | undefined> => {
   const path = join(directory, "catalog")
   const bytes = await readWhole(disk, path)
-  return bytes === undefined ? undefined : decodeCatalog(bytes, path)
+  return bytes === undefined ? undefined : finishInSteps(decode(bytes, path))
 }
 
-/** Swaps the catalog in, durably; `before` makes durable what it names. The catalog is encoded at once. */
+/** Returns whether there is a catalog, and throws `corrupt` if it fails its checksum. */
+export const verifyCatalog = async (disk: DiskService, directory: string): Promise<boolean> => {
+  const path = join(directory, "catalog")
+  const bytes = await readWhole(disk, path)
+  if (bytes !== undefined) verify(bytes, path)
+  return bytes !== undefined
+}
+
+/** Swaps the catalog in, durably; `before` makes durable what it names. Its segments may change as soon as this returns its promise. */
 export const saveCatalog = async (
   disk: DiskService,
   directory: string,
@@ -136,7 +179,7 @@ export const saveCatalog = async (
   before: () => Promise<void> = () => Promise.resolve()
 ): Promise<void> => {
   const temporary = join(directory, "catalog.new")
-  const bytes = encodeCatalog(catalog)
+  const bytes = await finishInSteps(encode(catalog))
   await before()
   try {
     disk.unlink(temporary)

@@ -16,7 +16,7 @@ import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
 import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
-import { cleanShard } from "./cleanShard.js"
+import { cleanShard, shardsToClean } from "./cleanShard.js"
 import { Compaction } from "./Compaction.js"
 import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
@@ -36,8 +36,6 @@ import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
 const noBytes = new Uint8Array(0)
-/** Cleaning looks at so many before clients have their turn. */
-const shardsPerTurn = 256
 const referenceTicksMax = 5
 const smallBatchBytesMax = 32 * 1024
 
@@ -52,6 +50,7 @@ export interface FileLogHooks {
 export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly shardsByName = new Map<string, FileShard>()
   readonly shardsByNumber = new Map<number, FileShard>()
+  readonly tails = { sizeBytes: 0 }
   readonly wal: WriteAheadLog<LogEntry>
   readonly tables: SegmentTables
   readonly reader: SegmentReader
@@ -181,7 +180,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   add(id: ShardId, number: number, options: ShardOptions): FileShard {
     const shard = new FileShard(this, id, number, options)
-    this.shardsByName.set(shardIdToString(id), shard)
+    this.shardsByName.set(shard.name, shard)
     this.shardsByNumber.set(number, shard)
     this.nextShardNumber = Math.max(this.nextShardNumber, number + 1)
     return shard
@@ -203,9 +202,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   forget(shard: FileShard): void {
     shard.removed = true
-    this.shardsByName.delete(shardIdToString(shard.id))
+    this.shardsByName.delete(shard.name)
     this.shardsByNumber.delete(shard.number)
     this.writeBehind.dirty.delete(shard)
+    shard.tail.leaveTotal()
     this.discard(shard.segments)
     shard.segments = []
   }
@@ -289,7 +289,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       nextShardNumber: this.nextShardNumber,
       shards: [...this.shardsByNumber.values()].map((shard) => ({
         number: shard.number,
-        name: shardIdToString(shard.id),
+        name: shard.name,
         startOffset: shard.start,
         storedOffset: shard.stored,
         segments: shard.segments
@@ -431,9 +431,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   // Retention and compaction
 
-  /** Retention and compaction of all shards; `all` also of what would not be worth it yet. Rejects with the first damage found. */
-  clean(which: "due" | "all"): Promise<void> {
-    return this.inCleaningTurn(() => this.#clean(which))
+  /** Retention and compaction, by default of all shards; `all` also of what would not be worth it yet. Rejects with the first damage found. */
+  clean(which: "due" | "all", shards?: Iterable<FileShard>): Promise<void> {
+    return this.inCleaningTurn(() => this.#clean(which, shards))
   }
 
   inCleaningTurn<A>(run: () => Promise<A>): Promise<A> {
@@ -442,12 +442,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     return result
   }
 
-  async #clean(which: "due" | "all"): Promise<void> {
+  async #clean(which: "due" | "all", shards: Iterable<FileShard> | undefined): Promise<void> {
     if (which === "all") await this.checkpoint()
     let failure: unknown
-    let seen = 0
-    for (const shard of [...this.shardsByNumber.values()]) {
-      if (++seen % shardsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve))
+    for await (const shard of shardsToClean([...(shards ?? this.shardsByNumber.values())], this.hooks.now)) {
       if (!this.#goOn()) break
       try {
         await cleanShard(this, shard, which)

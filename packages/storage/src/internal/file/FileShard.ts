@@ -8,7 +8,7 @@
  *   records, there are gaps, also within a segment.
  */
 import * as Effect from "effect/Effect"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { withChecked } from "../../CheckedBatch.js"
 import type { Reserve } from "../../DiskReserve.js"
@@ -56,6 +56,8 @@ export class LogEntry {
 export interface ShardHost {
   readonly batchBytesMax: number
   readonly reserve: Reserve | undefined
+  /** The size of the tails of all shards. */
+  readonly tails: { sizeBytes: number }
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead
   /** Why a batch of this size, or any other entry, cannot be appended now. */
@@ -71,7 +73,9 @@ export interface ShardHost {
 }
 
 export class FileShard extends BaseShard implements Shard {
-  readonly tail = new BatchTail()
+  /** `<tenant>/<topic>/<partition>` */
+  readonly name: string
+  readonly tail: BatchTail
   segments: Array<Segment> = []
   /** The segment that is being written behind. If it is new, it is not among `segments` yet. */
   flushed: Segment | undefined
@@ -93,6 +97,8 @@ export class FileShard extends BaseShard implements Shard {
     options: ShardOptions
   ) {
     super(id, options, host.batchBytesMax)
+    this.name = shardIdToString(id)
+    this.tail = new BatchTail(host.tails)
   }
 
   /** What lies before was left by a compaction. */

@@ -279,7 +279,11 @@ export class LargeBatches {
   release(saved: Catalog): Array<Segment> {
     const unused: Array<Segment> = []
     if (this.#filesByShard.size === 0) return unused
-    const storedByShard = new Map(saved.shards.map(({ number, storedOffset }) => [number, storedOffset]))
+    const wanted = new Set(this.#filesByShard.keys())
+    for (const files of this.#filesByShard.values())
+      for (const { staged } of files) for (const { journal } of staged) wanted.add(journal.number)
+    const storedByShard = new Map<number, number>()
+    for (const { number, storedOffset } of saved.shards) if (wanted.has(number)) storedByShard.set(number, storedOffset)
     const storedOf = (number: number) =>
       storedByShard.get(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
     for (const [number, files] of this.#filesByShard) {

@@ -50,8 +50,7 @@ class LogSpace implements DiskUser, EngineSpace {
   }
 
   owedBytes(): number {
-    this.#tailBytes = 0
-    for (const { tail } of this.log.writeBehind.dirty) this.#tailBytes += tail.sizeBytes
+    this.#tailBytes = this.log.tails.sizeBytes
     return this.#tailBytes + this.log.files.owedBytes
   }
 

@@ -9,6 +9,7 @@
  */
 import { join } from "node:path"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
+import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
 import { type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
 import type { Reserve } from "../../DiskReserve.js"
 import { EngineWitness } from "../EngineWitness.js"
@@ -17,6 +18,7 @@ import { FileLog, type FileLogHooks } from "./FileLog.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { optionsUntilOpened, Replay } from "./Replay.js"
+import type { Segment } from "./Segment.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
 import { decodeWalHeader, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
@@ -114,10 +116,21 @@ const sizeOf = (disk: DiskService, path: string): number => {
   }
 }
 
+function* segmentsOf({ shards }: Catalog): Generator<Segment> {
+  for (const { segments } of shards) yield* segments
+}
+
 /** Makes sure that each segment of the catalog is there, with its synced size. Returns the names of the other files. */
-const checkSegments = ({ disk, options, segmentsDirectory, tables }: FileLog, catalog: Catalog): Set<string> => {
-  const others = new Set(disk.list(segmentsDirectory))
-  for (const segment of catalog.shards.flatMap(({ segments }) => segments)) {
+const checkSegments = async ({ disk, options, segmentsDirectory, tables }: FileLog, catalog: Catalog): Promise<Set<string>> => {
+  const names = await (disk.listLater?.(segmentsDirectory) ?? disk.list(segmentsDirectory))
+  const others = new Set<string>()
+  const steps = new Steps()
+  for (const name of names) {
+    others.add(name)
+    if (steps.isDue()) await steps.pause()
+  }
+  for (const segment of segmentsOf(catalog)) {
+    if (steps.isDue()) await steps.pause()
     const path = segment.logPath(segmentsDirectory)
     const sizeBytes = others.delete(`${segment.name}.log`) ? sizeOf(disk, path) : undefined
     others.delete(`${segment.name}.index`)
@@ -132,7 +145,7 @@ const checkSegments = ({ disk, options, segmentsDirectory, tables }: FileLog, ca
   return others
 }
 
-const restore = (log: FileLog, catalog: Catalog): void => {
+function* restore(log: FileLog, catalog: Catalog): Generator<undefined> {
   for (const known of catalog.shards) {
     const id = shardIdFromString(known.name)
     if (id === undefined) throw corrupt(`the catalog names a shard ${known.name}`)
@@ -142,6 +155,7 @@ const restore = (log: FileLog, catalog: Catalog): void => {
     shard.stored = known.storedOffset
     shard.committed = shard.stored
     shard.end = shard.stored
+    yield
   }
   log.nextShardNumber = catalog.nextShardNumber
   log.walSequence = catalog.walSequence
@@ -226,20 +240,22 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     await saveCatalog(disk, options.directory, log.catalog())
     return log.recovered([])
   }
-  restore(log, catalog)
+  await finishInSteps(restore(log, catalog))
   if (synced !== undefined && synced.sequence >= catalog.walSequence) checkWitnessedPart(log, found, synced)
   const sequence = sequenceOf(found, catalog.walSequence, files.options.directory)
   await disk.syncDirectory(join(options.directory, "wal"))
   await disk.syncDirectory(segmentsDirectory)
   await disk.syncDirectory(options.directory)
-  const unnamed = checkSegments(log, catalog)
+  const unnamed = await checkSegments(log, catalog)
   const lastSequence = catalog.walSequence + sequence.length - 1
   const replay = new Replay(log, catalog, lastSequence)
   const ends: Array<number> = []
   for (const [index, one] of sequence.entries()) ends.push(await replayFile(one, sequence[index + 1]?.header, replay, synced))
   for (const shard of log.shardsByNumber.values()) shard.replayed()
   for (const { segment } of log.large.files()) unnamed.delete(`${segment.name}.log`)
+  const steps = new Steps()
   for (const name of unnamed) {
+    if (steps.isDue()) await steps.pause()
     log.handles.drop(join(segmentsDirectory, name))
     disk.unlink(join(segmentsDirectory, name))
   }

@@ -7,7 +7,7 @@
  */
 import { type DiskFile, DiskError, readFully } from "../../Disk.js"
 import { StorageError } from "../../StorageError.js"
-import { loadCatalog } from "./Catalog.js"
+import { verifyCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
 import { flushLog } from "./rewriteLog.js"
@@ -29,8 +29,8 @@ const isDamage = (error: unknown): error is Error =>
   (error instanceof StorageError && error.reason === "corrupt") || (error instanceof DiskError && error.code !== "ENOSPC")
 
 const scrubCatalog = async (log: FileLog, reports: ScrubReports): Promise<void> => {
-  const problem = await loadCatalog(log.disk, log.options.directory).then(
-    (catalog) => (catalog === undefined ? `the catalog of ${log.options.directory} is missing` : undefined),
+  const problem = await verifyCatalog(log.disk, log.options.directory).then(
+    (exists) => (exists ? undefined : `the catalog of ${log.options.directory} is missing`),
     (error) => (isDamage(error) ? error.message : Promise.reject(error))
   )
   if (problem === undefined) return

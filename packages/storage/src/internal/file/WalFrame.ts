@@ -29,6 +29,7 @@
  * The rest of a batch is covered by the batch's own checksum. Files are reused without wiping them; what an earlier life left carries
  * another salt. `durable` tells a torn tail from damage: a bad frame before the `durable` of a later good one was once whole.
  */
+import { Steps } from "@effectmq/schemas/Ticks"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchLayout, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 
@@ -183,8 +184,10 @@ export const scanWal = async (
   visit: (frame: ScannedFrame) => Promise<void> | undefined
 ): Promise<WalScan> => {
   const limit = end ?? bytes.length
+  const steps = new Steps()
   let at = walHeaderSizeBytes
   while (at < limit) {
+    if (steps.isDue()) await steps.pause()
     const size = checkFrame(bytes, at, header.salt)
     if (!isIntact(bytes, at, size)) break
     const start = at + frameHeaderSizeBytes
@@ -198,6 +201,7 @@ export const scanWal = async (
   if (end !== undefined) return { end: at, damagedAt: at === end ? undefined : at }
   if (isCutShort(bytes, at, header.salt)) return { end: at, damagedAt: at }
   for (let later = at + 8; later + frameHeaderSizeBytes <= bytes.length; later += 8) {
+    if (later % 65_536 === 0 && steps.isDue()) await steps.pause()
     if (bytes.readUInt32BE(later + 8) !== header.salt || bytes.readUInt32BE(later + 16) <= at) continue
     if (checkFrame(bytes, later, header.salt) >= 0) return { end: at, damagedAt: at }
   }

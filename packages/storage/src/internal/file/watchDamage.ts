@@ -20,8 +20,11 @@ export interface ScrubOptions {
   readonly scrubIntervalMs?: number | undefined
 }
 
-/** A read of a small file costs about as much as a read of this size. */
-const stepBytesMin = 16 * 1024
+/**
+ * A read of a small file counts as one of this size. It costs more processor time than that, which matters only if there are so many
+ * files that the passes hardly pause.
+ */
+const stepBytesMinOf = ({ shardsByNumber }: FileLog): number => (shardsByNumber.size > 1000 ? 256 : 16) * 1024
 
 export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: MetersService | undefined) =>
   Effect.gen(function* () {
@@ -57,7 +60,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         const step = yield* next
         if (step.done === true) return void passes.value++
         scrubbed.value += step.value
-        if (rate() > 0) yield* Effect.sleep((1000 * Math.max(step.value, stepBytesMin)) / rate())
+        if (rate() > 0) yield* Effect.sleep((1000 * Math.max(step.value, stepBytesMinOf(log))) / rate())
       }
     })
     const optionsChange = Effect.async<false>((resume) => {
