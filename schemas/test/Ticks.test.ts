@@ -1,6 +1,7 @@
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
+import { sortInSteps } from "../src/sortInSteps.js"
+import { finishAtOnce, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
 
@@ -32,4 +33,10 @@ it("repeats a task until its scope closes, and wakes a sleeper at the first tick
   await vi.advanceTimersByTimeAsync(2000)
   await done
   expect([ticksMs.length, ticksMs.at(-1)]).toEqual([7, 700])
+})
+
+it.each([0, 1, 256, 257, 5000])("sorts %i items in steps, and keeps equal ones in their order", (length) => {
+  const items = Array.from({ length }, (_, at) => ({ at, key: (at * 7919) % 101 }))
+  const compare = (left: { key: number }, right: { key: number }) => left.key - right.key
+  expect(finishAtOnce(sortInSteps(items, compare))).toEqual(items.toSorted(compare))
 })

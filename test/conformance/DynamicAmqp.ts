@@ -192,6 +192,23 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       expect(await refused).toContain("a transaction may hold 1024 bytes")
     })
 
+    shows("amqp.transientQueuesMax", "a further transient queue is refused, and durable ones do not count", async () => {
+      const client = await connect()
+      const channel = (await client.createChannel()).on("error", () => {})
+      await channel.assertQueue("", { exclusive: true })
+      await set("amqp.transientQueuesMax", 1)
+      await channel.assertQueue(unique())
+      await expect(channel.assertQueue("", { exclusive: true })).rejects.toThrow("the limit of 1 transient queues")
+    })
+
+    shows("amqp.argumentBytesMax", "a queue with long arguments is refused", async () => {
+      const channel = (await (await connect()).createChannel()).on("error", () => {})
+      const options = { exclusive: true, arguments: { note: "a".repeat(2000) } }
+      await channel.assertQueue("", options)
+      await set("amqp.argumentBytesMax", 1024)
+      await expect(channel.assertQueue("", options)).rejects.toThrow("the limit of 1024 bytes of arguments")
+    })
+
     shows("amqp.queues.durability", "the next message waits for a sync, or for none", async () => {
       const { publish } = await publisher(await connect())
       const syncsOfOne = async () => {

@@ -26,7 +26,7 @@ import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import { AdminCaller } from "./AdminCaller.js"
-import { listInSlices, parseInSlices, stringifyInSlices } from "./internal/slicedJson.js"
+import { encodeInSlices, listInSlices, parseInSlices } from "./internal/slicedJson.js"
 import { TenantQuery } from "./Queries.js"
 
 export class AdminError extends Data.TaggedError("AdminError")<{
@@ -220,7 +220,7 @@ export const okList = <A>(items: Iterable<A>, convert: (item: A) => unknown = (i
 
 /** As `ok` for an object that may have long lists. */
 export const okWithLists = (value: object) =>
-  Effect.map(stringifyInSlices(value), (text) => HttpServerResponse.text(text, { contentType: "application/json" }))
+  Effect.map(encodeInSlices(value), (bytes) => HttpServerResponse.uint8Array(bytes, { contentType: "application/json" }))
 
 export const created = (value: unknown) => json(value, 201)
 export const done = HttpServerResponse.empty({ status: 204 })

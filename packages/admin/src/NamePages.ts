@@ -2,7 +2,8 @@
  * Pages of lists that may be long: a million clients, a hundred thousand topics. However many there are, one turn of the event loop looks at
  * a few thousand of them, and no more are kept than the page has.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
 export interface PageWanted {
@@ -37,9 +38,11 @@ interface Named<A> {
   readonly item: A
 }
 
+const byName = <A>(left: Named<A>, right: Named<A>): number => (left.name < right.name ? -1 : left.name > right.name ? 1 : 0)
+
 /** Of all that it is given it keeps those whose names come first. */
 class FirstNames<A> {
-  private kept: Array<Named<A>> = []
+  kept: Array<Named<A>> = []
   /** With as many as are wanted, the last of them. */
   private last: string | undefined
 
@@ -55,7 +58,7 @@ class FirstNames<A> {
   }
 
   inOrder(): ReadonlyArray<Named<A>> {
-    this.kept.sort((left, right) => (left.name < right.name ? -1 : left.name > right.name ? 1 : 0))
+    this.kept.sort(byName)
     if (this.kept.length > this.countMax) this.kept.length = this.countMax
     if (this.kept.length === this.countMax) this.last = this.kept.at(-1)?.name
     return this.kept
@@ -71,7 +74,9 @@ export const pageOf = <A>(
 ): Effect.Effect<Page<A>> =>
   Effect.gen(function* () {
     const matches = finds(contains)
-    const first = new FirstNames<A>(limit + 1)
+    // Sorting a long page again and again would take long turns, so all names are kept and then sorted in steps.
+    const isLong = limit > turnMax
+    const first = new FirstNames<A>(isLong ? Number.POSITIVE_INFINITY : limit + 1)
     let looked = 0
     for (const item of items) {
       if (++looked % turnMax === 0) yield* nextTurn
@@ -79,7 +84,7 @@ export const pageOf = <A>(
       if ((after !== undefined && name <= after) || !first.takes(name)) continue
       if (matches(name) && isWanted(item)) first.add(name, item)
     }
-    const found = first.inOrder()
+    const found = isLong ? yield* inSteps(() => sortInSteps(first.kept, byName)) : first.inOrder()
     return { items: found.slice(0, limit).map(({ item }) => item), more: found.length > limit }
   })
 

@@ -2,7 +2,8 @@ import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJ
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { expect, it } from "vitest"
-import { parseInSlices, stringifyInSlices } from "../src/internal/slicedJson.js"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { encodeInSlices, listInSlices, parseAnswer, parseInSlices, stringifyInSlices } from "../src/internal/slicedJson.js"
 
 const limits = { valuesMax: 1_000_000, depthMax: 10 }
 const queues = Array.from({ length: 20_000 }, (_, at) => ({ name: `q${at} "],[{`, arguments: { list: [at, 2n ** 62n] } }))
@@ -37,4 +38,13 @@ it.each([
   expect(await Effect.runPromise(Effect.either(parseInSlices(wrong, limits, JSON.parse)))).toEqual(
     Either.left("is not valid JSON")
   )
+})
+
+it("writes long answers as plain JSON, which a view reads in parts", async () => {
+  for (const items of [[], ["one\n,"], queues.slice(0, 500), [...queues.slice(0, 1200), "a\n,b"]]) {
+    const bytes = await Effect.runPromise(listInSlices<unknown>(items, (item) => item))
+    expect([parseWithBigInts(bytes.toString()), finishAtOnce(parseAnswer(bytes))]).toEqual([items, items])
+  }
+  const bytes = await Effect.runPromise(encodeInSlices({ absent: undefined, ...file }))
+  expect(stringifyWithBigInts(finishAtOnce(parseAnswer(bytes)))).toBe(text)
 })

@@ -1,5 +1,6 @@
 /** What AMQP counts, as meters: read at scrape time. */
 import type { MetersService } from "@effectmq/metrics/Meters"
+import { QueuePasses } from "@effectmq/queues/QueueChanges"
 import type { AmqpCounters } from "./connection/ConnectionContext.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
 
@@ -21,9 +22,15 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
     meters.observableCounter(`effectmq_amqp_${name}_total`, help, read)
   /** A snapshot reads all gauges in one synchronous call, so they share one pass over the queues. */
   let current: ReturnType<typeof totalsOf> | undefined
+  let last: typeof current
+  const passes = new QueuePasses()
   const totals = () => {
     if (current === undefined) queueMicrotask(() => (current = undefined))
-    return (current ??= totalsOf(hosts))
+    if (current === undefined && passes.isNeeded) {
+      last = totalsOf(hosts)
+      passes.begin(last.queues)
+    }
+    return (current ??= last as ReturnType<typeof totalsOf>)
   }
   gauge("connections", "Open AMQP connections", () => counters.connections)
   gauge("channels", "Open channels", () => counters.channels)

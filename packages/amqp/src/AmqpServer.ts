@@ -149,6 +149,7 @@ const make = (given: AmqpServerOptions) =>
       defaultTenant,
       run: runFork,
       random: Math.random,
+      limits: () => options.current,
       authorizer: ports.authorizer,
       admission
     }

@@ -3,12 +3,11 @@
  */
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
+import { tableOfText, tableText } from "./internal/storedTables.js"
 import { submitChange } from "./internal/submitChange.js"
 import { warnOfReplicas } from "./internal/warnOfReplicas.js"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
-import { ByteReader } from "@effectmq/bytes/ByteReader"
-import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { isCutOff } from "@effectmq/metadata/catchUp"
 import { Controller } from "@effectmq/metadata/Controller"
 import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
@@ -17,19 +16,9 @@ import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/sche
 import { bindersSince } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { emptyTable, type FieldTable, isInteger, readTable, writeTable } from "./codec/FieldTable.js"
+import { type FieldTable, isInteger } from "./codec/FieldTable.js"
 import { Definitions, definitionKey, policyKind } from "./Definitions.js"
 import type { Definition, DefinitionChange } from "./exchanges/Definitions.js"
-
-const tableText = (table: FieldTable): string => {
-  if (table.size === 0) return ""
-  const writer = new ByteWriter()
-  writeTable(writer, table)
-  return writer.view().toString("base64")
-}
-
-const tableOfText = (text: string): FieldTable =>
-  text === "" ? emptyTable : readTable(new ByteReader(Buffer.from(text, "base64")))
 
 /** `withBinders`: false while a node could not read them. */
 export const toStored = (definition: Definition, withBinders = true): AmqpDefinition => {
@@ -43,8 +32,9 @@ export const toStored = (definition: Definition, withBinders = true): AmqpDefini
       return { kind: "queue", name, autoDelete, arguments: tableText(given), ...(placement && { placement }), ...(id && { id }) }
     }
     case "binding": {
-      const { arguments: given, binders, ...binding } = definition.binding
-      return { kind: "binding", ...binding, arguments: tableText(given), ...(withBinders && binders && { binders }) }
+      const { arguments: given, binders, destination, destinationKind, routingKey, source } = definition.binding
+      const stored = { kind: "binding", source, destination, destinationKind, routingKey, arguments: tableText(given) } as const
+      return withBinders && binders !== undefined ? { ...stored, binders } : stored
     }
     case "policy": {
       const { definition: given, isOperator: _, ...policy } = definition.policy
@@ -60,12 +50,13 @@ export const fromStored = (stored: AmqpDefinition): Definition => {
       return { kind, exchange: { ...exchange, durable: true, arguments: tableOfText(exchange.arguments) } }
     }
     case "queue": {
-      const { kind, ...queue } = stored
-      return { kind, queue: { ...queue, durable: true, arguments: tableOfText(queue.arguments) } }
+      const { autoDelete, id, kind, name, placement } = stored
+      return { kind, queue: { name, durable: true, autoDelete, arguments: tableOfText(stored.arguments), placement, id } }
     }
     case "binding": {
-      const { kind, ...binding } = stored
-      return { kind, binding: { ...binding, arguments: tableOfText(binding.arguments) } }
+      const { binders, destination, destinationKind, kind, routingKey, source } = stored
+      const binding = { source, destination, destinationKind, routingKey, arguments: tableOfText(stored.arguments) }
+      return { kind, binding: binders === undefined ? binding : { ...binding, binders } }
     }
     case "policy":
     case "operator-policy": {
@@ -88,7 +79,8 @@ class TenantDefinitions implements Iterable<Definition> {
   constructor(private readonly tenant: string) {}
 
   readonly add = ([key, definition]: readonly [string, AmqpDefinition]): void => {
-    if (tenantOfKey(key) === this.tenant) this.lists[order.indexOf(definition.kind)]?.push(definition)
+    if (key.startsWith(this.tenant) && key[this.tenant.length] === "/")
+      this.lists[order.indexOf(definition.kind)]?.push(definition)
   };
 
   *[Symbol.iterator](): Generator<Definition> {
@@ -107,19 +99,23 @@ const hasSpellings = (table: FieldTable): boolean =>
   [...table.values()].some((field) => isInteger(field) || field.type === "A" || field.type === "F")
 
 /** Keys of what equals a deleted binding. Earlier releases stored one for each width of its integers, and a restart would bring those back. */
-const equalBindings = (image: Image, tenant: string, changes: ReadonlyArray<DefinitionChange>): ReadonlyArray<string> => {
+const equalBindings = (
+  image: Image,
+  tenant: string,
+  changes: ReadonlyArray<DefinitionChange>
+): Effect.Effect<ReadonlyArray<string>> => {
   const deleted = changes.flatMap(({ change, definition }) =>
     change === "deleted" && definition.kind === "binding" && hasSpellings(definition.binding.arguments) ? [definition] : []
   )
-  if (deleted.length === 0) return []
+  if (deleted.length === 0) return Effect.succeed([])
   const destinations = new Set(deleted.map(({ binding }) => binding.destination))
   const identities = new Set(deleted.map(definitionKey))
   const keys: Array<string> = []
-  for (const [key, stored] of image.amqpByKey) {
-    if (stored.kind !== "binding" || !destinations.has(stored.destination) || tenantOfKey(key) !== tenant) continue
+  const look = visitInSteps(image.amqpByKey, ([key, stored]) => {
+    if (stored.kind !== "binding" || !destinations.has(stored.destination) || tenantOfKey(key) !== tenant) return
     if (identities.has(definitionKey(fromStored(stored)))) keys.push(amqpDefinitionKey(stored))
-  }
-  return keys
+  })
+  return Effect.as(look, keys)
 }
 
 /** Characters of the keys that one command deletes. */
@@ -186,7 +182,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)
         const puts = changes.filter(({ change }) => change === "put")
         const put = puts.map(({ definition }) => toStored(definition, withBinders))
-        const portions = portionsOf(deletedKeysOf(changes, equalBindings(metadata.image(), tenant, changes)))
+        const portions = portionsOf(deletedKeysOf(changes, yield* equalBindings(metadata.image(), tenant, changes)))
         const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>) =>
           submitChange(controller, { tenant, put: putNow, deleted: deletedNow, expected })
         const [last = [], second] = [portions.next().value, portions.next().value]

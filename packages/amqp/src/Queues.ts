@@ -44,6 +44,8 @@ export interface QueuesService {
   /** Removes all that was found under that name at the start, unless a queue has begun to open with it. The caller must know that the queue was deleted. */
   discard?(tenant: string, queue: string): Effect.Effect<void, StorageError>
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue, StorageError>
+  /** The same without waiting. Returns undefined if `open` is needed. */
+  openAtOnce?(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue | undefined
 }
 
 export class Queues extends Context.Tag("@effectmq/amqp/Queues")<Queues, QueuesService>() {}
@@ -116,7 +118,8 @@ const ofGroup = (
         if (kind === "stream") streams?.check(tenant, name, settings)
       },
       foreignTopic: (tenant, queue) => streams?.foreignTopic(tenant, queue),
-      open: (tenant, declared, host) => queues.open(tenant, declared, host)
+      open: (tenant, declared, host) => queues.open(tenant, declared, host),
+      openAtOnce: (tenant, declared, host) => queues.openAtOnce(tenant, declared, host)
     }
   })
 

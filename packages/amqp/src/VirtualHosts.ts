@@ -73,6 +73,7 @@ export interface VirtualHostsParts {
   readonly observe?: (vhost: string, change: DefinitionChange, hosted?: HostedQueue) => void
   /** Whether the virtual host `/` has the event exchange. */
   readonly hasEvents?: boolean | undefined
+  readonly limits?: HostPorts["limits"]
   /** For a kind of its own. */
   readonly makeHost?: MakeHost<VirtualHost> | undefined
 }
@@ -258,8 +259,12 @@ export class VirtualHosts {
     const whenRouted = topics.whenRouted?.bind(topics)
     const ports: HostPorts = {
       random,
+      limits: this.parts.limits,
       openQueue: (definition, policy, queueHost, opened) => {
-        const open = queues.open(tenant, declared(definition, policy), queueHost)
+        const declaration = declared(definition, policy)
+        const restored = queueHost.isRestoring === true ? queues.openAtOnce?.(tenant, declaration, queueHost) : undefined
+        if (restored !== undefined) return opened(restored)
+        const open = queues.open(tenant, declaration, queueHost)
         const release = quota.reserve(definition.name)
         const done = (queue: Queue | undefined): void => {
           release()

@@ -56,7 +56,8 @@ interface Letter {
 
 export class DeadLetters implements Publisher {
   private readonly waiting = new Fifo<Letter>()
-  private readonly sentByTag = new Map<number, Letter>()
+  /** Made for the first letter, because most queues never have one. */
+  private sentByTag: Map<number, Letter> | undefined
   private refused: Array<Letter> = []
   private nextTag = 0
   private isFetching = false
@@ -73,8 +74,12 @@ export class DeadLetters implements Publisher {
     private readonly pressure?: WritePressure
   ) {}
 
+  private get sentCount(): number {
+    return this.sentByTag?.size ?? 0
+  }
+
   private get waitingCount(): number {
-    return this.waiting.length + this.sentByTag.size + this.refused.length
+    return this.waiting.length + this.sentCount + this.refused.length
   }
 
   /** Those that count in the queue's length: at most once nothing waits for longer than a turn. */
@@ -115,7 +120,7 @@ export class DeadLetters implements Publisher {
   send(nowMs: number): void {
     const { deadLetterAtLeastOnce } = this.owner.settings
     this.isBehind = false
-    while (!this.isFetching && this.waiting.length > 0 && this.sentByTag.size < sentMax && this.refused.length < refusedMax) {
+    while (!this.isFetching && this.waiting.length > 0 && this.sentCount < sentMax && this.refused.length < refusedMax) {
       const letter = this.waiting.at(0) as Letter
       if (letter.message === undefined) {
         this.fetch(letter)
@@ -127,6 +132,7 @@ export class DeadLetters implements Publisher {
       if (isAwaited) {
         letter.progress ??= noProgress()
         letter.progress.hasFailed = false
+        this.sentByTag ??= new Map()
         this.sentByTag.set(++this.nextTag, letter)
       }
       letter.sourceId ??= this.sourceIdOf(letter, letter.message, isAwaited)
@@ -200,9 +206,9 @@ export class DeadLetters implements Publisher {
 
   /** A letter has arrived everywhere, or was refused. */
   settled(tag: number, accepted: boolean): void {
-    const letter = this.sentByTag.get(tag)
+    const letter = this.sentByTag?.get(tag)
     if (letter === undefined) return
-    this.sentByTag.delete(tag)
+    this.sentByTag?.delete(tag)
     const isGivenUp = !this.owner.settings.deadLetterAtLeastOnce && letter.progress?.hasFailed !== true
     if (accepted || isGivenUp) this.owner.settle(letter.entry as Entry)
     else {

@@ -31,6 +31,7 @@ import type {
   QueueTotals,
   Subscription
 } from "./Queue.js"
+import { queueChanges } from "./QueueChanges.js"
 import type { QueueSettings } from "./QueueSettings.js"
 import type { QueueStorage } from "./QueueStorage.js"
 import { QueueSubscription, type SubscriptionOwner } from "./QueueSubscription.js"
@@ -60,7 +61,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   readonly kind: QueueDeclaration["kind"]
   settings: QueueSettings
   /** Highest priority first. */
-  private readonly lanes: Array<Lane> = []
+  private lanes: ReadonlyArray<Lane> = []
   private readonly consumers: Consumers
   private readonly deadLetters: DeadLetters
   private readonly receipts = new Receipts()
@@ -174,7 +175,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       this.readyCount += stored.count
       this.readyBytes += stored.bytes
     }
-    this.lanes.splice(index, 0, lane)
+    this.lanes = this.lanes.toSpliced(index, 0, lane)
     return lane
   }
 
@@ -185,6 +186,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   lost(count: number, bytes: number): void {
     this.readyCount -= count
     this.readyBytes -= bytes
+    queueChanges.count++
   }
 
   wake(): void {
@@ -197,7 +199,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.isMarked = false
     const wasBehind = this.deadLetters.isBehind && !this.isRemoved
     if (!this.isRemoved && this.host.isRestoring !== true) {
-      this.resting.takeDue(nowMs, this.giveBack)
+      if (this.resting.count > 0) this.resting.takeDue(nowMs, (entry) => this.giveBack(entry))
       // Messages that wait only for the lease neither expire nor overflow.
       const isOffered = this.serve(nowMs)
       while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
@@ -413,7 +415,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     return true
   }
 
-  private readonly giveBack = (entry: Entry): void => {
+  private giveBack(entry: Entry): void {
     this.laneWith(entry).giveBack(entry)
     this.readyCount++
     this.readyBytes += entry.bodySize
@@ -453,8 +455,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   purge(): number {
     const count = this.readyCount
     for (const lane of this.lanes) lane.clear((entry) => this.settle(entry))
-    this.readyCount = 0
-    this.readyBytes = 0
+    this.lost(count, this.readyBytes)
     return count
   }
 
@@ -492,8 +493,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
         for (const subscription of subscriptions) if (subscription.isActive) subscription.consumer.cancelled("deleted")
       }
     })
-    this.readyCount = 0
-    this.readyBytes = 0
+    this.lost(this.readyCount, this.readyBytes)
     return { ready, done: this.storage.remove }
   }
 }

@@ -3,6 +3,7 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import type { LinkedQueueState, QueueNotice } from "@effectmq/schemas/rpc/QueueLink"
+import { Fifo } from "./core/Fifo.js"
 import { type Answered, LinkSession, type SessionOwner } from "./internal/LinkSession.js"
 import type { Call } from "./internal/LinkTypes.js"
 import type { QueueMessage } from "./QueueMessage.js"
@@ -12,11 +13,17 @@ import type { WritePressure } from "./WritePressure.js"
 export const retryMs = 200
 /** How long work waits for a queue that is out of reach: a failover takes less. */
 export const patienceMs = 10_000
+/** Queues that no client waits for are attached so many at a time. */
+const backgroundMax = 256
 
 export interface LinkedQueue {
   /** Called while it is among `wanting` and there is a session. */
   attach(session: LinkSession): void
   detached(): void
+  /** Its turn in the backlog has come. */
+  takeTurn?(): void
+  /** It has been out of reach for longer than `patienceMs`. */
+  readonly isOverdue?: boolean
   /** Called now and then while it is among `wanting`. */
   review(nowMs: number): void
   stated(state: LinkedQueueState): void
@@ -44,6 +51,11 @@ export class QueueLink implements SessionOwner {
   readonly queuesByHandle = new Map<number, LinkedQueue>()
   /** Those that need to be attached and are not. */
   private readonly wanting = new Set<LinkedQueue>()
+  /** Those that are attached in the background, as there is room among `wanting`. */
+  private readonly backlog = new Fifo<LinkedQueue>()
+  private isBacklogDue = false
+  /** Defined while the counts are being read. */
+  private laterRefreshes: Array<() => void> | undefined
   private calls: Array<WaitingCall> = []
   private lastNumber = 0
   private isConnecting = false
@@ -70,8 +82,35 @@ export class QueueLink implements SessionOwner {
     this.reviewLater()
   }
 
+  /** For a queue that no client waits for. Returns false if it has to wait for its turn, which `takeTurn` announces. */
+  hasRoomFor(queue: LinkedQueue): boolean {
+    if (this.wanting.size < backgroundMax && this.backlog.length === 0) return true
+    this.backlog.push(queue)
+    this.scheduleBacklog()
+    return false
+  }
+
+  /** Whether the queues ahead of the backlog have been out of reach for too long. */
+  get isOverdue(): boolean {
+    const [first] = this.wanting
+    return this.session === undefined && first?.isOverdue === true
+  }
+
   satisfied(queue: LinkedQueue): void {
     this.wanting.delete(queue)
+    this.scheduleBacklog()
+  }
+
+  /** Queues that their group cannot open stay among `wanting`, so each review lets some more through. */
+  private scheduleBacklog(room = backgroundMax - this.wanting.size): void {
+    if (this.isBacklogDue || this.backlog.length === 0 || room <= 0 || this.isStopped) return
+    this.isBacklogDue = true
+    this.ports.turns.time.afterTick(() => {
+      this.isBacklogDue = false
+      const count = Math.max(room, backgroundMax - this.wanting.size)
+      for (let left = count; left > 0; left--) this.backlog.shift()?.takeTurn?.()
+      this.scheduleBacklog()
+    })
   }
 
   /** For what may be asked twice. It is tried for so long: a group that is being activated ends the links that it gets. */
@@ -93,11 +132,23 @@ export class QueueLink implements SessionOwner {
 
   /** Brings the counts of the attached queues up to date, if there is a session. */
   refresh(done: () => void): void {
-    if (this.session === undefined) return done()
-    this.session.call({ is: "states" }, (answer) => {
+    if (this.laterRefreshes !== undefined) return void this.laterRefreshes.push(done)
+    this.laterRefreshes = []
+    this.readStates([done])
+  }
+
+  /** A pass that has begun may have missed a change, so those who ask meanwhile get the next one. */
+  private readStates(waiting: ReadonlyArray<() => void>): void {
+    const read: Answered = (answer) => {
       for (const [handle, state] of answer?.states ?? []) this.queuesByHandle.get(handle)?.stated(state)
-      done()
-    })
+      if (answer?.hasMoreStates === true) return this.readStates(waiting)
+      const later = this.laterRefreshes ?? []
+      this.laterRefreshes = later.length === 0 ? undefined : []
+      if (later.length > 0) this.readStates(later)
+      for (const done of waiting) done()
+    }
+    if (this.session === undefined) read(undefined)
+    else this.session.call({ is: "states" }, read)
   }
 
   /** Its own group has left the node. */
@@ -150,7 +201,10 @@ export class QueueLink implements SessionOwner {
       if (this.wanting.size + this.calls.length === 0) return
       const { session } = this
       if (session === undefined) this.connect()
-      else for (const queue of this.wanting) queue.attach(session)
+      else {
+        for (const queue of this.wanting) queue.attach(session)
+        if ([...this.wanting].every(({ isOverdue }) => isOverdue === true)) this.scheduleBacklog(backgroundMax)
+      }
       this.reviewLater()
     })
   }

@@ -27,12 +27,14 @@ export interface QueueServerPorts {
 
 type Attach = Extract<ServerRequest, { readonly is: "attach" }>
 
+/** The queues that a dead letter has reached in its earlier tries. */
+const reachedByProgress = new WeakMap<Progress, ReadonlyArray<string>>()
+
 class Kept implements QueueHost {
   readonly confirmsDeadLetters = true
   queue: Queue | undefined
   manager: { readonly session: ServedSession; readonly handle: number } | undefined
   stopWaiting: (() => void) | undefined
-  private readonly reachedByProgress = new WeakMap<Progress, ReadonlyArray<string>>()
 
   constructor(
     readonly id: string,
@@ -48,11 +50,11 @@ class Kept implements QueueHost {
 
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
     const { progress } = letter
-    const before = (progress && this.reachedByProgress.get(progress)) ?? []
+    const before = (progress && reachedByProgress.get(progress)) ?? []
     const routed = ({ hasFailed = true, isAccepted = false, reached = before }): void => {
       if (progress !== undefined && !isAccepted) {
         progress.hasFailed = hasFailed
-        if (reached.length > 0) this.reachedByProgress.set(progress, reached)
+        if (reached.length > 0) reachedByProgress.set(progress, reached)
       }
       publisher?.settled(tag, isAccepted)
     }

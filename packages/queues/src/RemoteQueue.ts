@@ -26,6 +26,7 @@ import type {
   QueueTotals,
   Subscription
 } from "./Queue.js"
+import { queueChanges } from "./QueueChanges.js"
 import { type LinkedQueue, patienceMs, type QueueLink } from "./QueueLink.js"
 import type { QueueMessage } from "./QueueMessage.js"
 import type { QueueKind, QueueSettings } from "./QueueSettings.js"
@@ -49,6 +50,7 @@ interface Waiting {
   readonly isPatient?: boolean
 }
 
+const noStream: StreamFacts = {}
 const nothing: LinkedQueueState = { counts: { ready: 0, unacknowledged: 0, consumers: 0, readyBytes: 0 } }
 /** Among the names of queues, none of which is empty. */
 const topicsName = ""
@@ -63,19 +65,21 @@ export class RemoteQueue implements Queue, LinkedQueue {
   private session: LinkSession | undefined
   private isAttaching = false
   private wantedSinceMs: number | undefined
-  private isOverdue = false
+  isOverdue = false
+  /** It waits for its turn to be attached, and no client needs it yet. */
+  private isInBacklog = false
   private hasFailedToOpen = false
   private end: "deleted" | "closed" | undefined
   private state = nothing
   private waiting: Array<Waiting> = []
   /** Each with the `foreignTopic` that its rights were checked for. */
-  private readonly subscriptions = new Map<RemoteSubscription, string | undefined>()
+  private subscriptions: Map<RemoteSubscription, string | undefined> | undefined
 
   constructor(
     private readonly declaration: QueueDeclaration,
     private readonly id: string,
     private readonly link: QueueLink,
-    private readonly stream: StreamFacts = {},
+    private readonly stream: StreamFacts = noStream,
     private readonly manager?: QueueManager
   ) {
     this.name = declaration.name
@@ -84,7 +88,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.turns = link.ports.turns
     this.handle = link.nextNumber()
     link.queuesByHandle.set(this.handle, this)
-    if (manager !== undefined) this.want()
+    if (manager !== undefined) this.wantInBackground()
   }
 
   get isAttached(): boolean {
@@ -106,7 +110,8 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   get fault(): string | undefined {
     if (this.isRefused) return "its shard group cannot open it"
-    return this.isOverdue ? "its shard group does not answer" : this.state.fault
+    if (this.isOverdue || (this.isInBacklog && this.link.isOverdue)) return "its shard group does not answer"
+    return this.isInBacklog && this.state === nothing ? "its shard group has not opened it yet" : this.state.fault
   }
 
   counts(): QueueCounts {
@@ -150,6 +155,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   consume(consumer: Consumer, options: ConsumeOptions): Subscription {
     const subscription = new RemoteSubscription(this.link.nextNumber(), consumer, options, this)
+    this.subscriptions ??= new Map()
     this.subscriptions.set(subscription, this.foreignTopic)
     if (this.session !== undefined) subscription.subscribe(this.session, this.handle)
     else if (this.end !== undefined) this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
@@ -158,7 +164,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
   }
 
   left(subscription: RemoteSubscription): void {
-    this.subscriptions.delete(subscription)
+    this.subscriptions?.delete(subscription)
   }
 
   get(noAck: boolean, callback: GetCallback): void {
@@ -255,9 +261,10 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.session = undefined
     this.link.queuesByHandle.delete(this.handle)
     this.link.satisfied(this)
+    if (this.waiting.length === 0 && this.subscriptions === undefined) return
     this.turns.add({
       takeTurn: () => {
-        for (const subscription of this.subscriptions.keys()) subscription.cancelled("deleted")
+        for (const subscription of this.subscriptions?.keys() ?? []) subscription.cancelled("deleted")
         for (const one of this.waiting.splice(0)) one.refuse(end === "deleted")
       }
     })
@@ -276,12 +283,12 @@ export class RemoteQueue implements Queue, LinkedQueue {
       if (answer?.state === undefined) return
       if (this.end !== undefined) return session.wire.control({ is: "detach", handle })
       this.session = session
-      this.state = answer.state
+      this.stated(answer.state)
       this.wantedSinceMs = undefined
       this.isOverdue = false
       this.link.satisfied(this)
       if (this.settings !== settings) this.configure(this.settings)
-      for (const [subscription, checkedTopic] of this.subscriptions) {
+      for (const [subscription, checkedTopic] of this.subscriptions ?? []) {
         if (checkedTopic === this.foreignTopic) subscription.subscribe(session, handle)
         else this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
       }
@@ -302,8 +309,13 @@ export class RemoteQueue implements Queue, LinkedQueue {
   detached(): void {
     this.session = undefined
     this.hasFailedToOpen = false
-    for (const subscription of this.subscriptions.keys()) subscription.lost()
-    if (this.manager !== undefined || this.subscriptions.size > 0) this.want()
+    for (const subscription of this.subscriptions?.keys() ?? []) subscription.lost()
+    if ((this.subscriptions?.size ?? 0) > 0) this.want()
+    else if (this.manager !== undefined) this.wantInBackground()
+  }
+
+  takeTurn(): void {
+    if (this.isInBacklog && this.end === undefined) this.want()
   }
 
   review(nowMs: number): void {
@@ -316,6 +328,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   stated(state: LinkedQueueState): void {
     this.state = state
+    queueChanges.count++
   }
 
   notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void {
@@ -342,7 +355,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
   private ask(is: "current" | "settled" | "purge" | "get", isRepeatable: boolean, answered: Answered, needsProof?: true): void {
     const heard: Answered = (answer, message) => {
       if (answer === undefined && isRepeatable) return this.ask(is, isRepeatable, answered, needsProof)
-      this.state = answer?.state ?? this.state
+      if (answer?.state !== undefined) this.stated(answer.state)
       answered(answer, message)
     }
     this.whenAttached({
@@ -361,7 +374,14 @@ export class RemoteQueue implements Queue, LinkedQueue {
     }
   }
 
+  private wantInBackground(): void {
+    if (this.wantedSinceMs !== undefined || this.isInBacklog) return
+    if (this.link.hasRoomFor(this)) this.want()
+    else this.isInBacklog = true
+  }
+
   private want(): void {
+    this.isInBacklog = false
     if (this.wantedSinceMs !== undefined) return
     this.wantedSinceMs = this.link.nowMs()
     this.link.want(this)

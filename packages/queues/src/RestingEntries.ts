@@ -21,16 +21,19 @@ export const restMsOf = ({ retryDelay }: QueueSettings, failures: number, failed
 
 export class RestingEntries {
   count = 0
-  private readonly rowByRestMs = new Map<number, Fifo<Resting>>()
+  /** Absent while no message rests. */
+  private rowByRestMs: Map<number, Fifo<Resting>> | undefined
 
   /** When the next one is due; Infinity: none is. */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY
+    if (this.rowByRestMs === undefined) return dueMs
     for (const row of this.rowByRestMs.values()) dueMs = Math.min(dueMs, (row.at(0) as Resting).dueMs)
     return dueMs
   }
 
   add(entry: Entry, restMs: number, nowMs: number): void {
+    this.rowByRestMs ??= new Map()
     let row = this.rowByRestMs.get(restMs)
     if (row === undefined) {
       row = new Fifo()
@@ -41,11 +44,13 @@ export class RestingEntries {
   }
 
   takeDue(nowMs: number, take: (entry: Entry) => void): void {
+    if (this.rowByRestMs === undefined) return
     for (const [restMs, row] of this.rowByRestMs) {
       // A due time further away than the rest itself was set by a clock that has gone back since.
       const isDue = ({ dueMs }: Resting) => dueMs <= nowMs || dueMs > nowMs + restMs + toleranceMs
       for (; row.length > 0 && isDue(row.at(0) as Resting); this.count--) take((row.shift() as Resting).entry)
       if (row.length === 0) this.rowByRestMs.delete(restMs)
     }
+    if (this.count === 0) this.rowByRestMs = undefined
   }
 }

@@ -8,6 +8,7 @@
 import type { Time } from "./Time.js"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 
@@ -39,7 +40,7 @@ type Records = ReadonlyArray<readonly [key: string, value: Buffer | undefined]>
 
 interface Restored {
   head: LaneHead | undefined
-  readonly pagesByNumber: Map<number, SettledPage>
+  pagesByNumber?: Map<number, SettledPage>
 }
 
 export class SettledJournal {
@@ -100,12 +101,12 @@ export class SettledJournal {
     }
     let restored = this.restoredByShard.get(name)
     if (restored === undefined) {
-      restored = { head: undefined, pagesByNumber: new Map() }
+      restored = { head: undefined }
       this.restoredByShard.set(name, restored)
     }
     if (page !== undefined) {
-      if (value === undefined) restored.pagesByNumber.delete(page)
-      else restored.pagesByNumber.set(page, decodePage(value))
+      if (value === undefined) restored.pagesByNumber?.delete(page)
+      else restored.pagesByNumber = (restored.pagesByNumber ?? new Map()).set(page, decodePage(value))
     } else if (value === undefined) this.restoredByShard.delete(name)
     else restored.head = decodeHead(value)
   }
@@ -138,9 +139,14 @@ export class SettledJournal {
     return false
   }
 
+  /** Whether `begin` has nothing left to do. */
+  get hasBegun(): boolean {
+    return this.isRunning || this.hasCrashed
+  }
+
   /** To be done before a stored message is delivered. A full disk must not keep consumers from emptying it. */
   readonly begin: Effect.Effect<void> = Effect.suspend(() => {
-    if (this.isRunning || this.hasCrashed) return Effect.void
+    if (this.hasBegun) return Effect.void
     return Effect.match(this.putDurably([[runningKey, Buffer.of(1)]]), {
       onSuccess: () => {
         this.isRunning = true
@@ -152,7 +158,7 @@ export class SettledJournal {
   /** Nothing is delivered any more: the next start may believe what is stored. */
   readonly close: Effect.Effect<void, StorageError> = Effect.gen(this, function* () {
     this.isClosed = true
-    if (!this.isRunning && !this.hasCrashed) return
+    if (!this.hasBegun) return
     const isDurable = yield* Effect.async<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
     if (!isDurable || this.isPartial) return
     const unopened = [...(this.hasCrashed ? this.restoredByShard : [])].flatMap(([name, { head }]) =>
@@ -214,7 +220,7 @@ export class SettledJournal {
       givenOut: Math.min(lane.givenOutOffset, committed),
       countedTo: committed,
       bytes: Math.max(0, lane.unsettledBytes - lane.waitingBytes),
-      failures: [...lane.failuresByOffset].filter(([offset]) => offset >= lowest && offset < committed)
+      failures: lane.hasFailures ? [...lane.failuresByOffset].filter(([offset]) => offset >= lowest && offset < committed) : []
     }
     this.builder.append(nowMs, headKey(name), encodeHead(head))
     settled.takeChanged((number, page) => {
@@ -283,12 +289,12 @@ export class SettledJournal {
   /** Clears what is said of shards that are no more. */
   clear(exists: (shard: string) => boolean): Effect.Effect<void, StorageError> {
     const keys: Array<string> = []
-    for (const [name, { pagesByNumber }] of this.restoredByShard) {
-      if (exists(name)) continue
-      keys.push(headKey(name), ...[...pagesByNumber.keys()].map((page) => pageKey(name, page)))
+    const look = visitInSteps(this.restoredByShard, ([name, { pagesByNumber }]) => {
+      if (exists(name)) return
+      keys.push(headKey(name), ...[...(pagesByNumber?.keys() ?? [])].map((page) => pageKey(name, page)))
       this.restoredByShard.delete(name)
-    }
-    return keys.length === 0 ? Effect.void : this.put(keys.map((key) => [key, undefined]))
+    })
+    return Effect.andThen(look, () => (keys.length === 0 ? Effect.void : this.put(keys.map((key) => [key, undefined]))))
   }
 
   private putDurably(records: Records): Effect.Effect<void, StorageError> {

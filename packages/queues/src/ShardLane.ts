@@ -93,7 +93,7 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Set only while a batch gathers. */
   private builder: RecordBatchBuilder | undefined
   private readonly writer = new MessageWriter()
-  private gathered = new Batch()
+  private gathered: Batch | undefined
   private isScheduled = false
   private readonly outgoing = new Fifo<Outgoing>()
   private outgoingCount = 0
@@ -115,7 +115,7 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Everything before may have been given out before the last start. */
   restoredGivenOut = 0
   givenOutOffset = 0
-  readonly failuresByOffset = new Map<number, number>()
+  private failures: Map<number, number> | undefined
   /** Where messages may lie that are here for want of memory alone: a restart forgets them. */
   passingFrom = 0
   passingTo = 0
@@ -138,6 +138,14 @@ export class ShardLane implements LaneStore, TickWriter {
 
   get isOpen(): boolean {
     return this.shard !== undefined
+  }
+
+  get failuresByOffset(): Map<number, number> {
+    return (this.failures ??= new Map())
+  }
+
+  get hasFailures(): boolean {
+    return this.failures !== undefined
   }
 
   sources(): DestinationSources | undefined {
@@ -170,7 +178,7 @@ export class ShardLane implements LaneStore, TickWriter {
     const isLarge = message.sizeBytes > gatheredBytesMax
     if (isLarge) this.seal()
     const offset = this.endOffset()
-    const { gathered } = this
+    const gathered = (this.gathered ??= new Batch())
     if (!isLarge) this.writer.append((this.builder ??= borrowBuilder()), message, arrivedAtMs)
     this.unsettledBytes += message.bodySize
     this.waitingBytes += message.bodySize
@@ -215,8 +223,8 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   private takeGathered(): Batch {
-    const batch = this.gathered
-    this.gathered = new Batch()
+    const batch = this.gathered ?? new Batch()
+    this.gathered = undefined
     this.writer.forget()
     return batch
   }
@@ -391,7 +399,7 @@ export class ShardLane implements LaneStore, TickWriter {
           this.settled.settle(offset)
           continue
         }
-        const failures = this.failuresByOffset.size === 0 ? 0 : (this.failuresByOffset.get(offset) ?? 0)
+        const failures = this.failures?.get(offset) ?? 0
         const wasGivenOut = offset < this.restoredGivenOut
         const one = { message: reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut }
         if (reader.splitSize === 0) found.push(one)
@@ -416,7 +424,7 @@ export class ShardLane implements LaneStore, TickWriter {
     this.unsettledBytes -= bodySize
     this.settledBytes += bodySize
     this.undroppedBytes += bodySize
-    if (this.failuresByOffset.size > 0) this.failuresByOffset.delete(offset)
+    this.failures?.delete(offset)
     this.touch()
   }
 

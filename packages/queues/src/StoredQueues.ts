@@ -9,7 +9,7 @@
 import { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { Time } from "./Time.js"
 import type { Live } from "@effectmq/schemas/config/Live"
-import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { shardIdToString } from "@effectmq/schemas/ShardId"
 import type { Cleanup, Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -32,6 +32,7 @@ import {
   queueOf
 } from "./internal/FoundShards.js"
 import { copyMessages, takeStock } from "./internal/LaneRecovery.js"
+import { QueueShards, type QueueShardsPorts, unsettledCount } from "./internal/QueueShards.js"
 
 const journalTenant = "default"
 const journalTopic = "__amqp-settled"
@@ -60,23 +61,15 @@ const optionsOf = (durability: () => Durability, cleanup: Cleanup): ShardOptions
 const quorumOptions: ShardOptions = { durability: "fsync", cleanup: "delete" }
 const passingOptions: ShardOptions = { durability: "os", cleanup: "delete" }
 
-/** Where and how one queue keeps its lanes. */
-interface Layout extends FoundShard {
-  readonly options: ShardOptions
-  readonly keepsAll: boolean
-  readonly lanesByPriority: Map<number, ShardLane>
-  /** Each opening of a shard holds one permit. A removal takes all, and so waits for them. */
-  readonly opening: Effect.Semaphore
-}
-
-const unsettledCount = ({ settled }: ShardLane, endOffset: number): number => endOffset - settled.lowest - settled.aboveCount
+/** While so many queues have shards and are not open, their virtual hosts do not wait for them. */
+const fewUnopenedMax = 1000
 
 export class StoredQueues {
   private readonly found: FoundShards
   private readonly pressureByEngine = new Map<string, WritePressure>()
+  private readonly lanePortsByEngine = new Map<string, ShardLanePorts>()
   private made = 0
-  private readonly classicOptions = optionsOf(() => this.options.durability.current, "delete")
-  private readonly ports: ShardLanePorts
+  private readonly ports: QueueShardsPorts
 
   private constructor(
     private readonly options: StoredQueuesOptions,
@@ -84,15 +77,22 @@ export class StoredQueues {
     /** By which the queues and streams recognise repeats. */
     readonly sources: SourceTable
   ) {
-    const { engine, pressure, run, turns } = options
+    const { durability, engine, pressure, run, turns } = options
+    const classicOptions = optionsOf(() => durability.current, "delete")
     this.found = new FoundShards(engine, journal, run)
     this.pressureByEngine.set(engine.name, pressure)
     this.ports = {
-      pressure,
-      flushLater: (writer) => turns.addWriter(writer),
-      changed: (lane) => journal.change(lane),
+      found: this.found,
+      journal,
+      sources,
       run,
-      after: (delayMs, task) => void turns.time.after(delayMs, task)
+      newLane: ({ engine, id }, keepsAll) => new ShardLane(shardIdToString(id), this.lanePortsOf(engine.name), keepsAll),
+      newTopic: ({ durable, name }, queueId) => {
+        const generation = `${turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}${idSuffixOf(queueId)}`
+        // Joining makes one flat string, where a template would keep its parts.
+        return [durable ? keptPrefix : passingPrefix, hashOf(name), ".", generation].join("")
+      },
+      optionsOf: ({ durable, kind }) => (kind === "quorum" ? quorumOptions : durable ? classicOptions : passingOptions)
     }
   }
 
@@ -151,123 +151,90 @@ export class StoredQueues {
     return Effect.suspend(() => found.remove(found.isClaimed(tenant, name) ? [] : found.take(tenant, name)))
   }
 
+  /** Whether opening all queues that have shards would take long. */
+  get hasManyUnopened(): boolean {
+    return this.found.count > fewUnopenedMax
+  }
+
+  /** The storage of a durable queue that has stored nothing. Returns undefined if only `storageOf` can tell. */
+  emptyStorageOf(tenant: string, declaration: QueueDeclaration, queueId?: string): QueueStorage | undefined {
+    const engine = this.engineOf(declaration)
+    if (engine === undefined || !this.journal.hasBegun || this.found.mayHave(tenant, declaration.name)) return undefined
+    return new QueueShards(this.ports, engine, tenant, declaration, queueId, undefined)
+  }
+
   /** The storage of a queue, with what it held when the process ended. After a failure it can be tried again. */
   storageOf(tenant: string, declaration: QueueDeclaration, queueId?: string): Effect.Effect<QueueStorage, StorageError> {
     const { durable, name, settings } = declaration
     const { found, journal } = this
     return Effect.gen(this, function* () {
-      if (!durable) return this.storage(yield* this.layoutOf(tenant, declaration, undefined), Effect.void)
+      if (!durable) return yield* this.shardsOf(tenant, declaration, undefined, undefined)
       yield* journal.begin
       const all = yield* found.of(tenant, name, settings.engine, true)
       if (settings.recoversLeftovers === true) yield* found.setLeftover(all, false)
       const isOwn = ({ id }: FoundShard) => settings.recoversLeftovers === true || mayBelongTo(id, queueId)
       const own = all.filter((shard) => isOwn(shard) && !journal.leftoverQueues.has(queueOf(shard.id)))
       const first = own.find(({ id }) => mayBelongTo(id, queueId))
-      const layout = yield* this.layoutOf(tenant, declaration, first, queueId)
+      const shards = yield* this.shardsOf(tenant, declaration, first, queueId)
       // A queue has a second set of shards if it was used while the first was out of sight, or recovers those of another id.
-      const later = own.filter(({ id }) => id.topic !== layout.id.topic)
-      const lanes = yield* Effect.forEach(own, (shard) => Effect.map(this.restore(shard, layout), (lane) => ({ shard, lane })))
-      for (const { lane, shard } of lanes) {
-        if (later.includes(shard)) yield* copyMessages(lane, yield* this.openLane(layout, shard.id.partition))
-        else layout.lanesByPriority.set(shard.id.partition, lane)
+      const later = own.filter(({ id }) => id.topic !== first?.id.topic)
+      const lanes: Array<readonly [FoundShard, ShardLane]> = []
+      for (const shard of own) lanes.push([shard, yield* this.restore(shard, shards)])
+      for (const [shard, lane] of lanes) if (!later.includes(shard)) shards.add(shard.id.partition, lane)
+      for (const [shard, lane] of lanes) {
+        if (!later.includes(shard)) continue
+        const { partition } = shard.id
+        const target = shards.find(partition) ?? shards.add(partition, yield* this.restore(shards.shardOf(partition), shards))
+        yield* copyMessages(lane, target)
       }
-      yield* found.remove(found.take(tenant, name, (shard) => later.includes(shard)))
+      if (later.length > 0) yield* found.remove(found.take(tenant, name, (shard) => later.includes(shard)))
       found.take(tenant, name, (shard) => own.includes(shard))
-      for (const lane of layout.lanesByPriority.values()) journal.adopt(lane)
-      return this.storage(layout, this.discard(tenant, name))
+      for (const lane of shards.lanes) journal.adopt(lane)
+      return shards
     })
   }
 
-  private layoutOf(
+  private engineOf({ settings }: QueueDeclaration): ShardEngineService | undefined {
+    const { engine: usual, engines = [] } = this.options
+    return (settings.engine ?? usual.name) === usual.name ? usual : engines.find(({ name }) => name === settings.engine)
+  }
+
+  private shardsOf(
     tenant: string,
-    { durable, kind, name, settings }: QueueDeclaration,
+    declaration: QueueDeclaration,
     found: FoundShard | undefined,
-    queueId?: string
-  ): Effect.Effect<Layout, StorageError> {
-    const { engine: usual, engines = [], turns } = this.options
-    const wanted = settings.engine ?? usual.name
-    const engine = found?.engine ?? [usual, ...engines].find((one) => one.name === wanted)
-    if (engine === undefined)
-      return Effect.fail(
-        noEngine(
-          wanted,
-          engines.map((one) => one.name)
-        )
-      )
-    const generation = `${turns.time.nowMs().toString(36)}-${(this.made++).toString(36)}${idSuffixOf(queueId)}`
-    const topic = found?.id.topic ?? `${durable ? keptPrefix : passingPrefix}${hashOf(name)}.${generation}`
-    return Effect.succeed({
-      engine,
-      id: { tenant, topic, partition: 0 },
-      options: kind === "quorum" ? quorumOptions : durable ? this.classicOptions : passingOptions,
-      keepsAll: kind === "quorum",
-      lanesByPriority: new Map(),
-      opening: Effect.unsafeMakeSemaphore(Number.MAX_SAFE_INTEGER)
-    })
+    queueId: string | undefined
+  ): Effect.Effect<QueueShards, StorageError> {
+    const engine = found?.engine ?? this.engineOf(declaration)
+    if (engine !== undefined)
+      return Effect.succeed(new QueueShards(this.ports, engine, tenant, declaration, queueId, found?.id.topic))
+    const names = this.options.engines?.map(({ name }) => name) ?? []
+    return Effect.fail(noEngine(declaration.settings.engine ?? "", names))
   }
 
-  private newLane({ engine, id }: FoundShard, keepsAll: boolean): ShardLane {
-    const sources = { table: this.sources, engineName: engine.name }
-    return new ShardLane(shardIdToString(id), { ...this.ports, sources, pressure: this.pressureOf(engine.name) }, keepsAll)
+  private lanePortsOf(engineName: string): ShardLanePorts {
+    const { run, turns } = this.options
+    const ports = this.lanePortsByEngine.get(engineName) ?? {
+      pressure: this.pressureOf(engineName),
+      sources: { table: this.sources, engineName },
+      flushLater: (writer) => turns.addWriter(writer),
+      changed: (lane) => this.journal.change(lane),
+      run,
+      after: (delayMs, task) => void turns.time.after(delayMs, task)
+    }
+    this.lanePortsByEngine.set(engineName, ports)
+    return ports
   }
 
-  private restore(found: FoundShard, { keepsAll, options }: Layout): Effect.Effect<ShardLane, StorageError> {
+  private restore(found: FoundShard, { keepsAll, options }: QueueShards): Effect.Effect<ShardLane, StorageError> {
     return Effect.gen(this, function* () {
       const shard = yield* found.engine.open(found.id, options)
-      const lane = this.newLane(found, keepsAll)
+      const lane = this.ports.newLane(found, keepsAll)
       if (this.sources.find(lane.name) !== undefined) yield* lane.sources()?.recover(shard) ?? Effect.void
       const head = this.journal.hand(lane, shard)
       if (unsettledCount(lane, shard.endOffset()) > 0) lane.unsettledBytes = yield* takeStock(lane, shard, head)
       lane.open(shard)
       return lane
     })
-  }
-
-  private openLane(layout: Layout, partition: number): Effect.Effect<ShardLane, StorageError> {
-    const { engine, id, lanesByPriority } = layout
-    const known = lanesByPriority.get(partition)
-    if (known !== undefined) return Effect.succeed(known)
-    return Effect.tap(this.restore({ engine, id: { ...id, partition } }, layout), (lane) => lanesByPriority.set(partition, lane))
-  }
-
-  /** Its shard is made when the first message needs it. */
-  private emptyLane({ engine, id: first, keepsAll, opening, options }: Layout, partition: number): ShardLane {
-    const id: ShardId = { ...first, partition }
-    const lane = this.newLane({ engine, id }, keepsAll)
-    const open = () => {
-      lane.openLater = undefined
-      const failed = (error: StorageError) => {
-        lane.openLater = open
-        lane.refuseAll()
-        return Effect.logError("a queue cannot store messages", { queue: queueOf(id), error: error.message })
-      }
-      const opened = Effect.map(engine.open(id, options), (shard) => lane.open(shard))
-      this.options.run(opened.pipe(Effect.catchAll(failed), opening.withPermits(1)))
-    }
-    lane.openLater = open
-    return lane
-  }
-
-  private storage(layout: Layout, removeLeftovers: Effect.Effect<void, StorageError>): QueueStorage {
-    const { engine, id, lanesByPriority, opening } = layout
-    return {
-      priorities: [...lanesByPriority.keys()],
-      lane: (priority, owner) => {
-        const store = lanesByPriority.get(priority) ?? this.emptyLane(layout, priority)
-        lanesByPriority.set(priority, store)
-        store.owner = owner
-        const count = unsettledCount(store, store.endOffset())
-        return { store, fromOffset: store.settled.lowest, count, bytes: store.unsettledBytes }
-      },
-      whenSettled: (callback) => this.journal.whenDurable(callback),
-      remove: Effect.suspend(() => {
-        const lanes = [...lanesByPriority.values()]
-        for (const lane of lanes) lane.discard()
-        for (const { name } of lanes) this.sources.remove(name)
-        if (!lanes.some((lane) => lane.isOpen)) return Effect.void
-        const shards = [...lanesByPriority.keys()].map((partition) => ({ engine, id: { ...id, partition } }))
-        return this.found.remove(shards, lanes)
-      }).pipe(opening.withPermits(Number.MAX_SAFE_INTEGER), Effect.zipRight(removeLeftovers))
-    }
   }
 }

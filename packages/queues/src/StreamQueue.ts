@@ -30,6 +30,7 @@ import type {
 } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
 import { Receipts } from "./Receipts.js"
+import { queueChanges } from "./QueueChanges.js"
 import type { Turns, TurnTaker } from "./Turns.js"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -144,6 +145,7 @@ export class StreamQueue implements Queue, TurnTaker {
     this.ownTopic = more.topic?.ownTopic
     this.settings = declaration.settings
     this.stopListening = shard.onCommitted(() => {
+      queueChanges.count++
       if (this.readers.size > 0) this.wake()
     })
   }

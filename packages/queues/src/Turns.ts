@@ -2,6 +2,7 @@
  * Runs the queues in which something happened, once, at the end of the tick, and then what they have to write. The writes of a
  * large fan-out are spread over a few ticks.
  */
+import { queueChanges } from "./QueueChanges.js"
 import type { Time } from "./Time.js"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -50,6 +51,7 @@ export class Turns {
   add(taker: TurnTaker): void {
     if (this.waiting.length === 0) this.nowMs = this.time.nowMs()
     this.waiting.push(taker)
+    queueChanges.count++
     this.schedule()
   }
 
@@ -71,6 +73,7 @@ export class Turns {
     this.waiting = this.spare
     const nowMs = this.time.nowMs()
     work.beginTick()
+    queueChanges.count++
     for (let index = 0; index < takers.length; index++) (takers[index] as TurnTaker).takeTurn(nowMs)
     takers.length = 0
     this.spare = takers

@@ -1,113 +1,9 @@
-/**
- * A queue behind a link that the test carries frame by frame, and breaks.
- */
-import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
-import { QueueLink } from "../src/QueueLink.js"
 import { packedMessage } from "../src/QueueMessage.js"
-import { QueueServer } from "../src/QueueServer.js"
-import { RemoteQueue } from "../src/RemoteQueue.js"
+import type { RemoteQueue } from "../src/RemoteQueue.js"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it, vi } from "vitest"
-import { MemoryBudget } from "../src/MemoryBudget.js"
-import { MessageQueue } from "../src/MessageQueue.js"
-import type { QueueDeclaration } from "../src/Queue.js"
-import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
-import { noStorage } from "../src/QueueStorage.js"
-import { WritePressure } from "../src/WritePressure.js"
-import { idOf, messageOf, plainConsume, plainFormats, QueueWorld, TestConsumer } from "./QueueWorld.js"
-
-class LinkedWorld extends QueueWorld {
-  isReachable = true
-  canOpen = true
-  foreignTopic: string | undefined = undefined
-  readonly removed: Array<string> = []
-  readonly pressure = new WritePressure(10_000)
-  private frames: Array<() => void> = []
-  private ends: Array<NodeLinkHandler> = []
-  readonly proofs: Array<() => void> = []
-  readonly server = new QueueServer({
-    time: this.time,
-    whenOwned: (callback) => void this.proofs.push(callback),
-    open: (_, declaration, host, done) => {
-      const queue = new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage, plainFormats)
-      done(this.canOpen ? Object.assign(queue, { foreignTopic: this.foreignTopic }) : undefined)
-    },
-    prepare: (_, __, done) => done(true),
-    remove: (queue, done) => {
-      this.removed.push(`${queue.name} with ${queue.remove().ready}`)
-      done()
-    }
-  })
-  readonly link = new QueueLink({
-    turns: this.turns,
-    pressure: this.pressure,
-    hello: { name: 2, epoch: 1 },
-    connect: (accept, failed) => {
-      if (!this.isReachable) return failed()
-      const ends: Array<NodeLinkHandler> = []
-      const to = (index: number) => ({
-        peerNodeId: index,
-        peerAddress: "",
-        saturated: false,
-        send: (frame: Uint8Array) => void (this.ends === ends && this.frames.push(() => ends[index]?.onFrame(frame))),
-        close: () => {}
-      })
-      this.ends = ends
-      ends.push(this.server.accept(to(1)), accept(to(0)))
-    }
-  })
-
-  remote(settings: Partial<QueueSettings> = {}, more: Partial<QueueDeclaration> = {}, id = "one"): RemoteQueue {
-    const declaration = { name: "q", kind: "classic", durable: true, autoDelete: false, ...more } as const
-    const manager = { tenant: "t", host: this, queueNamed: () => undefined }
-    return new RemoteQueue({ ...declaration, settings: { ...plainSettings, ...settings } }, id, this.link, {}, manager)
-  }
-
-  /** The queue as another node has it, whose link stays. */
-  mirrored(): RemoteQueue {
-    const link = new QueueLink({
-      turns: this.turns,
-      pressure: this.pressure,
-      hello: { name: 3, epoch: 1 },
-      connect: (accept) => {
-        const ends: Array<NodeLinkHandler> = []
-        const to = (index: number) => ({
-          peerNodeId: 3,
-          peerAddress: "",
-          saturated: false,
-          send: (frame: Uint8Array) => void this.frames.push(() => ends[index]?.onFrame(frame)),
-          close: () => {}
-        })
-        ends.push(this.server.accept(to(1)), accept(to(0)))
-      }
-    })
-    return new RemoteQueue(
-      { name: "q", kind: "classic", durable: false, autoDelete: false, settings: plainSettings },
-      "one",
-      link
-    )
-  }
-
-  /** Frames under way are lost. */
-  cut(): void {
-    const { ends } = this
-    this.frames = []
-    this.ends = []
-    for (const end of ends) end.onClose("cut")
-  }
-
-  async step(ms = 0): Promise<void> {
-    await Promise.resolve()
-    this.frames.shift()?.()
-    this.time.endTick()
-    this.time.advance(ms)
-  }
-
-  async settle(ms = 0): Promise<void> {
-    this.time.advance(ms)
-    for (let quiet = 0; quiet < 6; quiet = this.frames.length > 0 ? 0 : quiet + 1) await this.step()
-  }
-}
+import { LinkedWorld } from "./LinkedWorld.js"
+import { idOf, messageOf, plainConsume, TestConsumer } from "./QueueWorld.js"
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   "loses nothing, and keeps order and commits, whenever the link breaks: seed %i",
@@ -483,4 +379,44 @@ it("confirmed counts wait for a proof by the queue's own shard group", async () 
   world.proofs.shift()?.()
   await world.settle()
   expect(confirmed).toHaveBeenCalledOnce()
+})
+
+const manyRemotes = (world: LinkedWorld, count: number) =>
+  Array.from({ length: count }, (_, at) => world.remote({}, { name: `q${at}` }, `id${at}`))
+
+it("attaches very many queues a few at a time, and first the one that a client uses", async () => {
+  const world = new LinkedWorld()
+  const queues = manyRemotes(world, 3000)
+  const last = queues.at(-1) as RemoteQueue
+  let attachedBefore = 0
+  last.publish(messageOf(1), { settled: () => (attachedBefore = queues.filter(({ isAttached }) => isAttached).length) }, 1)
+  await world.settle()
+  expect(attachedBefore).toBeGreaterThan(0)
+  expect(attachedBefore).toBeLessThan(1000)
+  expect(queues.every(({ fault, isAttached }) => isAttached && fault === undefined)).toBe(true)
+
+  // The counts of all of them take several answers.
+  for (const queue of queues) queue.publish(messageOf(2), undefined, 0)
+  await world.settle()
+  const refreshed = vi.fn(() => queues.reduce((sum, queue) => sum + queue.counts().ready, 0))
+  world.link.refresh(refreshed)
+  world.link.refresh(refreshed)
+  await world.settle()
+  expect(refreshed.mock.results.map(({ value }) => value)).toEqual([3001, 3001])
+
+  world.isReachable = false
+  world.cut()
+  await world.settle(11_000)
+  expect(new Set(queues.map(({ fault }) => fault))).toEqual(new Set(["its shard group does not answer"]))
+  world.isReachable = true
+  await world.settle(1000)
+  expect(queues.every(({ isAttached }) => isAttached)).toBe(true)
+})
+
+it("gets to the queues behind those that cannot be opened", async () => {
+  const world = new LinkedWorld()
+  world.canOpen = false
+  const queues = manyRemotes(world, 300)
+  for (let round = 0; round < 4; round++) await world.settle(11_000)
+  expect(new Set(queues.map(({ fault }) => fault))).toEqual(new Set(["its shard group cannot open it"]))
 })

@@ -47,8 +47,17 @@ export const AmqpQueueDetails = Schema.Struct({
 })
 export type AmqpQueueDetails = typeof AmqpQueueDetails.Type
 
+/** These fields of all queues of a virtual host, added up. */
+export const AmqpQueueSums = AmqpQueueDetails.pick("ready", "unacknowledged", "consumers", "totals", "rates", "growth")
+export type AmqpQueueSums = typeof AmqpQueueSums.Type
+
 /** Some of the queues that match a filter, with the number of all queues and of those that match. */
-export const AmqpQueueRange = Schema.Struct({ total: Schema.Int, matching: Schema.Int, queues: Schema.Array(AmqpQueueDetails) })
+export const AmqpQueueRange = Schema.Struct({
+  total: Schema.Int,
+  matching: Schema.Int,
+  queues: Schema.Array(AmqpQueueDetails),
+  sums: Schema.optional(AmqpQueueSums)
+})
 export type AmqpQueueRange = typeof AmqpQueueRange.Type
 
 /** `published` and `delivered` count since the queue was opened on its node. */

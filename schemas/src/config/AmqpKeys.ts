@@ -116,6 +116,20 @@ export const amqpKeys = {
     fallback: rabbitProfile.countsEveryReturn,
     doc: "Whether `basic.nack` with `requeue`, and every other return of a message by its consumer, counts towards the delivery limit of a quorum queue, as in RabbitMQ 4.2. If false, only failures count."
   }),
+  "amqp.transientQueuesMax": integer({
+    fallback: 100_000,
+    min: 1,
+    max: 2_000_000,
+    unit: "per virtual host",
+    doc: "Maximum number of queues that are exclusive or not durable. A virtual host may have as many transient exchanges, and five times as many transient bindings."
+  }),
+  "amqp.argumentBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "Maximum decoded size of the arguments of all queues, exchanges and bindings of a virtual host."
+  }),
   "amqp.transactionBytesMax": integer({
     fallback: 128 * 1024 * 1024,
     min: 1024,

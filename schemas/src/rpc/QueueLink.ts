@@ -171,6 +171,8 @@ const QueueAnswer = Schema.Struct({
   isDone: Schema.Boolean,
   state: Schema.optional(LinkedQueueState),
   states: Schema.optional(Schema.Array(Schema.Tuple(handle, LinkedQueueState))),
+  /** The next call `states` continues with other queues. Since 0.7.1. */
+  hasMoreStates: OptionalFlag,
   /** Messages purged, or left behind a get; the position of a stream's consumer. */
   count: Limit,
   delivery: Schema.optional(LinkedDelivery),

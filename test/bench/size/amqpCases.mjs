@@ -5,8 +5,9 @@ import assert from "node:assert/strict"
 import { connect } from "amqplib"
 import { Connection } from "../amqp/Connection.mjs"
 import * as frames from "../amqp/frames.mjs"
+import { sleep } from "../processes.mjs"
 import { pooled } from "../scale/tasks.mjs"
-import { slices } from "./Run.mjs"
+import { retried, slices } from "./Run.mjs"
 
 const payload = Buffer.alloc(64, "a")
 const persistent = { persistent: true }
@@ -69,10 +70,19 @@ const queues = (given) => async (run, count) => {
   await run.step("a policy for all", () => run.api("PUT", "/amqp/policies/all", policy))
   await run.read("/metrics", "/amqp/queues", "/amqp/details/queues", "/backlog")
   await run.read("/api/overview", "/api/queues", "/api/queues?page=1&page_size=100", "/api/definitions")
+  // These queues are spread over all nodes, and over the order in which a node opens its queues.
+  const sample = Array.from({ length: Math.min(count, 61) }, (_, at) => `q-${count - 1 - Math.floor((at * count) / 61)}`)
   await run.crash(() =>
     withChannel(run, async (channel) => {
-      assert((await channel.checkQueue(`q-${count - 1}`)).messageCount >= 2)
-      await sendToEach(channel, Math.min(count, 60))
+      for (const name of sample) channel.sendToQueue(name, payload, persistent)
+      await channel.waitForConfirms()
+      for (const name of sample) assert((await channel.checkQueue(name)).messageCount >= 3)
+    })
+  )
+  await run.step("until all queues are open", () =>
+    retried(async () => {
+      await sleep(1000)
+      assert((await run.api("GET", "/amqp/details/queue-range?limit=0&sums=true")).sums.ready >= 2 * count + sample.length)
     })
   )
   await run.memory("restarted", count)
@@ -108,7 +118,7 @@ const bindings = async (run, count) => {
   )
   await comeAndGo(run, "events")
   await run.read("/metrics", "/amqp/bindings", "/amqp/details/exchanges", "/api/bindings", "/api/queues/%2F/q-1/bindings")
-  await run.crash(() => withChannel(run, (channel) => channel.checkQueue("q-0")))
+  await run.crash(() => withChannel(run, (channel) => sendToEach(channel, 100)))
   await channelStep(run, "delete one queue", (channel) => channel.deleteQueue("q-0"))
   await channelStep(run, "delete the exchange", (channel) => channel.deleteExchange("events"))
 }

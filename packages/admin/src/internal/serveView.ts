@@ -2,7 +2,7 @@
  * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
  * An identity provider is asked for each request: only its own cache may outlast a revocation.
  */
-import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import { createHmac, randomBytes } from "node:crypto"
 import { TLSSocket } from "node:tls"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
@@ -21,7 +21,7 @@ import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminView } from "../AdminView.js"
 import { IsViewCall } from "./IsViewCall.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "./principalCallers.js"
-import { stringifyInSlices } from "./slicedJson.js"
+import { parseAnswer, stringifyInSlices } from "./slicedJson.js"
 
 type Client = HttpServerRequest.HttpServerRequest
 
@@ -46,8 +46,8 @@ const callAs =
         Effect.provideService(IsViewCall, true),
         Effect.scoped
       )
-      const answer =
-        response.body._tag === "Uint8Array" ? parseWithBigInts(new TextDecoder().decode(response.body.body)) : undefined
+      const bytes = response.body._tag === "Uint8Array" ? response.body.body : undefined
+      const answer = bytes && (yield* inSteps(() => parseAnswer(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))))
       if (response.status < 400) return answer as A
       const { error, message } = answer as Pick<AdminError, "error" | "message">
       return yield* new AdminError({ status: response.status, error, message })

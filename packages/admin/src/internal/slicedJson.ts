@@ -3,11 +3,11 @@
  * lists, so each list is handled in slices.
  */
 import { randomUUID } from "node:crypto"
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { type JsonLimits, JsonScan } from "@effectmq/schemas/limits/JsonLimits"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 
 const scannedPerTurn = 1024 * 1024
 const writtenItemsPerTurn = 2000
@@ -69,16 +69,58 @@ export const stringifyInSlices = (value: unknown): Effect.Effect<string> =>
     return `{${members.join()}}`
   })
 
+/** As `Buffer.concat`. */
+function* concat(parts: ReadonlyArray<Buffer>): Generator<undefined, Buffer> {
+  const whole = Buffer.allocUnsafe(parts.reduce((sum, { length }) => sum + length, 0))
+  let at = 0
+  for (const part of parts) {
+    at += part.copy(whole, at)
+    yield
+  }
+  return whole
+}
+
 const itemsPerPart = 500
 
-/** The JSON array of the converted items. */
-export const listInSlices = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<Buffer> =>
+/** A line break stands before each further part, where `parseAnswer` finds it. JSON texts have none inside. */
+const listParts = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<ReadonlyArray<Buffer>> =>
   Effect.gen(function* () {
     const parts = [Buffer.from("[")]
     const converted: Array<unknown> = []
     const write = () =>
-      parts.push(Buffer.from((parts.length > 1 ? "," : "") + stringifyWithBigInts(converted.splice(0)).slice(1, -1)))
+      parts.push(Buffer.from((parts.length > 1 ? "\n," : "") + stringifyWithBigInts(converted.splice(0)).slice(1, -1)))
     yield* visitInSteps(items, (item) => converted.push(convert(item)) >= itemsPerPart && write())
     if (converted.length > 0) write()
-    return Buffer.concat([...parts, Buffer.from("]")])
+    return [...parts, Buffer.from("]")]
   })
+
+/** The JSON array of the converted items. */
+export const listInSlices = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<Buffer> =>
+  Effect.flatMap(listParts(items, convert), (parts) => inSteps(() => concat(parts)))
+
+/** As `stringifyInSlices`, for an answer that may be too long to be encoded at once. */
+export const encodeInSlices = (value: object): Effect.Effect<Buffer> =>
+  Effect.gen(function* () {
+    if (!Object.values(value).some(isLongList) || Array.isArray(value)) return Buffer.from(stringifyWithBigInts(value))
+    const members: Array<ReadonlyArray<Buffer>> = []
+    for (const [key, member] of Object.entries(value)) {
+      if (member === undefined) continue
+      const parts = isLongList(member) ? yield* listParts(member, (item) => item) : [Buffer.from(stringifyWithBigInts(member))]
+      members.push([Buffer.from(`${members.length === 0 ? "{" : ","}${JSON.stringify(key)}:`), ...parts])
+    }
+    return yield* inSteps(() => concat([...members.flat(), Buffer.from("}")]))
+  })
+
+/** Parses an answer of this API. One that `listInSlices` has written is parsed a part at a time. */
+export function* parseAnswer(bytes: Buffer): Generator<undefined, unknown> {
+  if (bytes[0] !== 0x5b || !bytes.includes("\n,")) return parseWithBigInts(bytes.toString())
+  const items: Array<unknown> = []
+  for (let start = 1; start < bytes.length; ) {
+    const lineEnd = bytes.indexOf(0x0a, start)
+    const end = lineEnd < 0 ? bytes.length - 1 : lineEnd
+    items.push(...(parseWithBigInts(`[${bytes.toString("utf8", start, end)}]`) as ReadonlyArray<unknown>))
+    start = end + 2
+    yield
+  }
+  return items
+}

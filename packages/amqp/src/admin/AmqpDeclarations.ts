@@ -11,7 +11,9 @@ import type { QueueDefinition } from "../exchanges/Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import { policyKeyProblem } from "../exchanges/Policies.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
-import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import { guarded } from "../internal/guarded.js"
+import { Gathering } from "@effectmq/queues/Gathering"
+import type { Done, VirtualHost } from "../exchanges/VirtualHost.js"
 import { engineArgument } from "../queue/QueueArguments.js"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import { problemOf, ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -60,28 +62,49 @@ export const declareQueue = (host: VirtualHost, given: FromJson<QueueDefinition>
     })
   )
 
-const checkEnds = (host: VirtualHost, { destination, destinationKind, source }: AmqpBindingBody): void => {
+const checkEnds = (host: VirtualHost, { destination, destinationKind, source }: AmqpBindingBody | Binding): void => {
   host.exchangeNamed(source)
   if (destinationKind === "exchange") host.exchangeNamed(destination)
   else host.queueNamed(destination, nobody)
 }
 
-/** `bindersOf` is given the equal binding that exists, if one does. */
-export const bind = (
-  host: VirtualHost,
-  given: AmqpBindingBody,
-  bindersOf: (known: Binding | undefined) => Binding["binders"] = () => undefined
-) =>
+/** It is given the equal binding that exists, if one does. */
+type BindersOf = (known: Binding | undefined) => Binding["binders"]
+
+const beginBinding = (host: VirtualHost, binding: Binding, bindersOf: BindersOf, done: Done): void => {
+  checkEnds(host, binding)
+  checkNotDefault(binding.source)
+  checkNotDefault(binding.destination)
+  const binders = bindersOf(host.exchangeNamed(binding.source).bindingsByKey.get(bindingKey(binding)))
+  host.bind({ ...binding, binders }, done)
+}
+
+export const bind = (host: VirtualHost, given: AmqpBindingBody, bindersOf: BindersOf = () => undefined) =>
   Effect.flatMap(checkedTable(given.arguments, given.routingKey), (table) =>
-    asked((done) => {
-      checkEnds(host, given)
-      checkNotDefault(given.source)
-      checkNotDefault(given.destination)
-      const binding = { ...given, arguments: table }
-      const binders = bindersOf(host.exchangeNamed(given.source).bindingsByKey.get(bindingKey(binding)))
-      host.bind({ ...binding, binders }, done)
-    })
+    asked((done) => beginBinding(host, { ...given, arguments: table }, bindersOf, done))
   )
+
+/** Makes bindings with as few changes of the metadata as possible. Returns those that were not made, for which `bind` tells the reason. */
+export const bindAll = (host: VirtualHost, all: ReadonlyArray<AmqpBindingBody>, bindersOf: BindersOf) =>
+  Effect.async<ReadonlyArray<AmqpBindingBody>>((resume) => {
+    const made = new Set<AmqpBindingBody>()
+    const answers = new Gathering(
+      all.length + 1,
+      { settled: () => resume(Effect.succeed(all.filter((one) => !made.has(one)))) },
+      0
+    )
+    host.bindTogether(() => {
+      for (const given of all) {
+        const done: Done = (error) => {
+          if (error === undefined) made.add(given)
+          answers.settled(0, true)
+        }
+        if (!fits(given.routingKey) || !keysFit(given.arguments, 0)) answers.settled(0, true)
+        else guarded(done, () => beginBinding(host, { ...given, arguments: tableFromJson(given.arguments) }, bindersOf, done))
+      }
+    })
+    answers.settled(0, true)
+  })
 
 export const unbind = (host: VirtualHost, given: AmqpBindingBody) =>
   Effect.flatMap(checkedTable(given.arguments), (table) =>

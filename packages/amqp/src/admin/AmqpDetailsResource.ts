@@ -4,12 +4,19 @@
 import { closeConnection, closeReason } from "@effectmq/admin/ConnectionsResource"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
+import { knownTenant, notFound, ok, okList, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { lookThrough, pageOf } from "@effectmq/admin/NamePages"
 import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import { changesOf, ratesOf } from "@effectmq/admin/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import type { AmqpConnectionSummary, AmqpExchangeDetails, AmqpFlow, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import type {
+  AmqpConnectionSummary,
+  AmqpExchangeDetails,
+  AmqpFlow,
+  AmqpQueueDetails,
+  AmqpQueueSums
+} from "@effectmq/schemas/admin/AmqpDetails"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AmqpServer } from "../AmqpServer.js"
@@ -19,7 +26,7 @@ import { policyFor } from "../exchanges/Policies.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import { attempt, hostOf } from "./AmqpHost.js"
-import { queueNamed, queueSummary } from "./AmqpResource.js"
+import { openQueueNamed, queueSummary } from "./AmqpResource.js"
 import { groupOf, ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
@@ -42,6 +49,8 @@ export const QueueRangeQuery = Schema.Struct({
   name: Schema.optional(Schema.String),
   regex: Schema.optional(Schema.BooleanFromString),
   reverse: Schema.optional(Schema.BooleanFromString),
+  /** Adds the sums over all queues of the virtual host. */
+  sums: Schema.optional(Schema.BooleanFromString),
   skip: count(0, Number.MAX_SAFE_INTEGER),
   limit: count(100, 1000)
 })
@@ -111,12 +120,34 @@ const wishedPage = Effect.gen(function* () {
 const listQueues = Effect.gen(function* () {
   const { host, wished } = yield* wishedPage
   const { items } = yield* pageOf(host.topology.queuesByName.values(), ({ definition }) => definition.name, wished)
-  return ok(items.map(yield* queueDetailsIn(host)))
+  return yield* okList(items, yield* queueDetailsIn(host))
 })
+
+/** The rates are those of the sums, so a deleted queue lowers them for a few seconds. */
+const sumsOf = (host: VirtualHost): Effect.Effect<AmqpQueueSums> =>
+  Effect.suspend(() => {
+    const totals = { ...noFlow }
+    const counts = { ready: 0, unacknowledged: 0, consumers: 0 }
+    const adding = visitInSteps(host.topology.queuesByName.values(), ({ queue }) => {
+      const [flow, { consumers, ready, unacknowledged }] = [queue.totals?.() ?? noFlow, queue.counts()]
+      totals.published += flow.published
+      totals.delivered += flow.delivered
+      totals.acknowledged += flow.acknowledged
+      totals.redelivered += flow.redelivered
+      counts.ready += ready
+      counts.unacknowledged += unacknowledged
+      counts.consumers += consumers
+    })
+    return Effect.map(adding, () => {
+      const [{ ready, unacknowledged }, nowMs] = [counts, performance.now()]
+      const growth = changesOf(host.topology, { ready, unacknowledged }, nowMs)
+      return { ...counts, totals, rates: ratesOf(host, totals, nowMs), growth }
+    })
+  })
 
 /** Only the names of the other queues are looked at. */
 const queueRange = Effect.gen(function* () {
-  const { limit, name = "", regex = false, reverse = false, skip, tenant: tenantId } = yield* query(QueueRangeQuery)
+  const { limit, name = "", regex = false, reverse = false, skip, sums, tenant: tenantId } = yield* query(QueueRangeQuery)
   const host = yield* hostOf(yield* knownTenant(tenantId))
   const { queuesByName } = host.topology
   const all = [...queuesByName.keys()]
@@ -124,12 +155,13 @@ const queueRange = Effect.gen(function* () {
   const [from, to] = reverse ? [Math.max(0, found.length - skip - limit), found.length - skip] : [skip, skip + limit]
   const names = from >= Math.min(to, found.length) ? [] : (yield* pageOf(found, (one) => one, { limit: to })).items.slice(from)
   const queues = names.flatMap((one) => queuesByName.get(one) ?? []).map(yield* queueDetailsIn(host))
-  return ok({ total: all.length, matching: found.length, queues: reverse ? queues.reverse() : queues })
+  const range = { total: all.length, matching: found.length, queues: reverse ? queues.reverse() : queues }
+  return ok(sums === true ? { ...range, sums: yield* sumsOf(host) } : range)
 })
 
 const showQueue = Effect.gen(function* () {
   const host = yield* hostOf(yield* tenant)
-  return ok((yield* queueDetailsIn(host))(yield* queueNamed(host, yield* pathPart("name"))))
+  return ok((yield* queueDetailsIn(host))(yield* openQueueNamed(host, yield* pathPart("name"))))
 })
 
 const listExchanges = Effect.gen(function* () {

@@ -18,6 +18,7 @@ import {
   PutAmqpQueueBody
 } from "@effectmq/schemas/admin/Amqp"
 import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as AmqpImport from "./AmqpImport.js"
 import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
@@ -36,7 +37,7 @@ import {
   query,
   tenant
 } from "@effectmq/admin/AdminRequest"
-import { firstOf, namesOf } from "@effectmq/admin/NamePages"
+import { firstOf, pageOf } from "@effectmq/admin/NamePages"
 import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import * as Schema from "effect/Schema"
 import { purgeQueue as purge } from "@effectmq/queues/Queue"
@@ -83,6 +84,14 @@ export const queueNamed = ({ topology }: VirtualHost, name: string) => {
   return hosted === undefined ? Effect.fail(notFound(`there is no queue ${name}`)) : Effect.succeed(hosted)
 }
 
+/** A queue that has not been opened yet does not know its counts, and is opened for this. */
+export const openQueueNamed = (vhost: VirtualHost, name: string) =>
+  Effect.tap(queueNamed(vhost, name), ({ queue }) =>
+    queue.fault === undefined || queue.whenCurrent === undefined
+      ? Effect.void
+      : asked((done) => queue.whenCurrent?.(() => done(undefined)))
+  )
+
 /** The wished page of names, of the virtual host that is asked for. */
 const wishedNames = Effect.gen(function* () {
   const wished = yield* query(NamesQuery)
@@ -91,15 +100,12 @@ const wishedNames = Effect.gen(function* () {
 
 const listQueues = Effect.gen(function* () {
   const { topology, wished } = yield* wishedNames
-  const queues = yield* namesOf(topology.queuesByName.values(), ({ definition }) => definition.name, wished)
-  return yield* okList(
-    [...queues].sort((left, right) => byName(left.definition, right.definition)),
-    queueSummary
-  )
+  const { items } = yield* pageOf(topology.queuesByName.values(), ({ definition }) => definition.name, wished)
+  return yield* okList(items, queueSummary)
 })
 
 const showQueue = Effect.gen(function* () {
-  return ok(queueSummary(yield* queueNamed(yield* host, yield* pathPart("name"))))
+  return ok(queueSummary(yield* openQueueNamed(yield* host, yield* pathPart("name"))))
 })
 
 const putQueue = Effect.gen(function* () {
@@ -156,16 +162,13 @@ const purgeQueue = Effect.gen(function* () {
 
 const listExchanges = Effect.gen(function* () {
   const { topology, wished } = yield* wishedNames
-  const exchanges = yield* namesOf(topology.exchangesByName.values(), ({ declaration }) => declaration.name, wished)
-  return ok(
-    exchanges
-      .map(
-        ({ declaration: { id: _, ...declaration } }): AmqpExchangeSummary => ({
-          ...declaration,
-          arguments: tableToJson(declaration.arguments)
-        })
-      )
-      .sort(byName)
+  const { items } = yield* pageOf(topology.exchangesByName.values(), ({ name }) => name, wished)
+  return yield* okList(
+    items,
+    ({ declaration: { id: _, ...declaration } }): AmqpExchangeSummary => ({
+      ...declaration,
+      arguments: tableToJson(declaration.arguments)
+    })
   )
 })
 
@@ -202,8 +205,18 @@ const listBindings = Effect.gen(function* () {
   const { topology } = yield* hostOf(yield* knownTenant(tenant))
   const isWanted = (binding: Binding) =>
     (source === undefined || binding.source === source) && (destination === undefined || binding.destination === destination)
-  const { items } = yield* firstOf(bindingsOf(topology.exchangesByName.values()), isWanted, limit ?? Number.POSITIVE_INFINITY)
-  return yield* okList(items, ({ binders: _, ...binding }) => ({ ...binding, arguments: tableToJson(binding.arguments) }))
+  const candidates =
+    destination === undefined
+      ? bindingsOf(source === undefined ? topology.exchangesByName.values() : Arr.fromNullable(topology.exchange(source)))
+      : topology.bindingsTo("queue", destination).concat(topology.bindingsTo("exchange", destination))
+  const { items } = yield* firstOf(candidates, isWanted, limit ?? Number.POSITIVE_INFINITY)
+  return yield* okList(items, (one) => ({
+    source: one.source,
+    destination: one.destination,
+    destinationKind: one.destinationKind,
+    routingKey: one.routingKey,
+    arguments: tableToJson(one.arguments)
+  }))
 })
 
 const addBinding = Effect.gen(function* () {

@@ -21,6 +21,10 @@ export interface AmqpOptions {
   readonly messageSizeMax: number
   /** Publishes and acknowledgements that one transaction may hold, in bytes. */
   readonly transactionBytesMax: number
+  /** Of a virtual host. It may have as many transient exchanges, and five times as many transient bindings. Default 100,000. */
+  readonly transientQueuesMax?: number | undefined
+  /** Of the arguments of all objects of a virtual host, after decoding. Default 64 MiB. */
+  readonly argumentBytesMax?: number | undefined
   /** The mechanism ANONYMOUS is offered: whoever takes it is judged as a client without a name. */
   readonly anonymous: boolean
   /** False: EXTERNAL is not offered to a client with a certificate, because a certificate names nobody here. */

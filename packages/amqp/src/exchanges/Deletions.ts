@@ -6,6 +6,7 @@
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
  * - A deletion includes the bindings that are still being stored, so that a successor inherits none.
  */
+import { groupBy } from "effect/Array"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import { guarded } from "../internal/guarded.js"
 import type { Binding } from "./Binding.js"
@@ -18,10 +19,22 @@ type Kind = Binding["destinationKind"]
 
 interface Deletion {
   readonly object: Definition
+  /** The bindings that are still to be removed before the object, if it has too many for one write. */
+  readonly early: Array<Binding>
   readonly changes: ReadonlyArray<DefinitionChange>
   /** The requests that wait for the outcome. It is undefined after a write that has failed. */
   waiting?: Array<(error: AmqpError | undefined) => void> | undefined
 }
+
+interface Storing {
+  readonly change: DefinitionChange["change"]
+  readonly binding: Binding
+  readonly done: Done
+}
+
+const bindingsPerWriteMax = 2000
+
+const removalOf = (binding: Binding): DefinitionChange => ({ change: "deleted", definition: { kind: "binding", binding } })
 
 export const definitionOf = (handle: HostedQueue | Exchange): Definition =>
   handle instanceof Exchange ? { kind: "exchange", exchange: handle.declaration } : { kind: "queue", queue: handle.definition }
@@ -30,7 +43,8 @@ const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
 export class Deletions {
   private readonly deletionsByKey = new Map<string, Deletion>()
-  private readonly storingBindings = new Set<{ readonly binding: Binding }>()
+  private readonly storingBindings = new Set<Storing>()
+  private gathered: Array<Storing> | undefined
 
   constructor(
     private readonly topology: Topology,
@@ -39,15 +53,40 @@ export class Deletions {
 
   /** Stores a new binding, or the removal of one, unless one of its ends is deleted first. */
   storeBinding(change: DefinitionChange["change"], binding: Binding, done: Done): void {
-    const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
-    const storing = { binding }
+    const storing = { change, binding, done }
     if (change === "put") this.storingBindings.add(storing)
+    if (this.gathered === undefined) this.storeBindings([storing])
+    else this.gathered.push(storing)
+  }
+
+  /** Stores the changes of bindings that `act` makes when it has returned, those between the same two ends together. */
+  gather(act: () => void): void {
+    const gathered: Array<Storing> = []
+    this.gathered = gathered
+    try {
+      act()
+    } finally {
+      this.gathered = undefined
+      const endsOf = ({ binding }: Storing) => JSON.stringify([binding.source, binding.destinationKind, binding.destination])
+      for (const some of Object.values(groupBy(gathered, endsOf))) this.storeBindings(some)
+    }
+  }
+
+  private storeBindings(all: readonly [Storing, ...Array<Storing>]): void {
+    const [{ binding: first }] = all
+    const ends = [this.topology.exchange(first.source), this.topology.destinationOf(first)]
     const stored: Done = (error) => {
-      this.storingBindings.delete(storing)
-      done(error)
+      for (const storing of all) {
+        this.storingBindings.delete(storing)
+        storing.done(error)
+      }
     }
     const expected = ends.flatMap((end) => (end === undefined ? [] : [definitionOf(end)]))
-    this.keep([{ change, definition: { kind: "binding", binding } }], stored, expected)
+    this.keep(
+      all.map(({ binding, change }) => ({ change, definition: { kind: "binding", binding } })),
+      stored,
+      expected
+    )
   }
 
   /** Whether the exchange is the source of a binding, or of one that is being stored. */
@@ -62,15 +101,15 @@ export class Deletions {
   store(handle: HostedQueue | Exchange, done: Done): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
-    const bindings = [...(isExchange ? handle.bindingsByKey.values() : []), ...this.topology.bindingsTo(kind, name)]
+    const early = (isExchange ? [...handle.bindingsByKey.values()] : []).concat(this.topology.bindingsTo(kind, name))
+    const bindings = early.splice(-bindingsPerWriteMax)
     for (const { binding } of this.storingBindings) {
       const isDestination = binding.destinationKind === kind && binding.destination === name
       if (isDestination || (isExchange && binding.source === name)) bindings.push(binding)
     }
     const object = definitionOf(handle)
-    const definitions = [object, ...bindings.map((binding): Definition => ({ kind: "binding", binding }))]
-    const changes = definitions.map((definition): DefinitionChange => ({ change: "deleted", definition }))
-    this.write(keyOf(kind, name), { object, changes, waiting: [] }, done, () => handle.isDeleted)
+    const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
+    this.write(keyOf(kind, name), { object, early, changes, waiting: [] }, done, () => handle.isDeleted)
   }
 
   /** Whether a deletion of the name is being stored. */
@@ -105,6 +144,17 @@ export class Deletions {
       if (!isUnfinished) this.deletionsByKey.delete(key)
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
     }
-    this.keep(deletion.changes, stored, [deletion.object])
+    const { changes, early, object } = deletion
+    const writeNext = (): void => {
+      if (early.length === 0) return this.keep(changes, stored, [object])
+      const some = early.slice(-bindingsPerWriteMax)
+      const written: Done = (error) => {
+        if (error !== undefined) return stored(error)
+        early.length -= some.length
+        setImmediate(writeNext)
+      }
+      this.keep(some.map(removalOf), written, [object])
+    }
+    writeNext()
   }
 }

@@ -118,16 +118,14 @@ export class Exchange {
     return given?.type === "S" ? given.value : this.policyAlternate
   }
 
-  bind(binding: Binding): boolean {
-    const key = bindingKey(binding)
+  bind(binding: Binding, key = bindingKey(binding)): boolean {
     if (this.bindingsByKey.has(key)) return false
     this.bindingsByKey.set(key, binding)
     this.matcher.add(binding)
     return true
   }
 
-  unbind(binding: Binding): boolean {
-    const key = bindingKey(binding)
+  unbind(binding: Binding, key = bindingKey(binding)): boolean {
     const known = this.bindingsByKey.get(key)
     if (known === undefined) return false
     this.bindingsByKey.delete(key)

@@ -3,6 +3,7 @@
  */
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { BinderCatchUp } from "../internal/BinderCatchUp.js"
+import type { HostLimits } from "../internal/limits.js"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
 import type { Binder, Binding } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
@@ -33,6 +34,7 @@ export interface TopicsLoad {
 
 export interface HostPorts extends RouterPorts {
   readonly random: () => number
+  readonly limits?: (() => HostLimits) | undefined
   /** Makes or opens a queue. @throws AmqpError where its arguments make no sense */
   readonly openQueue: (
     definition: QueueDefinition,

@@ -4,6 +4,7 @@
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
+import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"
 import { work } from "../internal/Work.js"
 
 /** What an exchange may look at, beside the routing key. */
@@ -33,22 +34,18 @@ export interface Matcher {
 
 /** Lists by key; an empty one goes. */
 export class BindingLists {
-  private readonly listsByKey = new Map<string, Set<Binding>>()
+  private readonly listsByKey = new Map<string, FewBindings>()
 
   add(key: string, binding: Binding): void {
-    const list = this.listsByKey.get(key)
-    if (list === undefined) this.listsByKey.set(key, new Set([binding]))
-    else list.add(binding)
+    this.listsByKey.set(key, withBinding(this.listsByKey.get(key), binding))
   }
 
   remove(key: string, binding: Binding): void {
-    const list = this.listsByKey.get(key)
-    list?.delete(binding)
-    if (list?.size === 0) this.listsByKey.delete(key)
+    if (withoutBinding(this.listsByKey.get(key), binding) === undefined) this.listsByKey.delete(key)
   }
 
   each(key: string, found: (binding: Binding) => void): void {
-    for (const binding of this.listsByKey.get(key) ?? []) found(binding)
+    eachBinding(this.listsByKey.get(key), found)
   }
 }
 

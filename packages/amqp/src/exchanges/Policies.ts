@@ -73,8 +73,15 @@ export const policyFor = (policies: ReadonlyArray<Policy>, object: QueueDefiniti
     if (policy.isOperator === true) operator = policy
     else own = policy
   }
-  return operator === undefined ? own : capped(own, operator)
+  if (operator === undefined) return own
+  const known = cappedByOperator.get(operator) ?? new WeakMap<Policy, Policy>()
+  const both = known.get(own ?? operator) ?? capped(own, operator)
+  cappedByOperator.set(operator, known.set(own ?? operator, both))
+  return both
 }
+
+/** Objects that follow the same two policies get the same result. */
+const cappedByOperator = new WeakMap<Policy, WeakMap<Policy, Policy>>()
 
 const capped = (own: Policy | undefined, operator: Policy): Policy => {
   const definition = new Map(own?.definition)

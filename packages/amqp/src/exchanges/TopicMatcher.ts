@@ -6,36 +6,51 @@
  */
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
+import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"
 import { work } from "../internal/Work.js"
 
-interface Node {
-  /** It stands for `#`, and so takes any further word. */
-  readonly repeats: boolean
-  readonly nextByWord: Map<string, Node>
-  readonly bindings: Set<Binding>
-}
+/** Most nodes have one child or none, and so need no map. */
+class Node {
+  bindings: FewBindings = undefined
+  private next: Node | Map<string, Node> | undefined = undefined
 
-const newNode = (repeats = false): Node => ({ repeats, nextByWord: new Map(), bindings: new Set() })
+  constructor(readonly word: string) {}
+
+  get isEmpty(): boolean {
+    return this.bindings === undefined && this.next === undefined
+  }
+
+  child(word: string): Node | undefined {
+    const { next } = this
+    return next instanceof Map ? next.get(word) : next?.word === word ? next : undefined
+  }
+
+  addChild(word: string): Node {
+    const [{ next }, child] = [this, new Node(word)]
+    this.next = next === undefined ? child : (next instanceof Map ? next : new Map([[next.word, next]])).set(word, child)
+    return child
+  }
+
+  /** The child must exist. */
+  removeChild(word: string): void {
+    const { next } = this
+    if (next instanceof Map) next.delete(word)
+    if (!(next instanceof Map) || next.size === 0) this.next = undefined
+  }
+}
 
 const wordsOf = (key: string): ReadonlyArray<string> => (key === "" ? [] : key.split("."))
 
 export class TopicMatcher implements Matcher {
   readonly byKeyOnly = true
-  private readonly root = newNode()
+  private readonly root = new Node("")
 
   check(): void {}
 
   add(binding: Binding): void {
     let node = this.root
-    for (const word of wordsOf(binding.routingKey)) {
-      let next = node.nextByWord.get(word)
-      if (next === undefined) {
-        next = newNode(word === "#")
-        node.nextByWord.set(word, next)
-      }
-      node = next
-    }
-    node.bindings.add(binding)
+    for (const word of wordsOf(binding.routingKey)) node = node.child(word) ?? node.addChild(word)
+    node.bindings = withBinding(node.bindings, binding)
   }
 
   remove(binding: Binding): void {
@@ -48,32 +63,33 @@ export class TopicMatcher implements Matcher {
     for (const word of wordsOf(routingKey)) {
       const next = new Set<Node>()
       for (const node of nodes) {
-        if (node.repeats) enter(next, node)
-        enter(next, node.nextByWord.get("*"))
-        if (word !== "#") enter(next, node.nextByWord.get(word))
+        // A node for `#` takes any further word.
+        if (node.word === "#") enter(next, node)
+        enter(next, node.child("*"))
+        if (word !== "#") enter(next, node.child(word))
       }
       work.units += 1 + nodes.size
       if (next.size === 0) return
       nodes = next
     }
-    for (const { bindings } of nodes) for (const binding of bindings) found(binding)
+    for (const { bindings } of nodes) eachBinding(bindings, found)
   }
 }
 
 /** With the `#` behind it, which may stand for no word. */
 const enter = (nodes: Set<Node>, first: Node | undefined): void => {
-  for (let node = first; node !== undefined && !nodes.has(node); node = node.nextByWord.get("#")) nodes.add(node)
+  for (let node = first; node !== undefined && !nodes.has(node); node = node.child("#")) nodes.add(node)
 }
 
 /** Takes nodes away that lead nowhere now. */
 const removeBelow = (node: Node, words: ReadonlyArray<string>, at: number, binding: Binding): void => {
   if (at === words.length) {
-    node.bindings.delete(binding)
+    node.bindings = withoutBinding(node.bindings, binding)
     return
   }
   const word = words[at] as string
-  const next = node.nextByWord.get(word)
+  const next = node.child(word)
   if (next === undefined) return
   removeBelow(next, words, at + 1, binding)
-  if (next.bindings.size === 0 && next.nextByWord.size === 0) node.nextByWord.delete(word)
+  if (next.isEmpty) node.removeChild(word)
 }

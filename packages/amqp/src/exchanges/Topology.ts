@@ -4,6 +4,7 @@
  *
  * Invariants: a binding has both its ends; `epoch` grows with every change that may lead a message elsewhere.
  */
+import { queueChanges } from "@effectmq/queues/QueueChanges"
 import type { Queue } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"
 import type { DefinitionChange, QueueDefinition } from "./Definitions.js"
@@ -11,7 +12,7 @@ import { Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import type { Topology as Routes } from "./Route.js"
 import type { Field, FieldTable } from "../codec/FieldTable.js"
 import type { Suspensions } from "../internal/Binders.js"
-import { checkLimit, limits } from "../internal/limits.js"
+import { checkLimit, type HostLimits, limits } from "../internal/limits.js"
 
 /** The handle of one queue. A later queue of its name has another handle, so code that waits keeps the handle instead of the name. */
 export interface HostedQueue {
@@ -65,6 +66,8 @@ export class Topology implements Routes {
   bindingCount = 0
   /** Of all objects, by `argumentBytesOf`. */
   argumentBytes = 0
+  private readonly transientCounts = { queue: 0, exchange: 0 }
+  private readonly transientBindingKeys = new Set<string>()
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
@@ -72,7 +75,8 @@ export class Topology implements Routes {
 
   constructor(
     private readonly random: () => number,
-    private readonly suspensions?: Suspensions
+    private readonly suspensions?: Suspensions,
+    private readonly limits?: () => HostLimits
   ) {
     for (const [name, type] of bornExchanges) {
       this.addExchange({ name, type, durable: true, autoDelete: false, internal: false, arguments: new Map() })
@@ -131,6 +135,7 @@ export class Topology implements Routes {
   addExchange(declaration: ExchangeDeclaration): Exchange {
     const exchange = new Exchange(declaration, this.random)
     this.exchangesByName.set(declaration.name, exchange)
+    if (!declaration.durable) this.transientCounts.exchange++
     this.argumentBytes += argumentBytesOf(declaration.arguments)
     this.epoch++
     this.announce({ change: "put", definition: { kind: "exchange", exchange: declaration } })
@@ -139,6 +144,8 @@ export class Topology implements Routes {
 
   addQueue(hosted: HostedQueue): void {
     this.queuesByName.set(hosted.definition.name, hosted)
+    if (!isKept(hosted)) this.transientCounts.queue++
+    queueChanges.count++
     this.argumentBytes += argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
     if (owner !== undefined) this.queuesByOwner.set(owner, (this.queuesByOwner.get(owner) ?? new Set<HostedQueue>()).add(hosted))
@@ -153,12 +160,11 @@ export class Topology implements Routes {
 
   /** @throws AmqpError where the virtual host has no room for another such object */
   checkRoom(kind: "queue" | "exchange" | "binding", given: FieldTable, isDurable: boolean): void {
-    if (given.size > 0)
-      checkLimit(this.argumentBytes + argumentBytesOf(given), limits.argumentBytesMax, "bytes of arguments in a vhost")
+    const { argumentBytesMax = limits.argumentBytesMax, transientQueuesMax = limits.transientQueuesMax } = this.limits?.() ?? {}
+    if (given.size > 0) checkLimit(this.argumentBytes + argumentBytesOf(given), argumentBytesMax, "bytes of arguments in a vhost")
     if (isDurable) return
-    if (kind === "queue") checkLimit(this.queuesByName.size + 1, limits.queuesMax, "queues in a vhost")
-    else if (kind === "exchange") checkLimit(this.exchangesByName.size + 1, limits.exchangesMax, "exchanges in a vhost")
-    else checkLimit(this.bindingCount + 1, limits.bindingsMax, "bindings in a vhost")
+    const count = kind === "binding" ? this.transientBindingKeys.size : this.transientCounts[kind]
+    checkLimit(count + 1, transientQueuesMax * (kind === "binding" ? 5 : 1), `transient ${kind}s in a vhost`)
   }
 
   /** Answers the bindings that went with it. */
@@ -169,6 +175,7 @@ export class Topology implements Routes {
     for (const binding of gone) this.unbind(binding)
     this.exchangesByName.delete(name)
     exchange.isDeleted = true
+    if (!exchange.declaration.durable) this.transientCounts.exchange--
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
     this.announce({ change: "deleted", definition: { kind: "exchange", exchange: exchange.declaration } })
@@ -181,6 +188,7 @@ export class Topology implements Routes {
     if (hosted === undefined) return []
     this.queuesByName.delete(name)
     hosted.isDeleted = true
+    if (!isKept(hosted)) this.transientCounts.queue--
     this.argumentBytes -= argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
     const owned = owner && this.queuesByOwner.get(owner)
@@ -201,11 +209,13 @@ export class Topology implements Routes {
   bind(binding: Binding): boolean {
     const { destination, destinationKind } = binding
     const isThere = destinationKind === "queue" ? this.queuesByName.has(destination) : this.exchangesByName.has(destination)
-    if (!isThere || this.exchange(binding.source)?.bind(binding) !== true) return false
+    const identity = bindingKey(binding)
+    if (!isThere || this.exchange(binding.source)?.bind(binding, identity) !== true) return false
     const key = destinationKey(destinationKind, destination)
     const bindings = this.bindingsByDestination.get(key) ?? new Map<string, Binding>()
-    this.bindingsByDestination.set(key, bindings.set(bindingKey(binding), binding))
+    this.bindingsByDestination.set(key, bindings.set(identity, binding))
     this.bindingCount++
+    if (!this.isDurable(binding)) this.transientBindingKeys.add(identity)
     this.argumentBytes += argumentBytesOf(binding.arguments)
     this.epoch++
     this.announce({ change: "put", definition: { kind: "binding", binding } })
@@ -213,11 +223,13 @@ export class Topology implements Routes {
   }
 
   unbind(binding: Binding): boolean {
-    if (this.exchange(binding.source)?.unbind(binding) !== true) return false
+    const identity = bindingKey(binding)
+    if (this.exchange(binding.source)?.unbind(binding, identity) !== true) return false
     const key = destinationKey(binding.destinationKind, binding.destination)
     const bindings = this.bindingsByDestination.get(key)
-    bindings?.delete(bindingKey(binding))
+    bindings?.delete(identity)
     this.bindingCount--
+    this.transientBindingKeys.delete(identity)
     this.argumentBytes -= argumentBytesOf(binding.arguments)
     if (bindings?.size === 0) this.bindingsByDestination.delete(key)
     this.epoch++

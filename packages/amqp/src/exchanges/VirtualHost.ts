@@ -12,6 +12,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { guarded } from "../internal/guarded.js"
+import { PolicyPass } from "../internal/PolicyPass.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
@@ -40,6 +41,7 @@ export class VirtualHost implements QueueHost {
   private readonly unbound = new Set<string>()
   protected readonly deletions: Deletions
   private readonly conditionalDeletions: ConditionalDeletions
+  private readonly policyPass = new PolicyPass(() => this.followPolicies())
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
 
@@ -48,7 +50,7 @@ export class VirtualHost implements QueueHost {
     readonly name: string,
     protected readonly ports: HostPorts
   ) {
-    this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended))
+    this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended), ports.limits)
     this.router = new Router(this.topology, ports)
     this.deletions = new Deletions(this.topology, ports.keep)
     this.conditionalDeletions = new ConditionalDeletions(this)
@@ -171,6 +173,11 @@ export class VirtualHost implements QueueHost {
 
   bind(given: Binding, done: Done): void {
     this.bindEnds(given, this.exchangeNamed(given.source), this.topology.destinationOf(given), done)
+  }
+
+  /** The durable bindings that `act` makes between the same two ends are stored in one change, and fail together. */
+  bindTogether(act: () => void): void {
+    this.deletions.gather(act)
   }
 
   /** The caller's rights were checked for these two objects, so a request that has to wait never binds their successors. */
@@ -326,6 +333,7 @@ export class VirtualHost implements QueueHost {
     const { change, definition } = given
     const opening = definition.kind === "queue" ? this.openingByName.get(definition.queue.name) : undefined
     if (opening !== undefined) opening.push(() => this.apply(given, done))
+    else if (definition.kind === "policy") this.applyPolicy(change, definition.policy, done)
     else if (change === "put") this.put(definition, done)
     else {
       this.remove(definition)
@@ -362,7 +370,7 @@ export class VirtualHost implements QueueHost {
     this.ports.keep([given], (error) => (error === undefined ? this.apply(given, done) : done(error)))
   }
 
-  private put(definition: Definition, done: Done): void {
+  private put(definition: Exclude<Definition, { kind: "policy" }>, done: Done): void {
     const { topology } = this
     switch (definition.kind) {
       case "exchange":
@@ -385,16 +393,11 @@ export class VirtualHost implements QueueHost {
         } else topology.rebind(definition.binding)
         break
       }
-      case "policy":
-        this.forgetPolicy(definition.policy)
-        this.policies.push(definition.policy)
-        this.followPolicies()
-        break
     }
     done(undefined)
   }
 
-  private remove(definition: Definition): void {
+  private remove(definition: Exclude<Definition, { kind: "policy" }>): void {
     switch (definition.kind) {
       case "exchange": {
         const { name } = definition.exchange
@@ -411,16 +414,14 @@ export class VirtualHost implements QueueHost {
       case "binding":
         if (this.topology.unbind(definition.binding)) this.leave([definition.binding])
         break
-      case "policy":
-        this.forgetPolicy(definition.policy)
-        this.followPolicies()
-        break
     }
   }
 
-  private forgetPolicy(policy: Policy): void {
+  private applyPolicy(change: DefinitionChange["change"], policy: Policy, done: Done): void {
     const at = this.policies.findIndex((one) => isSamePolicy(one, policy))
     if (at >= 0) this.policies.splice(at, 1)
+    if (change === "put") this.policies.push(policy)
+    this.policyPass.run(() => done(undefined))
   }
 
   /** An exchange that remembers gives a new binding what it had last. */
@@ -467,13 +468,13 @@ export class VirtualHost implements QueueHost {
     })
   }
 
-  private followPolicies(): void {
-    for (const hosted of this.topology.queuesByName.values()) {
-      const { definition } = hosted
-      this.conditionalDeletions.configure(hosted, this.ports.settingsOf(definition, policyFor(this.policies, definition)))
-    }
-    for (const exchange of this.topology.exchangesByName.values()) this.followPolicy(exchange)
+  private *followPolicies(): Generator<void> {
+    for (const exchange of this.topology.exchangesByName.values()) yield this.followPolicy(exchange)
     this.topology.epoch++
+    for (const hosted of this.topology.queuesByName.values()) {
+      const settings = this.ports.settingsOf(hosted.definition, policyFor(this.policies, hosted.definition))
+      yield settings === hosted.queue.settings ? undefined : this.conditionalDeletions.configure(hosted, settings)
+    }
   }
 
   private followPolicy(exchange: Exchange): void {

@@ -18,6 +18,8 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   heartbeatSeconds: settings["amqp.heartbeatSeconds"],
   messageSizeMax: settings["amqp.maxMessageBytes"],
   transactionBytesMax: settings["amqp.transactionBytesMax"],
+  transientQueuesMax: settings["amqp.transientQueuesMax"],
+  argumentBytesMax: settings["amqp.argumentBytesMax"],
   nackCounts: settings["amqp.queues.nackCountsAsFailure"],
   queueLocator: settings["amqp.queues.locator"],
   anonymous: settings["amqp.anonymous"],

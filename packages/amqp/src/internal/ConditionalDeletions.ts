@@ -56,8 +56,11 @@ export class ConditionalDeletions {
 
   /** Gives the queue new settings, and keeps it from confirming if a deletion is under way. */
   configure(hosted: HostedQueue, settings: QueueSettings): void {
+    const isWithholding = (this.countsByQueue.get(hosted) ?? 0) > 0
+    // The settings may be shared by many queues, so they are copied only if they must differ.
+    if (isWithholding === (settings.withholdsReceipts === true)) return hosted.queue.configure(settings)
     const { withholdsReceipts: _, ...others } = settings
-    hosted.queue.configure((this.countsByQueue.get(hosted) ?? 0) > 0 ? { ...others, withholdsReceipts: true } : others)
+    hosted.queue.configure(isWithholding ? { ...others, withholdsReceipts: true } : others)
   }
 
   private count(hosted: HostedQueue, change: 1 | -1): void {

@@ -2,6 +2,10 @@
  * Counts that one client can make grow. docs/reference/protocols/amqp.md lists them.
  */
 import { AmqpError } from "../codec/ReplyCode.js"
+import type { AmqpOptions } from "../connection/AmqpOptions.js"
+
+/** The limits of a virtual host that are settings. Its durable objects are limited by the metadata. */
+export type HostLimits = Pick<AmqpOptions, "argumentBytesMax" | "transientQueuesMax">
 
 export const limits = {
   /** In the headers CC and BCC of one message. */
@@ -11,11 +15,8 @@ export const limits = {
   consumersPerConnectionMax: 20_000,
   /** Each holds what it has read ahead. */
   streamConsumersPerConnectionMax: 1000,
-  /** Of a virtual host. Durable objects count, but only the metadata's limit refuses them. */
-  queuesMax: 100_000,
-  exchangesMax: 100_000,
-  bindingsMax: 500_000,
-  /** Of the arguments of all its queues, exchanges and bindings, in memory. */
+  /** The defaults of `HostLimits`. */
+  transientQueuesMax: 100_000,
   argumentBytesMax: 64 * 1024 * 1024,
   /** A delayed message is stored in one batch. */
   delayedBytesMax: 15 * 1024 * 1024

@@ -17,6 +17,7 @@ import { StoredQueues } from "./StoredQueues.js"
 import { StreamQueue } from "./StreamQueue.js"
 import { type DeliveryLease, Turns } from "./Turns.js"
 import { WritePressure } from "./WritePressure.js"
+import { DeferredQueues } from "@effectmq/queues/DeferredQueues"
 import { QueueOpener } from "@effectmq/queues/QueueOpener"
 
 export interface NodeQueuesOptions {
@@ -45,6 +46,7 @@ const closeMsMax = 2000
 
 export class NodeQueues {
   private readonly opener: QueueOpener
+  private readonly deferred: DeferredQueues
   readonly pressure: WritePressure
 
   private constructor(
@@ -55,7 +57,15 @@ export class NodeQueues {
     pressure: WritePressure
   ) {
     this.pressure = pressure
-    this.opener = new QueueOpener(turns.time, pressure.branch())
+    const waiting = pressure.branch()
+    this.opener = new QueueOpener(turns.time, waiting)
+    this.deferred = new DeferredQueues({
+      time: turns.time,
+      pressure: waiting,
+      run: options.run,
+      open: (...given) => this.openOnce(...given),
+      discard: (tenant, name) => stored.discard(tenant, name)
+    })
   }
 
   static open(options: NodeQueuesOptions): Effect.Effect<NodeQueues, StorageError> {
@@ -76,12 +86,23 @@ export class NodeQueues {
   /** To be run once no client is connected. Without it all stored messages count as redelivered at the next start. */
   get close(): Effect.Effect<void> {
     const stored = this.stored.close.pipe(Effect.interruptible, Timeouts.timeout(closeMsMax), Effect.ignoreLogged)
-    return Effect.zipRight(this.opener.close, stored)
+    return Effect.all([this.opener.close, this.deferred.close, stored], { discard: true })
   }
 
   /** As `StoredQueues.setAside`. */
   prepare(tenant: string, name: string): Effect.Effect<void, StorageError> {
-    return this.stored.setAside(tenant, name)
+    return Effect.suspend(() => (this.deferred.has(tenant, name) ? Effect.void : this.stored.setAside(tenant, name)))
+  }
+
+  /**
+   * As `open`, for a durable queue that needs no waiting: it has stored nothing, or it is one of so many that it is opened on demand.
+   * Returns undefined for any other queue.
+   */
+  openAtOnce(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue | undefined {
+    if (!declaration.durable || declaration.kind === "stream") return undefined
+    const storage = this.stored.emptyStorageOf(tenant, declaration, host.queueId)
+    if (storage !== undefined) return new MessageQueue(declaration, host, this.turns, this.budget, storage)
+    return this.stored.hasManyUnopened ? this.deferred.add(tenant, declaration, host) : undefined
   }
 
   /** The queue with what it held when the process ended, or a new one. A durable queue outlasts an outage of its store. */
@@ -99,7 +120,7 @@ export class NodeQueues {
 
   /** As `StoredQueues.discardUnclaimed`. */
   discard(tenant: string, name: string): Effect.Effect<void, StorageError> {
-    return this.stored.discardUnclaimed(tenant, name)
+    return Effect.suspend(() => (this.deferred.has(tenant, name) ? Effect.void : this.stored.discardUnclaimed(tenant, name)))
   }
 
   private openPatiently(tenant: string, declaration: QueueDeclaration, host: QueueHost): Effect.Effect<Queue> {

@@ -9,6 +9,7 @@ import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import * as Schema from "effect/Schema"
 import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
+import { isSharedTable } from "../internal/storedTables.js"
 import type { QueueDeclaration } from "./Queue.js"
 import type { Overflow, QueueKind, QueueSettings } from "./QueueSettings.js"
 
@@ -181,6 +182,9 @@ const settingsOf = (kind: QueueKind, values: Values, policy: Values): QueueSetti
   }
 }
 
+/** Queues that share their arguments and their policy share their settings too. */
+const settingsByArguments = new WeakMap<FieldTable, WeakMap<FieldTable, QueueSettings>>()
+
 /** How a queue with these arguments behaves under a policy. @throws AmqpError 406 where they make no sense */
 export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = emptyTable): QueueDeclaration => {
   const { name, durable, autoDelete } = queue
@@ -189,6 +193,8 @@ export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = empt
     if (!durable) refuse(`invalid property 'non-durable' for queue '${name}'`)
     if (autoDelete) refuse(`invalid property 'auto-delete' for queue '${name}'`)
   }
+  const known = settingsByArguments.get(queue.arguments)?.get(policy)
+  if (known !== undefined) return { name, kind, durable, autoDelete, settings: known }
   const values = readArguments(name, kind, queue.arguments)
   if (values.has("dead-letter-routing-key") && !values.has("dead-letter-exchange")) {
     refuse(`invalid arg 'x-dead-letter-routing-key' for queue '${name}': there is no x-dead-letter-exchange`)
@@ -196,5 +202,10 @@ export const declarationOf = (queue: QueueArgumentsOf, policy: FieldTable = empt
   if (kind === "quorum" && values.get("overflow") === "reject-publish-dlx") {
     refuse(`invalid arg 'x-overflow' with value 'reject-publish-dlx' for queue '${name}'`)
   }
-  return { name, kind, durable, autoDelete, settings: settingsOf(kind, values, readPolicy(kind, policy)) }
+  const settings = settingsOf(kind, values, readPolicy(kind, policy))
+  if (isSharedTable(queue.arguments)) {
+    const byPolicy = settingsByArguments.get(queue.arguments) ?? new WeakMap()
+    settingsByArguments.set(queue.arguments, byPolicy.set(policy, settings))
+  }
+  return { name, kind, durable, autoDelete, settings }
 }

@@ -43,9 +43,10 @@ export const holdingsOfGroups = (
     })
   }
 
-  const tenants = new Set(Array.from(image.amqpByKey.keys(), (key) => key.slice(0, key.indexOf("/"))))
-  const virtualHosts = new Set([...tenants].filter((tenant) => groupIds.includes(hostGroupOf(image, tenant))))
+  const tenants = [...image.tenantsById.keys()].filter((tenant) => image.amqpByKey.sizeOf(tenant) > 0)
+  const virtualHosts = new Set(tenants.filter((tenant) => groupIds.includes(hostGroupOf(image, tenant))))
   for (const [key, definition] of image.amqpByKey) {
+    if (virtualHosts.size === tenants.length) break
     const placement = definition.kind === "queue" ? definition.placement : undefined
     if (placement !== undefined && groupIds.includes(placement.group)) virtualHosts.add(key.slice(0, key.indexOf("/")))
   }

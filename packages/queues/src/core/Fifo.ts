@@ -11,14 +11,14 @@ export class Fifo<T> {
   }
 
   push(item: T): void {
-    if (this.length === this.ring.length) this.resize(Math.max(8, this.length * 2))
+    if (this.length === this.ring.length) this.resize(Math.max(2, this.length * 2))
     this.ring[(this.head + this.length) & (this.ring.length - 1)] = item
     this.length++
   }
 
   /** Puts it before the first. */
   unshift(item: T): void {
-    if (this.length === this.ring.length) this.resize(Math.max(8, this.length * 2))
+    if (this.length === this.ring.length) this.resize(Math.max(2, this.length * 2))
     this.head = (this.head - 1) & (this.ring.length - 1)
     this.ring[this.head] = item
     this.length++

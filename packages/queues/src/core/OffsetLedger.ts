@@ -22,7 +22,8 @@ let sparePage: Page | undefined
 export const pageOf = (offset: number): number => Math.floor(offset / pageOffsets)
 
 export class OffsetLedger {
-  private readonly pagesByNumber = new Map<number, Page>()
+  /** Made for the first page. */
+  private pagesByNumber: Map<number, Page> | undefined
   outstandingCount = 0
   end: number
 
@@ -36,7 +37,7 @@ export class OffsetLedger {
   isOutstanding(offset: number): boolean {
     if (offset < this.lowest || offset >= this.end) return false
     const at = offset % pageOffsets
-    return ((this.pagesByNumber.get(pageOf(offset))?.bits[at >>> 5] ?? 0) & (1 << (at & 31))) !== 0
+    return ((this.pagesByNumber?.get(pageOf(offset))?.bits[at >>> 5] ?? 0) & (1 << (at & 31))) !== 0
   }
 
   isSettled(offset: number): boolean {
@@ -83,20 +84,20 @@ export class OffsetLedger {
 
   /** The same in whole pages. It takes a step for each page. */
   wholeRuns(): ReadonlyArray<OffsetRun> {
-    const numbers = [...this.pagesByNumber.keys()].sort((left, right) => left - right)
+    const numbers = [...(this.pagesByNumber?.keys() ?? [])].sort((left, right) => left - right)
     return gapsBetween([...numbers, pageOf(this.end)]).map(([from, to]) => [from * pageOffsets, to * pageOffsets])
   }
 
   /** undefined where nothing in the page is outstanding. */
   protected outstandingIn(pageNumber: number): Readonly<Page> | undefined {
-    return this.pagesByNumber.get(pageNumber)
+    return this.pagesByNumber?.get(pageNumber)
   }
 
   /** `end` where there is none from that offset on. */
   private nextOutstanding(from: number): number {
     if (this.outstandingCount === 0) return this.end
     for (let number = pageOf(from), at = from % pageOffsets; number * pageOffsets < this.end; number++, at = 0) {
-      const page = this.pagesByNumber.get(number)
+      const page = this.pagesByNumber?.get(number)
       if (page === undefined) continue
       for (; at < pageOffsets; at = (at | 31) + 1) {
         const word = (page.bits[at >>> 5] as number) >>> (at & 31)
@@ -109,14 +110,14 @@ export class OffsetLedger {
   private mark(from: number, to: number, isOutstanding: boolean): void {
     for (let offset = from; offset < to; offset = (pageOf(offset) + 1) * pageOffsets) {
       const number = pageOf(offset)
-      const page = this.pagesByNumber.get(number) ?? (isOutstanding ? this.addPage(number) : undefined)
+      const page = this.pagesByNumber?.get(number) ?? (isOutstanding ? this.addPage(number) : undefined)
       if (page === undefined) continue
       const start = number * pageOffsets
       const added = setBits(page.bits, offset - start, Math.min(to - start, pageOffsets), isOutstanding)
       page.count += added
       this.outstandingCount += added
       if (page.count > 0) continue
-      this.pagesByNumber.delete(number)
+      this.pagesByNumber?.delete(number)
       sparePage = page
     }
   }
@@ -124,6 +125,7 @@ export class OffsetLedger {
   private addPage(number: number): Page {
     const page = sparePage ?? { bits: new Uint32Array(pageWords), count: 0 }
     sparePage = undefined
+    this.pagesByNumber ??= new Map()
     this.pagesByNumber.set(number, page)
     return page
   }

@@ -12,11 +12,18 @@ export interface SettledPage {
 }
 
 export class SettledOffsets extends OffsetLedger {
-  private readonly stored = new Set<number>()
-  /** Pages that have changed since they were last asked for. */
-  private readonly changed = new Set<number>()
+  /** Made when the first page matters. `changed`: since `takeChanged` was last called. */
+  private pages: { readonly stored: Set<number>; readonly changed: Set<number> } | undefined
   /** The page of `lowest` at that time. */
   private lowestPage = -1
+
+  private get stored(): Set<number> {
+    return (this.pages ??= { stored: new Set(), changed: new Set() }).stored
+  }
+
+  private get changed(): Set<number> {
+    return (this.pages ??= { stored: new Set(), changed: new Set() }).changed
+  }
 
   /** Settled ones above `lowest`. */
   get aboveCount(): number {
@@ -36,6 +43,7 @@ export class SettledOffsets extends OffsetLedger {
 
   /** Pages to write, and those to forget (undefined). */
   takeChanged(visit: (number: number, page: SettledPage | undefined) => void): void {
+    if (this.pages === undefined) return
     if (this.aboveCount === 0 || this.lowestPage !== pageOf(this.lowest)) {
       for (const number of this.stored) if (!this.matters(number)) this.changed.add(number)
       this.lowestPage = pageOf(this.lowest)
@@ -53,7 +61,7 @@ export class SettledOffsets extends OffsetLedger {
 
   /** A write was refused: all pages are to be written again. */
   keepAllChanged(): void {
-    for (const number of this.stored) this.changed.add(number)
+    for (const number of this.pages?.stored ?? []) this.changed.add(number)
   }
 
   /** A page was not written whole. */

@@ -3,6 +3,7 @@
  */
 import { createHash } from "node:crypto"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -11,6 +12,7 @@ import type { ShardLane } from "../ShardLane.js"
 
 export const keptPrefix = "__amqp."
 export const passingPrefix = "__amqp-passing."
+const anyPrefix = "__amqp"
 
 export interface FoundShard {
   readonly engine: ShardEngineService
@@ -47,14 +49,20 @@ export class FoundShards {
       const all: Array<FoundShard> = []
       for (const engine of new Set([usual, ...engines])) {
         const listed = yield* Effect.either(engine.list)
-        if (listed._tag === "Right") for (const id of listed.right) all.push({ engine, id })
-        else if (engine === usual) return yield* listed.left
+        if (listed._tag === "Right") {
+          for (const id of listed.right) if (id.topic.startsWith(anyPrefix)) all.push({ engine, id })
+        } else if (engine === usual) return yield* listed.left
         else this.unlisted.add(engine)
       }
-      for (const shard of all) this.add(shard)
-      const dead = all.filter(({ id }) => id.topic.startsWith(passingPrefix) || journal.removedQueues.has(queueOf(id)))
+      const dead: Array<FoundShard> = []
+      const exists = new Set<string>()
+      yield* visitInSteps(all, (shard) => {
+        const { id } = shard
+        this.add(shard)
+        exists.add(shardIdToString(id))
+        if (id.topic.startsWith(passingPrefix) || journal.removedQueues.has(queueOf(id))) dead.push(shard)
+      })
       yield* this.erase(dead, this.unlisted.size === 0 ? [...journal.removedQueues] : [], [])
-      const exists = new Set(all.map(({ id }) => shardIdToString(id)))
       if (this.unlisted.size === 0) yield* journal.clear((shard) => exists.has(shard))
     })
   }
@@ -73,8 +81,9 @@ export class FoundShards {
     engineName: string | undefined,
     claims = false
   ): Effect.Effect<ReadonlyArray<FoundShard>, StorageError> {
-    const key = keyOf(tenant, name)
     return Effect.gen(this, function* () {
+      if (this.shardsByKey.size + this.unlisted.size === 0) return []
+      const key = keyOf(tenant, name)
       for (const engine of this.unlisted) {
         if (engine.name !== engineName && (this.shardsByKey.has(key) || !this.journal.knows(key))) continue
         const ids = yield* engine.list
@@ -85,12 +94,23 @@ export class FoundShards {
     })
   }
 
+  /** The names of queues that have shards and are not open. */
+  get count(): number {
+    return this.shardsByKey.size
+  }
+
+  /** False only if it is certain that nothing is stored under that name. */
+  mayHave(tenant: string, name: string): boolean {
+    return this.unlisted.size > 0 || (this.shardsByKey.size > 0 && this.shardsByKey.has(keyOf(tenant, name)))
+  }
+
   isClaimed(tenant: string, name: string): boolean {
     return this.claimedKeys.has(keyOf(tenant, name))
   }
 
   /** Takes those under that name off the list, and answers them. */
   take(tenant: string, name: string, which: (shard: FoundShard) => boolean = () => true): ReadonlyArray<FoundShard> {
+    if (this.shardsByKey.size === 0) return []
     const key = keyOf(tenant, name)
     const all = this.shardsByKey.get(key) ?? []
     const rest = all.filter((shard) => !which(shard))
@@ -115,7 +135,7 @@ export class FoundShards {
   /** Nobody waits for another engine than the usual one. What fails there is done at the next start. */
   private erase(shards: ReadonlyArray<FoundShard>, queues: ReadonlyArray<string>, lanes: ReadonlyArray<ShardLane>) {
     const erased = Effect.zipRight(
-      Effect.forEach(shards, ({ engine, id }) => engine.remove(id)),
+      forEachInSteps(shards, ({ engine, id }) => engine.remove(id)),
       Effect.forEach(queues, (queue) => this.journal.forget(queue, lanes), { discard: true })
     )
     if (shards.every(({ engine }) => engine === this.usual)) return erased

@@ -1,5 +1,5 @@
 /**
- * Stands for a declared queue whose store is down or slow, so that it keeps its name and its bindings. Once the queue is open, all is passed on.
+ * Stands for a declared queue whose store is down or slow, or that is opened on demand, so that it keeps its name and its bindings. Once the queue is open, all is passed on.
  *
  * Until then consumers and messages wait. Each failed try refuses the messages whose publishers can be told; the others slow their connections.
  */
@@ -16,8 +16,11 @@ import type {
   Queue,
   QueueCounts,
   QueueDeclaration,
+  QueueTotals,
   Subscription
 } from "../Queue.js"
+import { purgeQueue } from "../Queue.js"
+import { queueChanges } from "../QueueChanges.js"
 import type { QueueKind, QueueSettings } from "../QueueSettings.js"
 import type { WritePressure } from "../WritePressure.js"
 import { Observers } from "./Observers.js"
@@ -41,9 +44,29 @@ export interface OpeningQueuePorts {
   readonly ownTopic?: string | undefined
   /** Stops the tries and forgets what is stored. */
   readonly discard: Effect.Effect<void, StorageError>
+  /** Of a queue that is opened on demand: it is needed. `isAwaited`: a client waits for an answer. */
+  want?(isAwaited: boolean): void
 }
 
 const costOf = (message: QueueMessage): number => message.sizeBytes + 512
+
+const letGo = (pressure: WritePressure, held: ReadonlyArray<Held>, visit: (one: Held) => void): void => {
+  held.forEach(visit)
+  pressure.remove(held.reduce((sum, { message }) => sum + costOf(message), 0))
+}
+
+/** What waits for the queue. */
+class Waiters {
+  held: Array<Held> = []
+  readonly consumers = new Set<Waiting>()
+  readonly observers: Observers
+
+  constructor(time: Time) {
+    this.observers = new Observers(time)
+  }
+}
+
+const noCounts: QueueCounts = { ready: 0, unacknowledged: 0, consumers: 0, readyBytes: 0 }
 
 export class OpeningQueue implements Queue {
   readonly name: string
@@ -51,65 +74,79 @@ export class OpeningQueue implements Queue {
   settings: QueueSettings
   fault: string | undefined = "its store has not answered yet"
   private queue: Queue | undefined
-  private held: Array<Held> = []
-  private readonly waiting = new Set<Waiting>()
-  private readonly observers: Observers
+  /** These two are dropped when the queue is open, because the stand-in lives as long as the queue does. */
+  private ports: OpeningQueuePorts | undefined
+  private waiters: Waiters | undefined
 
-  constructor(
-    declaration: QueueDeclaration,
-    private readonly ports: OpeningQueuePorts
-  ) {
+  constructor(declaration: QueueDeclaration, ports: OpeningQueuePorts) {
     this.name = declaration.name
     this.kind = declaration.kind
     this.settings = declaration.settings
-    this.observers = new Observers(ports.time)
+    this.ports = ports
   }
 
   get foreignTopic(): string | undefined {
-    return (this.queue ?? this.ports).foreignTopic
+    return (this.queue ?? this.ports)?.foreignTopic
   }
 
   get ownTopic(): string | undefined {
-    return (this.queue ?? this.ports).ownTopic
+    return (this.queue ?? this.ports)?.ownTopic
+  }
+
+  /** Only while the queue is not open. */
+  private get unopened(): readonly [OpeningQueuePorts, Waiters] {
+    const ports = this.ports as OpeningQueuePorts
+    return [ports, (this.waiters ??= new Waiters(ports.time))]
   }
 
   opened(queue: Queue): void {
+    const { waiters } = this
+    const { foreignTopic, pressure } = this.ports as OpeningQueuePorts
     this.queue = queue
-    this.fault = undefined
+    this.fault = this.ports = this.waiters = undefined
     queue.configure(this.settings)
+    if (waiters === undefined) return
     // Somebody else has created a stream's topic meanwhile: those who wait were not checked for the rights to it.
-    const isUnchecked = queue.foreignTopic !== undefined && this.ports.foreignTopic === undefined
-    for (const one of this.waiting) {
+    const isUnchecked = queue.foreignTopic !== undefined && foreignTopic === undefined
+    for (const one of waiters.consumers) {
       if (isUnchecked) one.consumer.cancelled("deleted")
       else one.subscription = queue.consume(one.consumer, one.options)
     }
-    this.waiting.clear()
-    this.letGo(this.held.splice(0), ({ message, publisher, tag }) =>
+    waiters.consumers.clear()
+    letGo(pressure, waiters.held.splice(0), ({ message, publisher, tag }) =>
       isUnchecked ? publisher?.settled(tag, false, true) : queue.publish(message, publisher, tag)
     )
-    this.observers.notify()
+    waiters.observers.notify()
   }
 
   failed(fault: string): void {
+    const [{ pressure }, waiters] = this.unopened
     this.fault = fault
-    const refused = this.held.filter(({ publisher }) => publisher !== undefined)
-    this.held = this.held.filter(({ publisher }) => publisher === undefined)
-    this.letGo(refused, ({ publisher, tag }) => publisher?.settled(tag, false))
-    this.observers.notify()
-  }
-
-  private letGo(held: ReadonlyArray<Held>, visit: (one: Held) => void): void {
-    held.forEach(visit)
-    this.ports.pressure.remove(held.reduce((sum, { message }) => sum + costOf(message), 0))
+    queueChanges.count++
+    const refused = waiters.held.filter(({ publisher }) => publisher !== undefined)
+    waiters.held = waiters.held.filter(({ publisher }) => publisher === undefined)
+    letGo(pressure, refused, ({ publisher, tag }) => publisher?.settled(tag, false))
+    waiters.observers.notify()
   }
 
   counts(): QueueCounts {
-    return this.queue?.counts() ?? { ready: 0, unacknowledged: 0, consumers: this.waiting.size, readyBytes: 0 }
+    return (
+      this.queue?.counts() ?? (this.waiters === undefined ? noCounts : { ...noCounts, consumers: this.waiters.consumers.size })
+    )
+  }
+
+  totals(): QueueTotals {
+    return this.queue?.totals?.() ?? { published: 0, delivered: 0, acknowledged: 0, redelivered: 0 }
   }
 
   whenCurrent(callback: () => void): void {
-    if (this.queue === undefined) this.observers.add(0, callback)
-    else if (this.queue.whenCurrent === undefined) callback()
+    this.ports?.want?.(true)
+    if (this.queue === undefined) this.unopened[1].observers.add(0, () => this.whenOpenIsCurrent(callback))
+    else this.whenOpenIsCurrent(callback)
+  }
+
+  private whenOpenIsCurrent(callback: () => void): void {
+    if (this.queue?.whenCurrent === undefined) callback()
     else this.queue.whenCurrent(callback)
   }
 
@@ -124,26 +161,30 @@ export class OpeningQueue implements Queue {
 
   publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void {
     if (this.queue !== undefined) return this.queue.publish(message, publisher, tag)
-    const { pressure, time } = this.ports
+    const [ports, { held }] = this.unopened
+    const { pressure, time } = ports
     if (pressure.isOverrun) time.afterTick(() => publisher?.settled(tag, false))
     else {
-      this.held.push({ message: message.compact(), publisher, tag })
+      held.push({ message: message.compact(), publisher, tag })
       pressure.add(costOf(message))
     }
     pressure.touch()
+    ports.want?.(false)
   }
 
   consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined {
     if (this.queue !== undefined) return this.queue.consume(consumer, options)
-    const [first] = this.waiting
+    const [ports, { consumers }] = this.unopened
+    const [first] = consumers
     if (first !== undefined && (first.options.exclusive || options.exclusive)) return undefined
     const one: Waiting = { consumer, options }
-    this.waiting.add(one)
+    consumers.add(one)
+    ports.want?.(false)
     return {
       resume: () => one.subscription?.resume(),
       whenDrained: (callback) => (one.subscription?.whenDrained ? one.subscription.whenDrained(callback) : callback()),
       cancel: (isLost) => {
-        this.waiting.delete(one)
+        consumers.delete(one)
         one.subscription?.cancel(isLost)
       }
     }
@@ -183,6 +224,11 @@ export class OpeningQueue implements Queue {
     return this.queue?.purge() ?? 0
   }
 
+  purgeThen(callback: (count: number | undefined) => void): void {
+    if (this.queue !== undefined) purgeQueue(this.queue, callback)
+    else this.whenCurrent(() => (this.queue === undefined ? callback(undefined) : purgeQueue(this.queue, callback)))
+  }
+
   touch(expectsConsumer?: boolean): void {
     this.queue?.touch(expectsConsumer)
   }
@@ -194,10 +240,12 @@ export class OpeningQueue implements Queue {
 
   remove(): ReturnType<Queue["remove"]> {
     if (this.queue !== undefined) return this.queue.remove()
-    this.ports.time.afterTick(() => {
-      this.letGo(this.held.splice(0), ({ publisher, tag }) => publisher?.settled(tag, true))
-      for (const { consumer } of this.waiting) consumer.cancelled("deleted")
+    const [ports, waiters] = this.unopened
+    queueChanges.count++
+    ports.time.afterTick(() => {
+      letGo(ports.pressure, waiters.held.splice(0), ({ publisher, tag }) => publisher?.settled(tag, true))
+      for (const { consumer } of waiters.consumers) consumer.cancelled("deleted")
     })
-    return { ready: 0, done: this.ports.discard }
+    return { ready: 0, done: ports.discard }
   }
 }

@@ -7,7 +7,6 @@ import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import {
   type LetterOutcome,
-  type LinkedQueueState,
   type QueueAnswer,
   type QueueNotice,
   QueueOperation,
@@ -28,6 +27,7 @@ import {
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Time } from "../Time.js"
 import { Wire, type WireHandler } from "../Wire.js"
+import { ChangedStates } from "./ChangedStates.js"
 import { stateOf } from "./LinkTypes.js"
 
 /** How long a queue that would end without consumers waits for those of a broken link. */
@@ -103,7 +103,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   readonly group: number
   readonly stalled = new Set<ServedConsumer>()
   readonly queuesByHandle = new Map<number, Queue>()
-  private readonly statesByHandle = new Map<number, string>()
+  readonly changedStates = new ChangedStates(this.queuesByHandle)
   private readonly consumers = new Map<number, ServedConsumer>()
   private readonly held = new Map<number, Held>()
   private readonly letters = new Map<number, (outcome: LetterOutcome) => void>()
@@ -162,7 +162,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       case "remove":
         return this.server.request(this, request)
       case "detach":
-        this.statesByHandle.delete(request.handle)
+        this.changedStates.forget(request.handle)
         return void this.queuesByHandle.delete(request.handle)
       case "touch":
         return this.queueOf(request.handle).touch(request.expectsConsumer)
@@ -180,7 +180,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       case "peek":
         return this.peek(request)
       case "states":
-        return this.answer(request.call, { isDone: true, states: this.changedStates() })
+        return this.answer(request.call, { isDone: true, ...this.changedStates.next() })
       case "letter-routed":
         this.letters.get(request.letter)?.(request)
         return void this.letters.delete(request.letter)
@@ -296,7 +296,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   }: Extract<QueueRequest, { readonly is: "current" | "settled" | "purge" | "get" }>): void {
     const queue = this.queueOf(handle)
     const answer = (more: Partial<QueueAnswer> = {}, message?: QueueMessage) => {
-      this.statesByHandle.delete(handle)
+      this.changedStates.forget(handle)
       this.answer(call, { isDone: true, state: stateOf(queue), ...more }, message)
     }
     if (is === "current" && needsProof === true) return whenConfirmed(queue, this.server.whenOwned, answer)
@@ -319,17 +319,5 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
         this.answer(call, { isDone: true, hasMore: true, isRedelivered }, message)
       this.answer(call, { isDone: peeked !== undefined })
     })
-  }
-
-  private changedStates(): ReadonlyArray<readonly [number, LinkedQueueState]> {
-    const states: Array<readonly [number, LinkedQueueState]> = []
-    for (const [handle, queue] of this.queuesByHandle) {
-      const state = stateOf(queue)
-      const { counts, fault, totals } = state
-      const text = `${counts.ready} ${counts.unacknowledged} ${counts.consumers} ${totals?.published} ${totals?.delivered} ${fault}`
-      if (this.statesByHandle.get(handle) !== text) states.push([handle, state])
-      this.statesByHandle.set(handle, text)
-    }
-    return states
   }
 }

@@ -1,18 +1,19 @@
 /**
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
+import type { Binding } from "../../exchanges/Binding.js"
 import { tableFromJson } from "../../codec/JsonTable.js"
 import { isIgnoredPolicyKey } from "../../exchanges/Policies.js"
 import type { VirtualHost } from "../../exchanges/VirtualHost.js"
 import { AmqpPolicyTarget } from "@effectmq/schemas/admin/Amqp"
 import { type RabbitDefinitions, RabbitPolicy } from "@effectmq/schemas/admin/RabbitDefinitions"
-import { groupBy } from "effect/Array"
+import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { badRequest, knownTenant } from "@effectmq/admin/AdminRequest"
-import { bind, declareExchange, declareQueue, policyProblem } from "../AmqpDeclarations.js"
+import { bind, bindAll, declareExchange, declareQueue, policyProblem } from "../AmqpDeclarations.js"
 import { asked, hostOf } from "../AmqpHost.js"
 import { expressionOf } from "./permissionRules.js"
 import { nameIn, type Report, type TenantOf } from "./Report.js"
@@ -53,15 +54,44 @@ const putPolicy = (host: VirtualHost, policy: Policy, definition: ReturnType<typ
 
 const changesAtOnce = 64
 
-/** Many at once, so that they share the commits of the metadata; those of one name in the order of the file. */
-const forEachNamed = <A, R>(
+/** The bindings of one commit are applied in one turn of the event loop. */
+const bindingsPerChange = 25
+const bindingGroupsAtOnce = 16
+
+/** Works on many groups of items at once, so that they share the commits of the metadata. Each group is in the order of the file. */
+const forEachGroup = <A, R>(
   items: ReadonlyArray<A>,
-  nameOf: (item: A) => string,
+  keyOf: (item: A) => string,
+  act: (group: ReadonlyArray<A>) => Effect.Effect<unknown, never, R>,
+  groupsAtOnce = changesAtOnce
+) =>
+  Effect.gen(function* () {
+    const groupsByKey = new Map<string, Array<A>>()
+    yield* visitInSteps(items, (item) => groupsByKey.get(keyOf(item))?.push(item) ?? groupsByKey.set(keyOf(item), [item]))
+    const groups = groupsByKey.values()
+    // The workers share one pause, so that together they keep to one step. Items that exist already need no commit to wait for.
+    const pause = makePause()
+    const worker = Effect.gen(function* () {
+      for (let next = groups.next(); next.done !== true; next = groups.next()) {
+        yield* act(next.value)
+        yield* pause
+      }
+    })
+    yield* Effect.replicateEffect(worker, Math.min(groupsAtOnce, groupsByKey.size), { concurrency: "unbounded", discard: true })
+  })
+
+const forEachNamed = <A extends { readonly name: string }, R>(
+  items: ReadonlyArray<A>,
   act: (item: A) => Effect.Effect<unknown, never, R>
-) => {
-  const groups = Object.values(groupBy(items, (item) => stringifyWithBigInts(nameOf(item))))
-  return Effect.forEach(groups, (group) => Effect.forEach(group, act), { concurrency: changesAtOnce, discard: true })
-}
+) =>
+  forEachGroup(
+    items,
+    ({ name }) => name,
+    (group) => Effect.forEach(group, act, { discard: true })
+  )
+
+/** An export lists suspended bindings too. Importing it again must not free them of their binders. */
+const knownBinders = (known: Binding | undefined) => known?.binders
 
 export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
@@ -84,25 +114,37 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
     // The default exchange is always there, and every queue is bound to it.
     yield* forEachNamed(
       given.exchanges.filter(({ name }) => name !== ""),
-      ({ name }) => name,
       ({ auto_delete: autoDelete, vhost, ...exchange }) =>
         make("exchanges", exchange.name, vhost, (host) => declareExchange(host, { ...exchange, autoDelete }))
     )
-    yield* forEachNamed(
-      given.queues,
-      ({ name }) => name,
-      ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
-        make("queues", queue.name, vhost, (host) =>
-          queue.name === "" ? Effect.fail(badRequest("a queue needs a name")) : declareQueue(host, { ...queue, autoDelete })
-        )
+    yield* forEachNamed(given.queues, ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
+      make("queues", queue.name, vhost, (host) =>
+        queue.name === "" ? Effect.fail(badRequest("a queue needs a name")) : declareQueue(host, { ...queue, autoDelete })
+      )
     )
-    yield* forEachNamed(
-      given.bindings.filter(({ source }) => source !== ""),
-      ({ destination }) => destination,
-      ({ destination_type: destinationKind, routing_key: routingKey, vhost, ...binding }) =>
-        make("bindings", `${binding.source} to ${binding.destination}`, vhost, (host) =>
-          // An export lists suspended bindings too. Importing it again must not free them of their binders.
-          bind(host, { ...binding, destinationKind, routingKey }, (known) => known?.binders)
-        )
+    const bindSome = (some: RabbitDefinitions["bindings"]) =>
+      Effect.gen(function* () {
+        const vhost = some[0]?.vhost
+        const bodies = some.map(({ arguments: args, destination, destination_type, routing_key, source }) => ({
+          source,
+          destination,
+          destinationKind: destination_type,
+          routingKey: routing_key,
+          arguments: args
+        }))
+        const together = Effect.flatMap(hostOfTenant(tenantOf(vhost)), (host) => bindAll(host, bodies, knownBinders))
+        const left = yield* Effect.orElseSucceed(together, () => bodies)
+        for (let count = left.length; count < bodies.length; count++) report.count("bindings")
+        for (const body of left)
+          yield* make("bindings", `${body.source} to ${body.destination}`, vhost, (host) => bind(host, body, knownBinders))
+      })
+    const bindings = given.bindings.filter(({ source }) => source !== "")
+    const pause = makePause()
+    yield* forEachGroup(
+      bindings,
+      ({ destination, vhost }) => JSON.stringify([vhost, destination]),
+      (group) =>
+        Effect.forEach(chunksOf(group, bindingsPerChange), (some) => Effect.zipRight(pause, bindSome(some)), { discard: true }),
+      bindingGroupsAtOnce
     )
   })

@@ -7,6 +7,7 @@
  *
  * The frames hold at most `changesMax` changes in total. If many queues are busy, the history of all queues gets shorter.
  */
+import { QueuePasses } from "@effectmq/queues/QueueChanges"
 import type { AmqpQueueSample } from "@effectmq/schemas/admin/AmqpDetails"
 
 type Values = Omit<AmqpQueueSample, "atMs">
@@ -38,6 +39,8 @@ type Latest = { -readonly [Name in keyof Values]: number } & { readonly id: numb
 const noTotals = { published: 0, delivered: 0 }
 
 export class QueueHistory {
+  /** A round in which no queue can have changed needs no samples. */
+  readonly passes = new QueuePasses()
   private readonly latestByQueue = new WeakMap<SampledQueue, Latest>()
   private readonly frames: Array<Frame> = []
   /** The changes of the round that is in progress. */

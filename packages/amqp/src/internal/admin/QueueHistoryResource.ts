@@ -23,10 +23,13 @@ export const sampleQueues = (server: AmqpServerService, history: QueueHistory, t
     const queues = function* () {
       for (const { topology } of hosts) yield* topology.queuesByName.values()
     }
-    yield* lookThrough(queues(), queuesPerTurn, ({ queue }) => {
-      history.sample(queue)
-      return true
-    })
+    if (history.passes.isNeeded) {
+      history.passes.begin(hosts.reduce((sum, { topology }) => sum + topology.queuesByName.size, 0))
+      yield* lookThrough(queues(), queuesPerTurn, ({ queue }) => {
+        history.sample(queue)
+        return true
+      })
+    }
     history.endRound(yield* Clock.currentTimeMillis)
   })
 

@@ -1,7 +1,7 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
@@ -22,6 +22,20 @@ const pageSize = 1000
 const hostsAtOnce = 8
 
 export const escaped = encodeURIComponent
+
+/** `flat` takes many times as long for long lists. */
+export const joined = <A>(lists: ReadonlyArray<ReadonlyArray<A>>): ReadonlyArray<A> => ([] as Array<A>).concat(...lists)
+
+/** Converts the items of a list that may be long, and leaves out those for which the result is undefined. */
+export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B | undefined): Effect.Effect<ReadonlyArray<B>> =>
+  Effect.suspend(() => {
+    const results: Array<B> = []
+    const add = (item: A): void => {
+      const result = convert(item)
+      if (result !== undefined) results.push(result)
+    }
+    return Effect.as(visitInSteps(items, add), results)
+  })
 
 /** The admin API, about one virtual host. */
 export class Host {
@@ -114,7 +128,7 @@ export class ViewRequest {
       const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
       const ofHost = (host: Host) => Effect.map(unlessMissing(list(host)), (items) => items ?? [])
-      return (yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce })).flat()
+      return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })
   }
 }

@@ -8,14 +8,26 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { exchangeName, exchangeNamed } from "./exchangeRoutes.js"
 import { queueNamed, queuesPath } from "./queueRoutes.js"
-import { bodyOf, deleted, escaped, type Host, table, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
+import {
+  bodyOf,
+  converted,
+  deleted,
+  escaped,
+  type Host,
+  joined,
+  table,
+  type ViewRequest,
+  type ViewRoutes
+} from "./ViewRequest.js"
 
 type Ends = Partial<Pick<AmqpBindingBody, "source" | "destination" | "destinationKind">>
 
 const quoted = (text: string): string =>
-  escaped(Buffer.from(text).toString())
-    .replace(/[~!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
-    .replaceAll("%20", "+")
+  /^[\w.-]*$/.test(text)
+    ? text
+    : escaped(Buffer.from(text).toString())
+        .replace(/[~!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+        .replaceAll("%20", "+")
 
 /** `~`, `KEY` or `KEY~HASH`. Clients do not read the hash. */
 const propertiesKey = ({ arguments: given, routingKey }: AmqpBindingBody): string => {
@@ -33,10 +45,8 @@ export const bindingFields = ({ vhost }: Host, binding: AmqpBindingBody) => ({
   arguments: binding.arguments
 })
 
-const bindingOf = (host: Host, binding: AmqpBindingBody) => ({
-  ...bindingFields(host, binding),
-  properties_key: propertiesKey(binding)
-})
+const bindingOf = (host: Host, binding: AmqpBindingBody) =>
+  Object.assign(bindingFields(host, binding), { properties_key: propertiesKey(binding) })
 
 const toDefault = ({ name }: { readonly name: string }): AmqpBindingBody => ({
   source: "",
@@ -57,10 +67,14 @@ const find = (host: Host, { destinationKind, ...names }: Ends) =>
         : destination === undefined
           ? yield* host.all(queuesPath, toDefault)
           : [toDefault(yield* queueNamed(host, destination))]
-    return [...implicit, ...stored.filter((one) => one.destinationKind === (destinationKind ?? one.destinationKind))]
+    return joined([
+      implicit,
+      destinationKind === undefined ? stored : stored.filter((one) => one.destinationKind === destinationKind)
+    ])
   })
 
-const list = (host: Host, ends: Ends = {}) => Effect.map(find(host, ends), (all) => all.map((one) => bindingOf(host, one)))
+const list = (host: Host, ends: Ends = {}) =>
+  Effect.flatMap(find(host, ends), (all) => converted(all, (one) => bindingOf(host, one)))
 
 const endsOf = (request: ViewRequest) =>
   Effect.gen(function* () {

@@ -1,5 +1,5 @@
 /** `/api/definitions`, both ways, of the cluster or of one virtual host. */
-import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
+import { AdminError, body, done, okWithLists } from "@effectmq/admin/AdminRequest"
 import type { AmqpBindingBody, AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpQueueDetails, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import { RabbitUser } from "@effectmq/schemas/admin/RabbitDefinitions"
@@ -12,35 +12,34 @@ import { definitionsLimits } from "../../admin/AmqpImport.js"
 import { bindingFields } from "./bindingRoutes.js"
 import { exchangesOf } from "./exchangeRoutes.js"
 import { hostFields } from "./hostRoutes.js"
+import { withColumns } from "./listResponse.js"
 import { globalParameters, parametersOf } from "./parameterRoutes.js"
 import { policiesOf } from "./policyRoutes.js"
 import { argumentsOf, queuesPath } from "./queueRoutes.js"
 import { limitsOfUser, permissionsAt, rightsIn, roleOfTags, tagsOf, topicsAt } from "./userRoutes.js"
-import { escaped, type Host, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
+import { converted, escaped, type Host, joined, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
 
 /** Without what exists anyway, and what belongs to a connection. */
 const topologyOf = (host: Host) =>
   Effect.gen(function* () {
     const { vhost } = host
-    const queues = (yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)).filter(({ exclusive }) => !exclusive)
-    const names = new Set(queues.map(({ name }) => name))
+    const names = new Set<string>()
+    const queues = yield* host.all(queuesPath, (one: AmqpQueueDetails) => {
+      if (one.exclusive) return undefined
+      names.add(one.name)
+      return { name: one.name, vhost, durable: one.durable, auto_delete: one.autoDelete, arguments: argumentsOf(one) }
+    })
     const bindings = yield* host.get<ReadonlyArray<AmqpBindingBody>>("/amqp/bindings")
     const exchanges = (yield* exchangesOf(host)).filter(({ name }) => name !== "" && !name.startsWith("amq."))
     const operatorPolicies = yield* policiesOf("operator-policies")(host)
     return {
       parameters: operatorPolicies.map(({ name, vhost, ...value }) => ({ component: "operator_policy", name, vhost, value })),
       policies: yield* policiesOf("policies")(host),
-      queues: queues.map((one) => ({
-        name: one.name,
-        vhost,
-        durable: one.durable,
-        auto_delete: one.autoDelete,
-        arguments: argumentsOf(one)
-      })),
+      queues: queues.filter((one) => one !== undefined),
       exchanges: exchanges.map(({ policy: _, ...exchange }) => exchange),
-      bindings: bindings
-        .filter((one) => one.destinationKind === "exchange" || names.has(one.destination))
-        .map((one) => bindingFields(host, one))
+      bindings: yield* converted(bindings, (one) =>
+        one.destinationKind === "exchange" || names.has(one.destination) ? bindingFields(host, one) : undefined
+      )
     }
   })
 
@@ -51,7 +50,7 @@ const exported = (request: ViewRequest) =>
     const hosts = yield* request.ofHosts((host) => Effect.map(Effect.all([hostFields(host), topologyOf(host)]), (one) => [one]))
     const { clusterName } = yield* request.overview
     const all = (kind: keyof (typeof hosts)[number][1], more: ReadonlyArray<object> = []) =>
-      [...hosts.flatMap(([, topology]): ReadonlyArray<object> => topology[kind]), ...more].map((one) =>
+      converted(joined([...hosts.map(([, topology]): ReadonlyArray<object> => topology[kind]), more]), (one) =>
         isWhole ? one : { ...one, vhost: undefined }
       )
     const ofCluster = {
@@ -71,19 +70,20 @@ const exported = (request: ViewRequest) =>
       global_parameters: isWhole ? yield* globalParameters(request) : [],
       original_cluster_name: clusterName
     }
-    return {
+    const file = {
       rabbit_version: request.settings["amqp.version"],
       rabbitmq_version: request.settings["amqp.version"],
       product_name: "EffectMQ",
       product_version: version,
       rabbitmq_definition_format: isWhole ? "cluster" : "single_virtual_host",
       ...(isWhole ? ofCluster : { original_vhost_name: request.host.vhost, metadata: hosts[0]?.[0].metadata }),
-      parameters: all("parameters", yield* parametersOf(request)),
-      policies: all("policies"),
-      queues: all("queues"),
-      exchanges: all("exchanges"),
-      bindings: all("bindings")
+      parameters: yield* all("parameters", yield* parametersOf(request)),
+      policies: yield* all("policies"),
+      queues: yield* all("queues"),
+      exchanges: yield* all("exchanges"),
+      bindings: yield* all("bindings")
     }
+    return yield* okWithLists(withColumns(file, request.query) as object)
   })
 
 const File = Schema.Record({ key: Schema.String, value: Schema.Unknown })

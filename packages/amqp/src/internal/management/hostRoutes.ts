@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { streamTopicOf } from "../../StreamTopics.js"
 import { connectedTo, trafficOf } from "./connectionRoutes.js"
-import { queuesPath, queueStats, queueTotals } from "./queueRoutes.js"
+import { queuesPath, queueStats, queueSums, queueTotals } from "./queueRoutes.js"
 import {
   bodyOf,
   deleted,
@@ -37,7 +37,7 @@ const show = (request: ViewRequest, host: Host) =>
     const { node } = yield* request.overview
     // A virtual host whose node is lost still exists.
     const queues = yield* Effect.catchIf(
-      hasStats ? host.all(queuesPath, (queue: AmqpQueueDetails) => queue) : host.get<[]>(`${queuesPath}?limit=1`),
+      hasStats ? Effect.map(queueSums(host), ({ parts }) => parts) : host.get<[]>(`${queuesPath}?limit=1`),
       ({ status }) => status === 503,
       () => Effect.succeed(undefined)
     )

@@ -1,16 +1,16 @@
 /**
  * The parameters that all lists take: `sort`, `sort_reverse`, `columns`, and with `page` also `page_size`, `name` and `use_regex`.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
-import { ok } from "@effectmq/admin/AdminRequest"
+import { ok, okList } from "@effectmq/admin/AdminRequest"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { withName } from "./namePattern.js"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { converted } from "./ViewRequest.js"
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { inSteps } from "@effectmq/schemas/Ticks"
 
 const pageSizeMax = 500
-const writtenPerTurn = 1000
 
 const valueAt = (item: unknown, path: ReadonlyArray<string>): unknown =>
   path.reduce((value, key) => (isRecord(value) && Object.hasOwn(value, key) ? value[key] : undefined), item)
@@ -26,27 +26,26 @@ const picked = (item: unknown, paths: ReadonlyArray<ReadonlyArray<string>>): unk
   )
 }
 
+const columnsOf = (query: URLSearchParams) => (query.get("columns") || undefined)?.split(",").map((column) => column.split("."))
+
 export const withColumns = (item: unknown, query: URLSearchParams): unknown => {
-  const columns = query.get("columns")
-  return columns
-    ? picked(
-        item,
-        columns.split(",").map((column) => column.split("."))
-      )
-    : item
+  const columns = columnsOf(query)
+  return columns === undefined ? item : picked(item, columns)
 }
 
-const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): ReadonlyArray<unknown> => {
-  const path = query.get("sort")?.split(".")
-  const keyed = (by: ReadonlyArray<string>) => items.map((item) => ({ item, key: (valueAt(item, by) ?? 0) as string | number }))
-  const inOrder =
-    path === undefined
-      ? items
-      : keyed(path)
-          .sort((left, right) => (left.key < right.key ? -1 : left.key > right.key ? 1 : 0))
-          .map(({ item }) => item)
-  return query.get("sort_reverse") === "true" ? [...inOrder].reverse() : inOrder
-}
+const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): Effect.Effect<ReadonlyArray<unknown>> =>
+  Effect.gen(function* () {
+    const path = query.get("sort")?.split(".")
+    let inOrder = items
+    if (path !== undefined) {
+      const keyed = yield* converted(items, (item) => ({ item, key: (valueAt(item, path) ?? 0) as string | number }))
+      const byKey = yield* inSteps(() =>
+        sortInSteps(keyed, (left, right) => (left.key < right.key ? -1 : left.key > right.key ? 1 : 0))
+      )
+      inOrder = byKey.map(({ item }) => item)
+    }
+    return query.get("sort_reverse") === "true" ? inOrder.toReversed() : inOrder
+  })
 
 const refused = (error: string, reason: string) =>
   Effect.succeed(HttpServerResponse.unsafeJson({ error, reason }, { status: 400 }))
@@ -95,13 +94,8 @@ const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
 
 export const listResponse = (given: ReadonlyArray<unknown>, query: URLSearchParams) =>
   Effect.gen(function* () {
-    const items = sorted(given, query)
+    const items = yield* sorted(given, query)
     if (query.has("page")) return yield* pageOf(items, query)
-    const parts = [Buffer.from("[")]
-    for (let at = 0; at < items.length; at += writtenPerTurn) {
-      if (at > 0) yield* nextTurn
-      const text = stringifyWithBigInts(withColumns(items.slice(at, at + writtenPerTurn), query))
-      parts.push(Buffer.from(`${at > 0 ? "," : ""}${text.slice(1, -1)}`))
-    }
-    return HttpServerResponse.uint8Array(Buffer.concat([...parts, Buffer.from("]")]), { contentType: "application/json" })
+    const columns = columnsOf(query)
+    return yield* okList(items, (item) => (columns === undefined ? item : picked(item, columns)))
   })

@@ -1,7 +1,6 @@
 /** `/api/overview`, `/api/nodes`, `/api/feature-flags`, and the lists of what RabbitMQ has and this broker has not. */
 import { badRequest, done, notFound, ok } from "@effectmq/admin/AdminRequest"
 import type { AmqpChurn, AmqpNodeSummary } from "@effectmq/schemas/admin/AmqpCluster"
-import type { AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import type { BrokerSummary, Status } from "@effectmq/schemas/admin/Status"
 import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
@@ -10,7 +9,7 @@ import * as Effect from "effect/Effect"
 import { exchangeTypes } from "../../exchanges/Exchange.js"
 import { connectedTo } from "./connectionRoutes.js"
 import { exchangesOf } from "./exchangeRoutes.js"
-import { queuesPath, queueStats, queueTotals } from "./queueRoutes.js"
+import { queueStats, queueSums, queueTotals } from "./queueRoutes.js"
 import { type Answer, type Host, type ViewRequest, type ViewRoutes, withRates } from "./ViewRequest.js"
 
 export const status = ({ call }: ViewRequest) => call<Status>("GET", "/status")
@@ -82,7 +81,8 @@ const publishKeys = {
 const overview = (request: ViewRequest) =>
   Effect.gen(function* () {
     const { clusterName, node } = yield* request.overview
-    const queues = yield* ofServed(request, (host) => host.all(queuesPath, (queue: AmqpQueueDetails) => queue))
+    const sums = yield* ofServed(request, (host) => Effect.map(queueSums(host), (one) => [one]))
+    const queues = sums.flatMap(({ parts }) => parts)
     const connections = yield* request.ofHosts(connectedTo)
     const nodes = request.seesCluster ? yield* amqpNodes(request) : undefined
     return {
@@ -111,7 +111,7 @@ const overview = (request: ViewRequest) =>
         connections: connections.length,
         consumers: queues.reduce((all, { consumers }) => all + consumers, 0),
         exchanges: (yield* ofServed(request, exchangesOf)).length,
-        queues: queues.length
+        queues: sums.reduce((all, { count }) => all + count, 0)
       }
     }
   })

@@ -1,5 +1,5 @@
 /** `/api/queues`. */
-import type { AmqpQueueDetails, AmqpQueueRange } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpQueueDetails, AmqpQueueRange, AmqpQueueSums } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { consumersOf } from "./connectionRoutes.js"
@@ -23,11 +23,11 @@ export const queuesPath = "/amqp/details/queues"
 
 const flowByField = { ack: "acknowledged", deliver_get: "delivered", publish: "published", redeliver: "redelivered" } as const
 
-const sumOf = (queues: ReadonlyArray<AmqpQueueDetails>, of: (queue: AmqpQueueDetails) => number): number =>
+const sumOf = (queues: ReadonlyArray<AmqpQueueSums>, of: (queue: AmqpQueueSums) => number): number =>
   queues.reduce((sum, queue) => sum + of(queue), 0)
 
 /** The `message_stats` of these queues together. */
-export const queueStats = (queues: ReadonlyArray<AmqpQueueDetails>) =>
+export const queueStats = (queues: ReadonlyArray<AmqpQueueSums>) =>
   withRates(
     Object.entries(flowByField).map(([field, key]) => [
       field,
@@ -37,7 +37,7 @@ export const queueStats = (queues: ReadonlyArray<AmqpQueueDetails>) =>
   )
 
 /** The rates say how fast the counts grow. Queues of nodes of release 0.6.0 do not report that. */
-export const queueTotals = (queues: ReadonlyArray<AmqpQueueDetails>) => {
+export const queueTotals = (queues: ReadonlyArray<AmqpQueueSums>) => {
   const ready = [sumOf(queues, (one) => one.ready), sumOf(queues, (one) => one.growth?.ready ?? 0)] as const
   const held = [sumOf(queues, (one) => one.unacknowledged), sumOf(queues, (one) => one.growth?.unacknowledged ?? 0)] as const
   return withRates([
@@ -46,6 +46,20 @@ export const queueTotals = (queues: ReadonlyArray<AmqpQueueDetails>) => {
     ["messages_unacknowledged", ...held]
   ])
 }
+
+/** Up to so many queues, the rates of a virtual host are the sums of those of its queues. */
+const summedQueuesMax = 1000
+
+/** The number of queues of a virtual host, and figures that add up to theirs. */
+export const queueSums = (host: Host): Answer<{ readonly count: number; readonly parts: ReadonlyArray<AmqpQueueSums> }> =>
+  Effect.gen(function* () {
+    // A node of an earlier release refuses the parameter, or does not know the route.
+    const range = yield* Effect.option(host.get<AmqpQueueRange>("/amqp/details/queue-range?limit=0&sums=true"))
+    if (range._tag === "Some" && range.value.sums !== undefined && range.value.total > summedQueuesMax)
+      return { count: range.value.total, parts: [range.value.sums] }
+    const parts = yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)
+    return { count: parts.length, parts }
+  })
 
 /** RabbitMQ names the type among the arguments of every queue. */
 export const argumentsOf = (queue: AmqpQueueDetails) => ({ "x-queue-type": queue.kind, ...queue.arguments })

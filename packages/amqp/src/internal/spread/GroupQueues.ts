@@ -28,10 +28,14 @@ type Run = (effect: Effect.Effect<void>) => void
 /** Before a queue that could not be opened is tried again. */
 const reopenMs = 1000
 
+const noStream: StreamFacts = {}
+
 const serverPorts = (queues: QueuesService, time: Time, run: Run): QueueServerPorts => ({
   time,
   whenOwned: queues.whenOwned,
-  open: (tenant, declaration, host, done) =>
+  open: (tenant, declaration, host, done) => {
+    const queue = queues.openAtOnce?.(tenant, declaration, host)
+    if (queue !== undefined) return done(queue)
     run(
       Effect.matchCauseEffect(queues.open(tenant, declaration, host), {
         onSuccess: (queue) => Effect.sync(() => done(queue)),
@@ -41,7 +45,8 @@ const serverPorts = (queues: QueuesService, time: Time, run: Run): QueueServerPo
             () => void time.after(reopenMs, () => done(undefined))
           )
       })
-    ),
+    )
+  },
   prepare: (tenant, name, done) => run(Effect.map(Effect.isSuccess(queues.prepare?.(tenant, name) ?? Effect.void), done)),
   remove: (queue, done) => {
     const removed = Effect.catchAllCause(queue.remove().done, (cause) =>
@@ -123,7 +128,7 @@ export class GroupQueues {
   /** What the rights to a stream depend on. Somebody else may create its topic before the stream is open. */
   streamFacts(tenant: string, queue: string, { foreignTopic, ownTopic }: StreamFacts): StreamFacts {
     const topic = foreignTopic ?? ownTopic
-    if (topic === undefined) return {}
+    if (topic === undefined) return noStream
     const current = () => topicOf(this.metadata.image(), tenant, topic)
     return {
       get foreignTopic() {

@@ -4,7 +4,8 @@
  * Invariant: a change is answered when every mirror has it or is dropped. So who publishes after bind-ok, on whatever node, reaches the queue.
  */
 import { Gathering } from "@effectmq/queues/Gathering"
-import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import type { Queue } from "@effectmq/queues/Queue"
+import { type QueueManager, RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import type { AmqpMessage } from "../../AmqpMessage.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
@@ -33,14 +34,32 @@ export interface Mirror {
 /** How long a list of queues waits for their groups. */
 const refreshMs = 1000
 
+class HomeManager implements QueueManager {
+  constructor(
+    readonly host: HomeHost,
+    private readonly placing: PlacingPorts,
+    private readonly definition: QueueDefinition,
+    private readonly isStream: boolean
+  ) {}
+
+  get tenant(): string {
+    return this.host.tenant
+  }
+
+  get whenLeftOver(): QueueManager["whenLeftOver"] {
+    const { controller, metadata } = this.placing
+    const { durable, name, placement } = this.definition
+    if (this.isStream) return deleteStreamTopic(metadata, controller, this.tenant, name)
+    return durable && placement !== undefined ? recordLeftover(controller, this.tenant, name, placement) : undefined
+  }
+
+  queueNamed(name: string): Queue | undefined {
+    return this.host.topology.queue(name)
+  }
+}
+
 const openingElsewhere =
-  (
-    ports: HostPorts,
-    tenant: string,
-    { controller }: PlacingPorts,
-    group: GroupQueues,
-    used: Set<number>
-  ): HostPorts["openQueue"] =>
+  (ports: HostPorts, tenant: string, placing: PlacingPorts, group: GroupQueues, used: Set<number>): HostPorts["openQueue"] =>
   (definition, policy, host, done) => {
     const { name, placement } = definition
     if (placement === undefined) return ports.openQueue(definition, policy, host, done)
@@ -48,12 +67,7 @@ const openingElsewhere =
     const isStream = declaration.kind === "stream"
     const foreignTopic = isStream ? ports.foreignTopic?.(name)?.name : undefined
     const ownTopic = isStream && foreignTopic === undefined ? streamTopicOf(name) : undefined
-    const whenLeftOver = isStream
-      ? deleteStreamTopic(group.metadata, controller, tenant, name)
-      : definition.durable
-        ? recordLeftover(controller, tenant, name, placement)
-        : undefined
-    const manager = { tenant, host, whenLeftOver, queueNamed: (other: string) => (host as HomeHost).topology.queue(other) }
+    const manager = new HomeManager(host as HomeHost, placing, definition, isStream)
     const facts = group.streamFacts(tenant, name, { foreignTopic, ownTopic })
     const queue = new RemoteQueue(declaration, placement.id, group.link(placement.group), facts, manager)
     used.add(placement.group)

@@ -9,6 +9,7 @@ import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { Wire, type WireHandler } from "@effectmq/queues/Wire"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { FromHome, type FromMirror, type MirrorCall, type SentQueue } from "@effectmq/schemas/rpc/HostLink"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Binder } from "../../exchanges/Binding.js"
 import type { AmqpMessage } from "../../AmqpMessage.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
@@ -160,7 +161,11 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     this.mirror.ended()
     for (const done of this.calls.values()) done(this.moved())
     this.calls.clear()
-    for (const { queue } of this.topology.queuesByName.values()) if (queue instanceof RemoteQueue) queue.close("closed")
+    runInSteps(this.closeQueues())
+  }
+
+  private *closeQueues(): Generator<void> {
+    for (const { queue } of this.topology.queuesByName.values()) if (queue instanceof RemoteQueue) yield queue.close("closed")
   }
 
   private added(definition: Definition, sent: SentQueue | undefined): void {

@@ -4,10 +4,12 @@
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { Gathering } from "@effectmq/queues/Gathering"
+import type { Queue } from "@effectmq/queues/Queue"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { Time } from "@effectmq/queues/Time"
 import { Wire, type WireHandler } from "@effectmq/queues/Wire"
 import { type FromHome, FromMirror, type MirrorCall, type SentQueue } from "@effectmq/schemas/rpc/HostLink"
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { AmqpMessage } from "../../AmqpMessage.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Definition, DefinitionChange, QueueDefinition } from "../../exchanges/Definitions.js"
@@ -31,6 +33,9 @@ export interface MirrorSessionPorts {
 const applyMsMax = 10_000
 /** How long a new mirror waits for its group's queues to open. */
 const openMsMax = 2000
+/** It does not wait if more of them are closed, because they would all have to be opened at once. */
+const awaitedQueuesMax = 1000
+const laterChangesMax = 200_000
 
 /** Whether the object that the mirror has seen is no longer the one that has its name. */
 const isGone = (current: { readonly id: string } | undefined, seenId: string | undefined): boolean =>
@@ -41,6 +46,9 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   private readonly group: number
   private host: HomeHost | undefined
   private readonly ownersByNumber = new Map<number, MirrorClient>()
+  /** While the mirror is getting the definitions that existed when it connected: the changes since then. */
+  private later: Array<FromHome> | undefined
+  private whenDrained: (() => void) | undefined
   private changeCount = 0
   private appliedCount = 0
   private readonly waiting = new Fifo<{ readonly mark: number; readonly callback: () => void; readonly stop: () => void }>()
@@ -54,17 +62,30 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   changed({ change, definition }: DefinitionChange, hosted?: HostedQueue): void {
+    const sent = this.messageOf(change, definition, hosted)
+    if (this.later === undefined) this.send(sent)
+    else if (this.later.push(sent) > laterChangesMax) this.close("a new mirror cannot keep up with the changes")
+  }
+
+  private messageOf(change: DefinitionChange["change"], definition: Definition, hosted?: HostedQueue): FromHome {
+    return { is: change, definition: toSent(definition), queue: hosted && change === "put" ? this.sent(hosted) : undefined }
+  }
+
+  private send(change: FromHome): void {
     this.changeCount++
-    this.wire.control({
-      is: change,
-      definition: toSent(definition),
-      queue: hosted && change === "put" ? this.sent(hosted) : undefined
-    })
+    this.wire.control(change)
+  }
+
+  drained(): void {
+    const { whenDrained } = this
+    this.whenDrained = undefined
+    whenDrained?.()
   }
 
   whenApplied(callback: () => void): void {
     const mark = this.changeCount
-    if (this.appliedCount >= mark) return callback()
+    // A mirror has no clients before it is ready, and it gets every change before that.
+    if (this.appliedCount >= mark || this.later !== undefined) return callback()
     this.waiting.push({ mark, callback, stop: this.ports.time.after(applyMsMax, () => this.close("a mirror does not answer")) })
     this.wire.control({ is: "mark", mark })
   }
@@ -114,31 +135,54 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   /** The mirror uses the queues of its own group directly if they are open when it hears of them. */
   private greet(host: HomeHost | undefined): void {
     if (host === undefined) return this.close("this shard group does not have the virtual host")
-    const closed = [...host.topology.queuesByName.values()].filter(
-      ({ definition, queue }) => definition.placement?.group === this.group && queue instanceof RemoteQueue && !queue.isAttached
-    )
+    const closed: Array<Queue> = []
+    for (const { definition, queue } of host.topology.queuesByName.values()) {
+      const isClosed = definition.placement?.group === this.group && queue instanceof RemoteQueue && !queue.isAttached
+      if (isClosed && closed.push(queue) > awaitedQueuesMax) return this.begin(host)
+    }
     const begin = (): void => {
       stop()
       if (this.host === undefined && !this.wire.isClosed) this.begin(host)
     }
     const stop = this.ports.time.after(openMsMax, begin)
     const all = new Gathering(closed.length + 1, { settled: begin }, 0)
-    for (const { queue } of closed) queue.whenCurrent?.(() => all.settled(0, true))
+    for (const queue of closed) queue.whenCurrent?.(() => all.settled(0, true))
     all.settled(0, true)
   }
 
   private begin(host: HomeHost): void {
-    const { exchangesByName, queuesByName } = host.topology
-    const put = (definition: Definition, hosted?: HostedQueue) => this.changed({ change: "put", definition }, hosted)
     host.mirrorsByGroup.get(this.group)?.close("a newer mirror replaces it")
     host.mirrorsByGroup.set(this.group, this)
     this.host = host
-    for (const policy of host.policies) put({ kind: "policy", policy })
-    for (const { declaration } of exchangesByName.values()) put({ kind: "exchange", exchange: declaration })
-    for (const hosted of queuesByName.values()) put({ kind: "queue", queue: hosted.definition }, hosted)
-    for (const { bindingsByKey } of exchangesByName.values())
-      for (const binding of bindingsByKey.values()) put({ kind: "binding", binding })
-    this.wire.control({ is: "ready" })
+    this.later = []
+    const [messages, steps] = [this.firstMessages(host, this.later), new Steps()]
+    const sendMore = (): void => {
+      while (!this.wire.isClosed) {
+        const next = messages.next()
+        if (next.done === true) {
+          this.later = undefined
+          return this.wire.control({ is: "ready" })
+        }
+        this.send(next.value)
+        if (steps.isDue()) return steps.resume(sendMore)
+        if (this.wire.isSaturated) return void (this.whenDrained = () => steps.resume(sendMore))
+      }
+    }
+    sendMore()
+  }
+
+  /** The definitions as they are at the first step, and then the changes that have come since. */
+  private *firstMessages(host: HomeHost, later: ReadonlyArray<FromHome>): Generator<FromHome> {
+    const { exchangesByName, queuesByName } = host.topology
+    const [policies, exchanges, queues] = [[...host.policies], [...exchangesByName.values()], [...queuesByName.values()]]
+    const bindings = exchanges.map(({ bindingsByKey }) => [...bindingsByKey.values()])
+    for (const policy of policies) yield this.messageOf("put", { kind: "policy", policy })
+    for (const { declaration } of exchanges) yield this.messageOf("put", { kind: "exchange", exchange: declaration })
+    // A deleted queue must not be offered to mirrors again. The mirror ignores the bindings of a queue that it does not have.
+    for (const hosted of queues)
+      if (!hosted.isDeleted) yield this.messageOf("put", { kind: "queue", queue: hosted.definition }, hosted)
+    for (const some of bindings) for (const binding of some) yield this.messageOf("put", { kind: "binding", binding })
+    yield* later
   }
 
   private sent(hosted: HostedQueue): SentQueue {

@@ -1,0 +1,36 @@
+/**
+ * Applies changed policies to the queues and exchanges of a virtual host. With many of them this takes several turns of the event loop.
+ */
+import { runInSteps } from "@effectmq/schemas/Ticks"
+
+export class PolicyPass {
+  /** Defined while a pass runs. */
+  private waiting: Array<() => void> | undefined
+  private isOutdated = false
+
+  /** `pass` yields after each object, and gives it the policies that are in force at that moment. */
+  constructor(private readonly pass: () => Iterable<unknown>) {}
+
+  /** Calls back when all objects follow the current policies, perhaps at once. */
+  run(done: () => void): void {
+    this.isOutdated = true
+    if (this.waiting !== undefined) return void this.waiting.push(done)
+    this.waiting = [done]
+    runInSteps(this.passes())
+  }
+
+  /** A pass is never cut short, so that frequent changes cannot keep the last objects from getting any. */
+  private *passes(): Generator<unknown> {
+    const waiting = this.waiting ?? []
+    try {
+      while (this.isOutdated) {
+        this.isOutdated = false
+        const count = waiting.length
+        yield* this.pass()
+        for (const done of waiting.splice(0, count)) done()
+      }
+    } finally {
+      this.waiting = undefined
+    }
+  }
+}

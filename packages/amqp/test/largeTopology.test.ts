@@ -1,0 +1,140 @@
+/**
+ * Work on a virtual host that takes several turns of the event loop, while the virtual host changes.
+ */
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { Wire } from "@effectmq/queues/Wire"
+import type { FromHome, FromMirror } from "@effectmq/schemas/rpc/HostLink"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { bindAll } from "../src/admin/AmqpDeclarations.js"
+import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
+import { Definitions, DefinitionsError } from "../src/Definitions.js"
+import type { HostedQueue } from "../src/exchanges/Topology.js"
+import type { Done } from "../src/exchanges/VirtualHost.js"
+import type { HomeHost } from "../src/internal/spread/HomeHost.js"
+import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
+import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
+import * as Queues from "../src/Queues.js"
+import { VirtualHosts } from "../src/VirtualHosts.js"
+import { QueueWorld } from "./QueueWorld.js"
+
+const outcomeOf = <A>(begin: (done: Done<A>) => void) =>
+  new Promise<A>((resolve, reject) => begin((error, value) => (error === undefined ? resolve(value as A) : reject(error))))
+
+/** Every look at the clock takes a millisecond, so that jobs in steps pause however fast the machine is. */
+const slowClock = () => {
+  let nowMs = performance.now()
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+}
+
+const start = async () => {
+  const runtime = ManagedRuntime.make(
+    Layer.merge(Queues.layerMemory, Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory()))
+  )
+  onTestFinished(() => runtime.dispose())
+  const [definitions, queues] = await runtime.runPromise(Effect.all([Definitions, Queues.Queues]))
+  const writes = { count: 0, failing: -1 }
+  const refused = Effect.fail(new DefinitionsError({ message: "no leader" }))
+  const hosts = new VirtualHosts({
+    definitions: {
+      ...definitions,
+      submit: (...given) => (++writes.count === writes.failing ? refused : definitions.submit(...given))
+    },
+    defaultTenant: "default",
+    run: (effect) => void Effect.runFork(effect),
+    random: () => 0,
+    topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
+    queues
+  })
+  definitions.onChange((...change) => hosts.changed(...change))
+  const host = await Effect.runPromise(hosts.open("default"))
+  const declare = (name: string, durable = false) =>
+    outcomeOf<HostedQueue>((done) =>
+      host.declareQueue({ name, durable, autoDelete: false, arguments: emptyTable }, undefined, {}, done)
+    )
+  return { declare, host, storedCount: () => definitions.count?.("default"), writes }
+}
+
+it("stores bindings together, and deletes very many before their exchange, also after a failed write", async () => {
+  const { declare, host, storedCount, writes } = await start()
+  const events = { name: "events", type: "topic", durable: true, autoDelete: false, internal: false, arguments: emptyTable }
+  await outcomeOf((done) => host.declareExchange(events, done))
+  await declare("jobs", true)
+  const bindingOf = (routingKey: string, destination = "jobs") =>
+    ({ source: "events", destination, destinationKind: "queue", routingKey, arguments: {} }) as const
+  writes.count = 0
+  for (let part = 0; part < 45; part++) {
+    const wrong = [bindingOf("x".repeat(300)), bindingOf("key", "missing")]
+    const some = [...Array.from({ length: 100 }, (_, at) => bindingOf(`${part}.${at}`)), ...wrong]
+    expect(await Effect.runPromise(bindAll(host, some, () => undefined))).toEqual(wrong)
+  }
+  expect([writes.count, storedCount(), host.topology.bindingCount]).toEqual([45, 4502, 4500])
+
+  writes.failing = writes.count + 2
+  await expect(outcomeOf((done) => host.deleteExchange("events", false, done))).rejects.toThrow("no leader")
+  expect([storedCount(), host.topology.bindingCount]).toEqual([2502, 2500])
+  await outcomeOf((done) => host.deleteExchange("events", false, done))
+  expect([storedCount(), host.topology.bindingCount, host.topology.exchange("events")]).toEqual([1, 0, undefined])
+})
+
+it("answers a change of a policy when all queues follow it, also if another change comes meanwhile", async () => {
+  const { declare, host } = await start()
+  for (let at = 0; at < 200; at++) await declare(`q${at}`)
+  const limits = () => new Set(Array.from(host.topology.queuesByName.values(), ({ queue }) => queue.settings.lengthMax))
+  const apply = (lengthMax: number) => {
+    const definition = tableOf({ "max-length": long(lengthMax) })
+    const policy = { name: "all", pattern: "", appliesTo: "queues", priority: 0, definition } as const
+    return outcomeOf((done) => host.apply({ change: "put", definition: { kind: "policy", policy } }, done))
+  }
+  slowClock()
+  void apply(1)
+  expect(limits()).toEqual(new Set([1, undefined]))
+  await apply(2)
+  expect(limits()).toEqual(new Set([2]))
+})
+
+it("gives a new mirror the queues that exist when it is ready, whatever changed while it got them", async () => {
+  const { declare, host } = await start()
+  const declared: Array<HostedQueue> = []
+  for (let at = 0; at < 200; at++) declared.push(await declare(`q${at}`))
+  const { time } = new QueueWorld()
+  const linkTo = (peer: () => Pick<Wire<unknown, unknown>, "onFrame">) => ({
+    peerNodeId: 2,
+    peerAddress: "",
+    saturated: false,
+    send: (frame: Uint8Array) => peer().onFrame(frame),
+    close: () => {}
+  })
+  const home = Object.assign(host, { mirrorsByGroup: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
+  const session: MirrorSession = new MirrorSession(
+    linkTo(() => mirror),
+    { time, open: (_, done) => done(home as unknown as HomeHost), reply: () => {} }
+  )
+  const idsByName = new Map<string, string | undefined>()
+  let whenReady: ReadonlyMap<string, string | undefined> | undefined
+  const control = (received: FromHome): void => {
+    if (received.is === "ready") whenReady = new Map(idsByName)
+    if ((received.is !== "put" && received.is !== "deleted") || received.definition.kind !== "queue") return
+    if (received.is === "put") idsByName.set(received.definition.name, received.queue?.id)
+    else idsByName.delete(received.definition.name)
+  }
+  const mirror: Wire<FromMirror, FromHome> = new Wire<FromMirror, FromHome>(
+    linkTo(() => session.wire),
+    time,
+    { control, closed: () => {} }
+  )
+  host.topology.watcher = (change, hosted) => session.changed(change, hosted)
+  slowClock()
+  mirror.control({ is: "hello", tenant: "default" })
+  await Promise.resolve()
+
+  // The first of these has been sent, and the others have not.
+  for (const at of [0, 150, 151]) host.deleteQueue(declared[at] as HostedQueue, () => {})
+  await Promise.all([declare("q150"), declare("new")])
+  expect(whenReady).toBeUndefined()
+  await vi.waitUntil(() => whenReady)
+  expect(whenReady).toEqual(new Map(Array.from(host.topology.queuesByName, ([name, { id }]) => [name, id])))
+})

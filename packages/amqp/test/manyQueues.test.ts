@@ -1,0 +1,76 @@
+/**
+ * A start with so many stored queues that they are opened on demand.
+ */
+import { purgeQueue } from "@effectmq/queues/Queue"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import { run, start } from "@effectmq/testing/EngineHarness"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import { NodeQueues } from "../src/queue/NodeQueues.js"
+import type { Queue } from "../src/queue/Queue.js"
+import { declarationOf } from "../src/queue/QueueArguments.js"
+import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
+
+const count = 1100
+const declarations = Array.from({ length: count }, (_, at) =>
+  declarationOf({ name: `q${at}`, durable: true, autoDelete: false, arguments: emptyTable })
+)
+const fork = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
+
+/** Each queue has the message with its number. The background opens nothing until the test lets time pass. */
+const restarted = async () => {
+  const { close, engine } = await start(MemoryEngine.layer())
+  onTestFinished(close)
+  const world = new QueueWorld()
+  const before = await run(NodeQueues.open({ engine, run: fork }))
+  for (const [at, declaration] of declarations.entries())
+    (await run(before.open("default", declaration, world))).publish(messageOf(at), world, at)
+  await vi.waitUntil(() => world.accepted.length === count)
+  await run(before.close)
+
+  const time = new ManualTime()
+  const nodeQueues = await run(NodeQueues.open({ engine, run: fork, time }))
+  const queues = declarations.map((declaration) => nodeQueues.openAtOnce("default", declaration, world) as Queue)
+  const until = (condition: () => boolean) =>
+    vi.waitUntil(
+      () => {
+        time.endTick()
+        return condition()
+      },
+      { interval: 1, timeout: 20_000 }
+    )
+  const openCount = () => queues.filter(({ fault }) => fault === undefined).length
+  const shardCount = async () => (await run(engine.list)).filter(({ topic }) => topic.startsWith("__amqp.")).length
+  return { nodeQueues, openCount, queues, shardCount, time, until }
+}
+
+it("opens only the queues that are used, and keeps the order of stored and new messages", async () => {
+  const { openCount, queues, until } = await restarted()
+  expect(openCount()).toBe(0)
+  const consumer = new TestConsumer()
+  queues[700]?.publish(messageOf(9999), undefined, 0)
+  queues[700]?.consume(consumer, plainConsume)
+  await until(() => consumer.ids.length === 2)
+  expect(consumer.ids).toEqual([700, 9999])
+
+  const answers: Array<number | undefined> = []
+  queues[800]?.whenCurrent?.(() => answers.push(queues[800]?.counts().ready))
+  purgeQueue(queues[900] as Queue, (purged) => answers.push(purged))
+  await until(() => answers.length === 2)
+  expect([answers, openCount()]).toEqual([[1, 1], 3])
+})
+
+it("opens the others in the background, with all their messages, and removes one that was deleted before", async () => {
+  const { nodeQueues, openCount, queues, shardCount, time, until } = await restarted()
+  await run((queues[5] as Queue).remove().done)
+  // Neither a declaration by a node with old metadata nor the record of an earlier deletion may take the shards of a waiting queue.
+  await run(nodeQueues.prepare("default", "q6"))
+  await run(nodeQueues.discard("default", "q7"))
+  time.advance(100)
+  time.advance(100)
+  await until(() => openCount() === count - 1)
+  expect(queues.flatMap((queue, at) => (queue.counts().ready === 1 ? [] : [at]))).toEqual([5])
+  expect(await shardCount()).toBe(count - 1)
+})

@@ -1,0 +1,169 @@
+/**
+ * Classic and quorum queues that are opened when they are first used, so that a node with very many serves its clients at once. Until then each
+ * is an `OpeningQueue`. The others are opened in the background, because only an open queue expires its messages and knows its counts.
+ */
+import type { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
+import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
+import { untilOpen } from "./internal/untilOpen.js"
+import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
+import type { Time } from "./Time.js"
+import type { WritePressure } from "./WritePressure.js"
+
+/** A queue does most of its work after the turn in which it begins to open, so a turn is bounded by a count and not by the clock. */
+const openedPerTurn = 25
+/** The background waits until no queue has been deferred for so long, so that it does not slow the restore of a virtual host. */
+const quietMs = 100
+
+export interface DeferredQueuesPorts {
+  readonly time: Time
+  readonly pressure: WritePressure
+  /** Runs the effect in a fiber of its own. */
+  readonly run: (effect: Effect.Effect<void>) => void
+  open(tenant: string, declaration: QueueDeclaration, host: QueueHost, queueId?: string): Effect.Effect<Queue, StorageError>
+  /** Forgets the messages of a queue that is deleted before it is open. */
+  discard(tenant: string, name: string): Effect.Effect<void, StorageError>
+}
+
+const keyOf = (tenant: string, name: string): string => `${tenant}/${name}`
+
+class DeferredQueue implements OpeningQueuePorts {
+  readonly foreignTopic = undefined
+  readonly host: HostBehindStandIn
+  readonly queueId: string | undefined
+  /** Set when it begins to open. */
+  fiber: Fiber.Fiber<unknown, unknown> | undefined
+
+  constructor(
+    private readonly all: DeferredQueues,
+    readonly tenant: string,
+    readonly declaration: QueueDeclaration,
+    host: QueueHost
+  ) {
+    this.host = new HostBehindStandIn(host)
+    this.queueId = host.queueId
+  }
+
+  get time(): Time {
+    return this.all.ports.time
+  }
+
+  get pressure(): WritePressure {
+    return this.all.ports.pressure
+  }
+
+  get discard(): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => {
+      this.all.forget(this)
+      return Effect.zipRight(this.interrupt, this.all.ports.discard(this.tenant, this.declaration.name))
+    })
+  }
+
+  get interrupt(): Effect.Effect<void> {
+    return this.fiber === undefined ? Effect.void : Fiber.interruptFork(this.fiber)
+  }
+
+  want(isAwaited: boolean): void {
+    this.all.want(this, isAwaited)
+  }
+}
+
+export class DeferredQueues {
+  /** Those that are not open yet. */
+  private readonly queuesByKey = new Map<string, DeferredQueue>()
+  private readonly unbegun = new Set<DeferredQueue>()
+  /** Those of the unbegun for which messages or consumers wait. */
+  private readonly wanted = new Set<DeferredQueue>()
+  /** A new iterator would have to skip all entries that were deleted from the front of the set. */
+  private background: Iterator<DeferredQueue> | undefined
+  private hasJustDeferred = false
+  private isQuiet = true
+  private isTurnDue = false
+
+  constructor(readonly ports: DeferredQueuesPorts) {}
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.unbegun.clear()
+    this.wanted.clear()
+    const begun = [...this.queuesByKey.values()].filter(({ fiber }) => fiber !== undefined)
+    return Effect.forEach(begun, ({ interrupt }) => interrupt, { discard: true })
+  })
+
+  /** Whether a queue of this name stands for shards that it has not opened yet. */
+  has(tenant: string, name: string): boolean {
+    return this.queuesByKey.size > 0 && this.queuesByKey.has(keyOf(tenant, name))
+  }
+
+  add(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue {
+    const queue = new DeferredQueue(this, tenant, declaration, host)
+    queue.host.standIn = new OpeningQueue(declaration, queue)
+    this.queuesByKey.set(keyOf(tenant, declaration.name), queue)
+    this.unbegun.add(queue)
+    this.hasJustDeferred = true
+    if (this.isQuiet) this.awaitQuiet()
+    return queue.host.standIn
+  }
+
+  /** A queue that a client waits for begins to open at once. One message can want thousands of queues, so the others take turns. */
+  want(queue: DeferredQueue, isAwaited: boolean): void {
+    if (!this.unbegun.has(queue)) return
+    if (isAwaited) return this.begin(queue)
+    this.wanted.add(queue)
+    this.scheduleTurn()
+  }
+
+  forget(queue: DeferredQueue): void {
+    const key = keyOf(queue.tenant, queue.declaration.name)
+    if (this.queuesByKey.get(key) === queue) this.queuesByKey.delete(key)
+    this.unbegun.delete(queue)
+    this.wanted.delete(queue)
+  }
+
+  private awaitQuiet(): void {
+    this.isQuiet = !this.hasJustDeferred
+    this.hasJustDeferred = false
+    if (this.isQuiet) this.scheduleTurn()
+    else this.ports.time.after(quietMs, () => this.awaitQuiet())
+  }
+
+  private scheduleTurn(): void {
+    if (this.isTurnDue || (this.wanted.size === 0 && (!this.isQuiet || this.unbegun.size === 0))) return
+    this.isTurnDue = true
+    this.ports.time.afterTick(() => this.takeTurn())
+  }
+
+  private takeTurn(): void {
+    this.isTurnDue = false
+    let left = openedPerTurn
+    for (const queue of this.wanted) {
+      this.begin(queue)
+      if (--left === 0) break
+    }
+    for (; left > 0 && this.isQuiet && this.unbegun.size > 0; left--) {
+      const next = (this.background ??= this.unbegun.values()).next()
+      if (next.done === true) this.background = undefined
+      else this.begin(next.value)
+    }
+    this.scheduleTurn()
+  }
+
+  private begin(queue: DeferredQueue): void {
+    const { ports } = this
+    const { declaration, host, queueId, tenant } = queue
+    this.unbegun.delete(queue)
+    this.wanted.delete(queue)
+    const open = () => ports.open(tenant, declaration, host, queueId)
+    const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, (fault) => host.standIn?.failed(fault))
+    ports.run(
+      Effect.withFiberRuntime<void>((fiber) => {
+        queue.fiber = fiber
+        return Effect.map(Effect.interruptible(trying), (opened) => {
+          this.forget(queue)
+          host.standIn?.opened(opened)
+        })
+      })
+    )
+  }
+}
