@@ -16,8 +16,11 @@ interface Sample {
 const samplesByOwner = new WeakMap<object, { older: Sample; newer: Sample }>()
 
 /** `owner`: the queue or connection that has these totals. A counter that has started again has the rate 0. */
-export const ratesOf = <A extends Totals>(owner: object, totals: A, nowMs: number): A =>
-  Object.fromEntries(Object.entries(changesOf(owner, totals, nowMs)).map(([key, rate]) => [key, Math.max(0, rate)])) as A
+export const ratesOf = <A extends Totals>(owner: object, totals: A, nowMs: number): A => {
+  const rates: Record<string, number> = changesOf(owner, totals, nowMs)
+  for (const key in rates) rates[key] = Math.max(0, rates[key])
+  return rates as A
+}
 
 /** The same for figures that may also fall. */
 export const changesOf = <A extends Totals>(owner: object, totals: A, nowMs: number): A => {
@@ -27,6 +30,7 @@ export const changesOf = <A extends Totals>(owner: object, totals: A, nowMs: num
   if (nowMs - samples.newer.atMs >= sampleMs) [samples.older, samples.newer] = [samples.newer, now]
   const { older } = samples
   const spanMs = Math.max(spanMsMin, nowMs - older.atMs)
-  const rate = (key: string) => Math.round((10_000 * (totals[key] - older.totals[key])) / spanMs) / 10
-  return Object.fromEntries(Object.keys(totals).map((key) => [key, rate(key)])) as A
+  const changes: Record<string, number> = {}
+  for (const key in totals) changes[key] = Math.round((10_000 * (totals[key] - older.totals[key])) / spanMs) / 10
+  return changes as A
 }

@@ -1,7 +1,7 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
@@ -63,7 +63,9 @@ export class Host {
       const all: Array<B> = []
       for (let after = ""; ; ) {
         const page = yield* this.get<ReadonlyArray<A>>(`${path}?limit=${pageSize}${after}`)
-        for (const item of page) all.push(convert(item))
+        yield* inSteps(function* () {
+          for (const item of page) yield all.push(convert(item))
+        })
         if (page.length < pageSize) return all
         after = `&after=${escaped(page.at(-1)?.name ?? "")}`
         yield* nextTurn
@@ -134,15 +136,14 @@ export class ViewRequest {
 }
 
 /** RabbitMQ sends the rate of a figure in a field beside it. */
-export const withRates = (figures: ReadonlyArray<readonly [name: string, value: number, rate: number]>) =>
-  Object.fromEntries(
-    figures.flatMap(
-      ([name, value, rate]): ReadonlyArray<readonly [string, unknown]> => [
-        [name, value],
-        [`${name}_details`, { rate }]
-      ]
-    )
-  )
+export const withRates = (figures: ReadonlyArray<readonly [name: string, value: number, rate: number]>) => {
+  const fields: Record<string, unknown> = {}
+  for (const [name, value, rate] of figures) {
+    fields[name] = value
+    fields[`${name}_details`] = { rate }
+  }
+  return fields
+}
 
 export const unlessMissing = <A>(answer: Answer<A>): Answer<A | undefined> =>
   Effect.catchIf(
