@@ -3,7 +3,7 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
-import { forEachInSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, inSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -18,6 +18,7 @@ import { nameRights, unknownPublisher } from "./NameRights.js"
 import type { Publisher, Queue } from "./queue/Queue.js"
 import { layerMemory, Queues, type QueuesService } from "./Queues.js"
 import { hostOfTenant } from "./VirtualHostName.js"
+import { partition } from "effect/Array"
 import * as Deferred from "effect/Deferred"
 import { actingAs, callingActor } from "@effectmq/security/AuditActor"
 import * as Effect from "effect/Effect"
@@ -222,10 +223,14 @@ export class VirtualHosts {
       yield* forEachInSteps(stored, (definition) =>
         Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void)))
       )
+      while (late.length > 0) {
+        // Policies come first, because a queue that is still opening misses a change of them.
+        const [others, policies] = partition(late.splice(0), ({ definition }) => definition.kind === "policy")
+        yield* inSteps(function* () {
+          for (const change of policies.concat(others)) yield host.apply(change)
+        })
+      }
       this.lateChangesByHost.delete(host)
-      // Policies come first, because a queue that is still opening misses a change of them.
-      for (const change of late) if (change.definition.kind === "policy") host.apply(change)
-      for (const change of late) if (change.definition.kind !== "policy") host.apply(change)
     }).pipe(Effect.ensuring(Effect.sync(() => this.lateChangesByHost.delete(host))))
   }
 

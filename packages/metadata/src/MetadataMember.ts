@@ -303,7 +303,12 @@ export const make = (
     yield* register(registration, registered).pipe(Effect.zipRight(keepAddress(options.node, raft, control)), Effect.forkScoped)
     // First of all that is closed: what was asked for here is still answered, and the others need not wait to find a leader.
     yield* Effect.addFinalizer(() => raft.handOver)
-    const canServe = Effect.zipRight(usable(metadata, registered, membershipState), time.awaitTime)
+    const isReplaying = () => {
+      const { appliedIndex, commitIndex, fenced, noSpace } = raft.status()
+      // A member without space applies nothing, and must still serve the clients that free some.
+      return appliedIndex < commitIndex && fenced === undefined && noSpace === undefined
+    }
+    const canServe = Effect.zipRight(usable(metadata, registered, membershipState, isReplaying), time.awaitTime)
     return { metadata, controller, control, raft, machine, usable: canServe }
   })
 

@@ -74,3 +74,17 @@ it("it serves what it knows where nobody knows more, and not while it is out or 
   expect(await servesAfter({ mayBeOut: true })).toBe(10)
   expect(await servesAfter({ reason: "it was taken out", mayBeOut: false }, { seconds: 60, mayBeOut: false })).toBe(61)
 })
+
+it("it does not serve an older state while it is still applying its own log", async () => {
+  const metadata = { image: () => image } as unknown as MetadataService
+  const state = { isReplaying: true, isUsable: false }
+  const waiting = Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) =>
+    usable(metadata, registered, undefined, () => state.isReplaying)
+  )
+  void Effect.runPromise(waiting).then(() => (state.isUsable = true))
+  await vi.advanceTimersByTimeAsync(30_000)
+  expect(state.isUsable).toBe(false)
+  state.isReplaying = false
+  await vi.advanceTimersByTimeAsync(2_200)
+  expect(state.isUsable).toBe(true)
+})

@@ -3,7 +3,7 @@
  * `BENCH_PROBE_DIR`, and writes the result to `answer-PID`. With `BENCH_SLOW`, the clocks and timers of the process run that many times slower.
  * With `BENCH_STALLS`, it measures the longest turn of the event loop from the start on. With `BENCH_STEP_PROFILES`, it also profiles the start.
  */
-const { readFileSync, renameSync, writeFileSync } = require("node:fs")
+const { openSync, readFileSync, readSync, renameSync, writeFileSync } = require("node:fs")
 const { join } = require("node:path")
 
 const folder = process.env.BENCH_PROBE_DIR
@@ -30,6 +30,13 @@ const answer = (value) => {
   renameSync(`${path}.partial`, path)
 }
 
+/** `readFileSync` would allocate 64 KiB for each look, which causes full collections. */
+const schedstat = { file: undefined, bytes: Buffer.alloc(64) }
+const usedNanoseconds = () => {
+  schedstat.file ??= openSync(`/proc/self/task/${process.pid}/schedstat`, "r")
+  return Number.parseInt(schedstat.bytes.toString("latin1", 0, readSync(schedstat.file, schedstat.bytes, 0, 64, 0)), 10)
+}
+
 const nowUs = () => Number(process.hrtime.bigint() / 1000n)
 
 /**
@@ -45,7 +52,7 @@ const turns = {
   tickedAtUs: nowUs(),
   timer: undefined,
   tick() {
-    const usedMs = Number.parseInt(readFileSync(`/proc/self/task/${process.pid}/schedstat`, "latin1"), 10) / 1e6
+    const usedMs = usedNanoseconds() / 1e6
     const turn = { ms: usedMs - turns.usedMs, fromUs: turns.tickedAtUs, toUs: nowUs() }
     if (turn.ms > 30) turns.long.push(turn)
     else turns.longestMs = Math.max(turns.longestMs, turn.ms)

@@ -1,6 +1,7 @@
 /**
  * One exchange: what it was declared as, its bindings, and the routes it has found already.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -90,7 +91,7 @@ export class Exchange {
   /** Set when it leaves the topology. A later exchange of its name is another object. */
   isDeleted = false
   readonly matcher: Matcher
-  readonly bindingsByKey = new Map<string, Binding>()
+  readonly bindingsByKey: Map<string, Binding> = new LargeMap()
   readonly isDelayed: boolean
   /** From a policy, where the declaration has none. */
   policyAlternate: string | undefined = undefined

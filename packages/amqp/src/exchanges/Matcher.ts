@@ -1,10 +1,11 @@
 /**
  * What makes one type of exchange differ from another: which of its bindings a message takes.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
-import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"
+import { eachBinding, withBinding, withoutBinding } from "../internal/FewBindings.js"
 import { work } from "../internal/Work.js"
 
 /** What an exchange may look at, beside the routing key. */
@@ -34,7 +35,7 @@ export interface Matcher {
 
 /** Lists by key; an empty one goes. */
 export class BindingLists {
-  private readonly listsByKey = new Map<string, FewBindings>()
+  private readonly listsByKey = new LargeMap<string, Binding | Set<Binding>>()
 
   add(key: string, binding: Binding): void {
     this.listsByKey.set(key, withBinding(this.listsByKey.get(key), binding))

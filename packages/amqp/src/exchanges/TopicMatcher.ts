@@ -4,6 +4,7 @@
  * Patterns are a tree of words, so that a key is compared with those only that begin as it does. The key is read once, with the set of
  * nodes that its words so far lead to: the time is linear in its length, however many `#` the patterns have.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
 import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"
@@ -27,7 +28,10 @@ class Node {
 
   addChild(word: string): Node {
     const [{ next }, child] = [this, new Node(word)]
-    this.next = next === undefined ? child : (next instanceof Map ? next : new Map([[next.word, next]])).set(word, child)
+    this.next =
+      next === undefined
+        ? child
+        : (next instanceof Map ? next : new LargeMap<string, Node>().set(next.word, next)).set(word, child)
     return child
   }
 

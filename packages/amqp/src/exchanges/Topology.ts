@@ -4,6 +4,7 @@
  *
  * Invariants: a binding has both its ends; `epoch` grows with every change that may lead a message elsewhere.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { queueChanges } from "@effectmq/queues/QueueChanges"
 import type { Queue } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"
@@ -212,7 +213,7 @@ export class Topology implements Routes {
     const identity = bindingKey(binding)
     if (!isThere || this.exchange(binding.source)?.bind(binding, identity) !== true) return false
     const key = destinationKey(destinationKind, destination)
-    const bindings = this.bindingsByDestination.get(key) ?? new Map<string, Binding>()
+    const bindings = this.bindingsByDestination.get(key) ?? new LargeMap<string, Binding>()
     this.bindingsByDestination.set(key, bindings.set(identity, binding))
     this.bindingCount++
     if (!this.isDurable(binding)) this.transientBindingKeys.add(identity)

@@ -99,11 +99,15 @@ const graceMs = 2_000
 /** Who others are led by is heard of in this time, or its own going is. */
 const doubtMsMax = 10_000
 
-/** `membershipState`: of a member. One that was taken out does not begin to serve, nor one that may have been, as long as that can be found out. */
+/**
+ * `membershipState`: of a member. One that was taken out does not begin to serve, nor one that may have been, as long as that can be found out.
+ * `isReplaying`: the node has not applied all entries that it knows to be committed. Its last known state includes those, however long they take.
+ */
 export const usable = (
   metadata: MetadataService,
   registered: Deferred.Deferred<void, MetadataError>,
-  membershipState?: Pick<MembershipState, "reason" | "mayBeOut">
+  membershipState?: Pick<MembershipState, "reason" | "mayBeOut">,
+  isReplaying: () => boolean = () => false
 ): Effect.Effect<void, MetadataError> =>
   Effect.suspend(() => {
     const { cluster, tenantsById } = metadata.image()
@@ -112,7 +116,8 @@ export const usable = (
       membershipState !== undefined &&
       (membershipState.reason !== undefined || (membershipState.mayBeOut && waitedMs < doubtMsMax))
     const grace = Effect.gen(function* () {
-      for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs += againMs) yield* Effect.sleep(againMs)
+      for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs = isReplaying() ? 0 : waitedMs + againMs)
+        yield* Effect.sleep(againMs)
       yield* Effect.logWarning("no majority is reachable yet: this node serves its last known state, which may be stale")
     })
     return Effect.raceFirst(Deferred.await(registered), grace)
