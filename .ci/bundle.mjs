@@ -14,8 +14,8 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
 
-/** What storage, `ws`, `msgpackr` and `pg` use only where it is there. */
-const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
+/** What `ws`, `msgpackr` and `pg` use only where it is there. */
+const optional = ["msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
 
 /** What CommonJS packages inside the bundle expect. */
 const forCommonJs = [
@@ -59,6 +59,18 @@ const withoutOptionParsers = {
   }
 }
 
+/**
+ * Copies of Effect 3 share their default services through a global. The test broker runs beside the project's copy, and if their versions
+ * differ, each fiber that uses such a service logs a warning. The bundle passes no effects to the project, so it gets its own global.
+ */
+const ownEffectGlobals = {
+  name: "own-effect-globals",
+  setup: (build) =>
+    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]GlobalValue\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace("`effect/GlobalValue`", "`effectmq/GlobalValue`")
+    }))
+}
+
 const bundleSchemaLibraries = (build) => {
   const names = Array.from(readFileSync(join(root, schemaLibraries), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
@@ -68,15 +80,20 @@ const bundleSchemaLibraries = (build) => {
     bundle: true,
     platform: "node",
     target: "node20",
+    absWorkingDir: root,
+    metafile: true,
     legalComments: "none",
     logLevel: "warning"
   })
 }
 
+/** The files that are in the bundle, relative to the repository. */
+export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
+
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [".ci/bundle.mjs", ...JSON.parse(readFileSync(inputsPath, "utf8"))]
+    const inputs = [".ci/bundle.mjs", ...bundleInputs()]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -115,8 +132,11 @@ export const commonOptions = () => ({
   legalComments: "none",
   logLevel: "warning",
   external: [...Object.keys(machineCode()), ...optional],
-  // This entry has its WebAssembly inline, and not in a file beside it.
-  alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
+  alias: {
+    // This entry has its WebAssembly inline, and not in a file beside it.
+    "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled",
+    "better-sqlite3": "./.ci/packaged/betterSqlite.cjs"
+  },
   plugins: [loadsFromOwnFile, patternLibraries],
   define: { __dirname: "bundleFolder" }
 })
@@ -131,7 +151,7 @@ export const bundle = async () => {
   const options = commonOptions()
   const { metafile } = await build({
     ...options,
-    plugins: [...options.plugins, withoutOptionParsers],
+    plugins: [...options.plugins, withoutOptionParsers, ownEffectGlobals],
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },
@@ -147,8 +167,9 @@ export const bundle = async () => {
   linkBinaries(metafile)
   const made = new Set(Object.keys(metafile.outputs).map((path) => join(root, path)))
   for (const name of readdirSync(folder)) if (!made.has(join(folder, name))) rmSync(join(folder, name))
-  await bundleSchemaLibraries(build)
-  writeFileSync(inputsPath, JSON.stringify(Object.keys(metafile.inputs).filter((path) => !path.startsWith("option-parser:"))))
+  const schemas = await bundleSchemaLibraries(build)
+  const inputs = Object.keys({ ...metafile.inputs, ...schemas.metafile.inputs })
+  writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)
 }

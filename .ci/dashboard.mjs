@@ -34,4 +34,22 @@ export const buildDashboard = async () => {
   cpSync(built, carried, { recursive: true })
 }
 
+/** The files that the page imports, directly or not. */
+export const dashboardInputs = async () => {
+  const { build } = await import("esbuild")
+  const { metafile } = await build({
+    absWorkingDir: page,
+    entryPoints: ["main.tsx"],
+    outdir: "unused",
+    bundle: true,
+    write: false,
+    metafile: true,
+    format: "esm",
+    jsx: "automatic",
+    jsxImportSource: "preact",
+    logLevel: "error"
+  })
+  return Object.keys(metafile.inputs).map((path) => join(page, path))
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) await buildDashboard()

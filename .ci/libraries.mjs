@@ -9,6 +9,7 @@ import { createRequire } from "node:module"
 import { dirname, join, relative } from "node:path"
 import { commonOptions, importedOnDemandOnlyModules } from "./bundle.mjs"
 import { root } from "./dependencies.mjs"
+import { checkedEntries, checkOf, entryPointOf } from "./effectCheck.mjs"
 import { libraries } from "./manifests.mjs"
 
 const require = createRequire(import.meta.url)
@@ -80,26 +81,32 @@ const preambleOf = (file, dist) =>
     'const bundleFolder = require("node:url").fileURLToPath(new globalThis.URL(".", bundleUrl));\n'
   ].join(" ")
 
-/** Writes `dist/lib`. */
+/** Writes `dist/lib`, and returns the files that it bundled or copied. */
 export const bundleLibraries = async (dist) => {
   const common = commonOptions()
+  const modules = publicModules()
   const { metafile, outputFiles } = await require("esbuild").build({
     ...common,
-    entryPoints: publicModules().map(({ compiled, name }) => ({ in: `${compiled}.js`, out: name })),
+    entryPoints: modules.map(entryPointOf),
     outdir: join(dist, "lib"),
     chunkNames: "chunks/[hash]",
     write: false,
     external: [...common.external, ...shared],
-    plugins: [...common.plugins, wasmBesideBundle],
+    plugins: [...common.plugins, wasmBesideBundle, checkedEntries(modules)],
     define: { ...common.define, "import.meta.url": "bundleUrl" }
   })
   importedOnDemandOnlyModules(metafile)
+  const checkPath = join(dist, "requireEffect3.js")
+  cpSync(join(root, ".ci", "packaged", "requireEffect3.mjs"), checkPath)
   for (const { path, text } of outputFiles) {
-    write(path, /\b(bundleUrl|bundleFolder|require)\b/.test(text) ? preambleOf(path, dist) + text : text)
+    const check = checkOf(metafile, metafile.outputs[relative(root, path)], pathFrom(path, checkPath))
+    const preamble = /\b(bundleUrl|bundleFolder|require)\b/.test(text) ? preambleOf(path, dist) : ""
+    write(path, check + preamble + text)
   }
   forwardMovedModules(join(dist, "lib"), ".js")
   const loader = require.resolve(`${wasmSqlite}.mjs`)
   for (const name of ["wa-sqlite.mjs", "wa-sqlite.wasm"]) cpSync(join(dirname(loader), name), join(dist, "bundle", name))
+  return [...Object.keys(metafile.inputs), loader]
 }
 
 /**
@@ -108,7 +115,7 @@ export const bundleLibraries = async (dist) => {
  */
 const copiedTypes = /^(@effect\/(?:rpc|sql|experimental))\/(.+)$/
 
-/** Writes `dist/types`: the declarations of the public modules and of all that they refer to, with relative imports. */
+/** Writes `dist/types`: the declarations of the public modules and of all that they refer to, with relative imports. Returns the files that it copied. */
 export const copyDeclarations = (dist) => {
   const folders = foldersByName()
   const targetOf = (name) => join(dist, "types", `${name}.d.ts`)
@@ -137,4 +144,5 @@ export const copyDeclarations = (dist) => {
     write(target, text.replace(/^\/\/# sourceMappingURL=.*$/m, ""))
   }
   forwardMovedModules(join(dist, "types"), ".d.ts")
+  return [...sourcesByTarget.values()]
 }

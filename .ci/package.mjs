@@ -11,12 +11,15 @@
  *     dist/lib/          the libraries, the client and the simulator
  *     dist/types/        their declarations
  *     dist/prebuilds/    binaries of the fallback SQLite driver for all machines
+ *     dist/requireEffect3.js   the libraries' check of the project's Effect version
+ *     dist/THIRD-PARTY-NOTICES.txt   the licences of the other packages whose code is in these folders
  */
 import { spawnSync } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { installPackages, root } from "./dependencies.mjs"
+import { writeNotices } from "./notices.mjs"
 
 const made = join(root, "services", "cli", "dist")
 const target = join(root, "dist")
@@ -48,8 +51,8 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   installPackages()
   const { status } = spawnSync(process.execPath, [compiler, "-b"], { cwd: root, stdio: "inherit" })
   if (status !== 0) process.exit(1)
-  const { bundle } = await import("./bundle.mjs")
-  const { buildDashboard } = await import("./dashboard.mjs")
+  const { bundle, bundleInputs } = await import("./bundle.mjs")
+  const { buildDashboard, dashboardInputs } = await import("./dashboard.mjs")
   const { bundleLibraries, copyDeclarations } = await import("./libraries.mjs")
   await bundle()
   rmSync(target, { recursive: true, force: true })
@@ -63,8 +66,9 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   for (const name of ["Testing.d.ts", "TestBrokerService.d.ts"]) {
     cpSync(join(root, "services", "server", "dist", name), join(target, "testing", name))
   }
-  await bundleLibraries(target)
-  copyDeclarations(target)
+  const libraryInputs = await bundleLibraries(target)
+  const declarations = copyDeclarations(target)
+  writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
   cpSync(join(made, "internal", "heapFlag.js"), join(target, "heapFlag.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

@@ -2,7 +2,7 @@
  * A project of somebody else: an empty folder far from this repository, with what npm installs into it. There is no compiler of C in it.
  */
 import { execFile, execFileSync, spawnSync } from "node:child_process"
-import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { accessSync, constants, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
@@ -34,6 +34,9 @@ export const npm = (folder: string, ...args: ReadonlyArray<string>): Promise<str
 export const pnpm = (folder: string, ...args: ReadonlyArray<string>): Promise<string> =>
   npm(folder, "exec", "--yes", "--call", ["pnpm", ...args].join(" "), "--package", "pnpm@10.18.0")
 
+/** better-sqlite3 13, which the package installs for the default driver, needs Node-API 10. */
+const installedDriver = Number(process.versions.napi) >= 10 ? "@effect/sql-sqlite-node" : "@photostructure/sqlite"
+
 /** False, and said, where no registry answers. */
 export const hasRegistry = (): boolean => {
   const { status } = spawnSync("npm", ["view", "effect@3.22.4", "version"], { env: environment, timeout: 30_000 })
@@ -52,6 +55,16 @@ export class Project {
     writeFileSync(join(this.folder, name), text)
   }
 
+  read(name: string): string {
+    return readFileSync(join(this.folder, name), "utf8")
+  }
+
+  /** The installed packages that run a script during the installation, such as a compiler. */
+  packagesWithInstallScripts(): ReadonlyArray<string> {
+    const packages: Record<string, { readonly hasInstallScript?: boolean }> = JSON.parse(this.read("package-lock.json")).packages
+    return Object.keys(packages).filter((folder) => packages[folder]?.hasInstallScript === true)
+  }
+
   install(...packages: ReadonlyArray<string>): Promise<string> {
     return npm(this.folder, "install", ...packages)
   }
@@ -64,7 +77,7 @@ export class Project {
   }
 
   /** Starts a broker by the command line that was installed, and has it deliver a message. */
-  async serves(driver = "@photostructure/sqlite"): Promise<string> {
+  async serves(driver = installedDriver): Promise<string> {
     const port = await freePort()
     const settings = ["mqtt.ws.enabled=false", "kafka.tcp.enabled=false", `mqtt.tcp.port=${port}`, "admin.http.port=0"]
     const data = join(this.folder, "data")

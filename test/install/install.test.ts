@@ -11,12 +11,15 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
+import { checkBesideEffect4 } from "./checkBesideEffect4.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
+import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
 import { docBlocks } from "./DocBlocks.js"
 import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
-const installedBytesMax = 120 * 1024 * 1024
+/** From Node 22 on, npm also installs better-sqlite3 13, with its binaries for all platforms. */
+const installedBytesMax = (120 + (Number.parseInt(process.versions.node) >= 22 ? 28 : 0)) * 1024 * 1024
 
 /** The sum of the sizes of its files, which does not depend on the block size of the file system. */
 const sizeBytesOf = (folder: string): number =>
@@ -41,15 +44,29 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   const tarball = (name: string) =>
     join(tarballs, readdirSync(tarballs).find((file) => new RegExp(`^${name}-\\d`).test(file)) ?? name)
 
-  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path", async () => {
+  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path and licence", async () => {
     await project.install(tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     expect(project.mcpTools()).toContain("doctor")
     await checkManual(project)
     await checkPromisedPaths(project)
+    checkNotices(project)
   })
 
-  it.runIf(isFull)("so it does with pnpm", async () => {
+  it("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
+    await project.install("effect@4.2.2")
+    await project.install(tarball("effectmq"))
+    expect(project.packagesWithInstallScripts()).toEqual([])
+    expect(await project.serves()).toBe("hello")
+    await checkBesideEffect4(project)
+  })
+
+  it.runIf(isFull)("the libraries ask for Effect 3 under pnpm too", async () => {
+    await pnpm(project.folder, "add", "effect@4.2.2", tarball("effectmq"))
+    await checkBesideEffect4(project)
+  })
+
+  it.runIf(isFull)("with pnpm, the tarball delivers, runs the manual and has every promised path", async () => {
     await pnpm(project.folder, "add", tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     await checkManual(project)
@@ -64,11 +81,18 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   })
 
   const binary = join("node_modules", "better-sqlite3", "build", "Release", "better_sqlite3.node")
-  it.runIf(existsSync(join(root, binary)))("it runs on @effect/sql-sqlite-node once better-sqlite3 is built", async () => {
-    await project.install("--ignore-scripts", tarball("effectmq"))
-    cpSync(join(root, binary), join(project.folder, binary))
-    expect(await project.serves("@effect/sql-sqlite-node")).toBe("hello")
-  })
+  it.runIf(existsSync(join(root, binary)))(
+    "without a prebuilt SQLite, the broker asks for better-sqlite3 12 and runs on it",
+    async () => {
+      await project.install("--ignore-scripts", tarball("effectmq"), "better-sqlite3@12.11.1")
+      for (const folder of ["better-sqlite3-prebuilt", "effectmq/dist/prebuilds"]) {
+        rmSync(join(project.folder, "node_modules", folder), { recursive: true, force: true })
+      }
+      await expect(project.serves()).rejects.toThrow("npm install better-sqlite3@12 --foreground-scripts")
+      cpSync(join(root, binary), join(project.folder, binary))
+      expect(await project.serves("@effect/sql-sqlite-node")).toBe("hello")
+    }
+  )
 
   it.runIf(isFull)(
     "the steps of the Dockerfile make a container's files, in which the broker starts and is healthy",

@@ -31,10 +31,20 @@ export const openBetterSqlite = (filename: string): NativeDatabase => {
   return new Database(filename, { timeout: 0 })
 }
 
-export const openPrebuilt = (filename: string): NativeDatabase => {
-  const library = load("@photostructure/sqlite", () => require("@photostructure/sqlite")) as { readonly DatabaseSync: Library }
-  return new library.DatabaseSync(filename)
+const loadPrebuilt = (): Library => {
+  try {
+    const library = load("@photostructure/sqlite", () => require("@photostructure/sqlite")) as { readonly DatabaseSync: Library }
+    return library.DatabaseSync
+  } catch (cause) {
+    throw new Error(
+      `no prebuilt SQLite library loads on this machine (${process.platform} ${process.arch}). ` +
+        'Run "npm install better-sqlite3@12 --foreground-scripts", which downloads one or takes a few minutes to compile it',
+      { cause }
+    )
+  }
 }
+
+export const openPrebuilt = (filename: string): NativeDatabase => new (loadPrebuilt())(filename)
 
 /** False where it is not installed, not compiled, or compiled for another version of Node. */
 export const hasBetterSqlite = (): boolean => {

@@ -1,0 +1,62 @@
+/**
+ * Part of the package `effectmq`: refuses to run the libraries in a project that has another major version of Effect.
+ *
+ * npm gives the package its own copy of Effect 3 there, so the libraries load. But the project's Effect cannot run their effects and
+ * Layers, and fails with errors that name neither version.
+ */
+import { existsSync, readFileSync } from "node:fs"
+import { dirname, join, sep } from "node:path"
+import process from "node:process"
+
+const readManifest = (folder) => {
+  try {
+    return JSON.parse(readFileSync(join(folder, "package.json"), "utf8"))
+  } catch {
+    return undefined
+  }
+}
+
+const withAncestors = (folder) => (dirname(folder) === folder ? [folder] : [folder, ...withAncestors(dirname(folder))])
+
+const dependenciesOf = (folder) => {
+  const { dependencies, devDependencies, optionalDependencies, peerDependencies } = readManifest(folder) ?? {}
+  return { ...dependencies, ...devDependencies, ...optionalDependencies, ...peerDependencies }
+}
+
+const workingDirectories = () => {
+  try {
+    return [process.cwd()]
+  } catch {
+    // The directory has been deleted.
+    return []
+  }
+}
+
+/** The nearest folder that depends on `effectmq`. The search starts at the main script, unless that is a tool such as a test runner. */
+const findProject = () => {
+  const script = process.argv[1]
+  const isOwnScript = script !== undefined && !script.split(sep).includes("node_modules") && existsSync(script)
+  const starts = [...(isOwnScript ? [dirname(script)] : []), ...workingDirectories()]
+  return starts.flatMap(withAncestors).find((folder) => "effectmq" in dependenciesOf(folder))
+}
+
+const findProblem = () => {
+  const project = findProject()
+  if (project === undefined) return undefined
+  // A project can have Effect 3 under another name, beside Effect 4.
+  if (Object.values(dependenciesOf(project)).some((range) => /^npm:effect@[~^]?3/.test(range))) return undefined
+  const versions = withAncestors(project).map((folder) => readManifest(join(folder, "node_modules", "effect"))?.version)
+  const version = versions.find((each) => each !== undefined)
+  if (version === undefined || version.startsWith("3.")) return undefined
+  return (
+    `The libraries of EffectMQ need Effect 3, but the project in ${project} has effect ${version}. ` +
+    'Run "npm install effect@3", or use the libraries from a separate package that depends on effect@3. ' +
+    'The command "effectmq", the test broker "effectmq/testing" and the simulator work with any version of Effect.'
+  )
+}
+
+const problem = findProblem()
+
+export const requireEffect3 = () => {
+  if (problem !== undefined) throw new Error(problem)
+}

@@ -1,0 +1,57 @@
+/**
+ * Checks what docs/how-to/install.md promises to a project that has Effect 4 and has installed `effectmq`.
+ */
+import { join } from "node:path"
+import { execPath } from "node:process"
+import { expect } from "vitest"
+import { Tool } from "../support/Tool.js"
+import type { Project } from "./Project.js"
+
+const script = `import { deepEqual, equal, rejects, throws } from "node:assert/strict"
+import { execFile } from "node:child_process"
+import { once } from "node:events"
+import { connect } from "node:net"
+import { promisify } from "node:util"
+import { Effect } from "effect"
+import { generateKey, seal, unseal } from "effectmq/seal/Seal"
+import * as Presets from "effectmq/server/Presets"
+import { startTestBroker } from "effectmq/testing"
+import { simulateCluster } from "effectmq/testing/ClusterSimulation"
+
+const broker = await Effect.runPromise(Effect.promise(() => startTestBroker()))
+const command = new URL("node_modules/effectmq/dist/effectmq.js", import.meta.url).pathname
+await promisify(execFile)(process.execPath, [command, "pub", "--broker", broker.url, "-t", "lamp", "-m", "on", "-q", "1"])
+equal((await broker.waitFor("lamp"))[0].payload.toString(), "on")
+await broker.stop()
+
+const key = await generateKey("first")
+equal((await unseal(await seal("pulse 72", key), [key])).keyId, "first")
+
+const application = ({ table }) => {
+  const logins = table("logins")
+  const lamp = async () => {
+    const socket = connect(1883, "localhost")
+    socket.write("\\x10\\x0d\\x00\\x04MQTT\\x04\\x02\\x00\\x00\\x00\\x01a")
+    const [connack] = await once(socket, "data")
+    await logins.set("lamp", connack[3])
+    socket.destroy()
+  }
+  return { workload: { lamp }, goals: { "the lamp has logged in": () => logins.rows.get("lamp") === 0 } }
+}
+const scenario = { seed: 1, nodes: [["meta", "journal", "broker"]], faults: [], processFaults: [] }
+deepEqual((await simulateCluster(Presets.simulated(), scenario, { application })).violations, [])
+
+const message = /need Effect 3, but the project in .* has effect 4\\..*npm install effect@3/
+for (const path of ["client/Client", "server/TestBroker", "server/Server", "server/ServerSettings", "registry/TypedTopic"]) {
+  await rejects(import("effectmq/" + path), message, path)
+}
+throws(() => Presets.server(), message)
+throws(() => Presets.inMemory(), message)
+console.log("checked")
+`
+
+export const checkBesideEffect4 = async (project: Project): Promise<void> => {
+  project.write("effect4.mjs", script)
+  // Any other output is a warning, such as Effect's about two of its versions in one process.
+  expect(await Tool.run(execPath, [join(project.folder, "effect4.mjs")])).toBe("checked\n")
+}

@@ -1,0 +1,28 @@
+/**
+ * Checks that an installed package `effectmq` has the licence of every package whose code it contains.
+ */
+import { readdirSync } from "node:fs"
+import { join } from "node:path"
+import { expect } from "vitest"
+import type { Project } from "./Project.js"
+
+const dist = "node_modules/effectmq/dist"
+
+/** Packages whose files name no origin: those of the dashboard, and the simulator's SQLite. */
+const unmarked = ["preact", "@preact/signals-core", "uplot", "@effect/wa-sqlite"]
+
+export const checkNotices = (project: Project): void => {
+  const scripts = readdirSync(join(project.folder, dist), { recursive: true, encoding: "utf8" }).filter((path) =>
+    /\.c?js$/.test(path)
+  )
+  // The bundler writes the path of each source file into a comment.
+  const origin = /^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)\//gm
+  const marked = new Set(
+    scripts.flatMap((path) => Array.from(project.read(`${dist}/${path}`).matchAll(origin), ([, name]) => name))
+  )
+  expect(marked.size).toBeGreaterThan(50)
+
+  const [, ...notices] = project.read(`${dist}/THIRD-PARTY-NOTICES.txt`).split(/^={80}\n(?=\S+ \d+\.\d+\.\d+)/m)
+  const withLicenceText = notices.filter((notice) => /copyright/i.test(notice)).map((notice) => notice.split(" ")[0])
+  expect([...marked, ...unmarked].filter((name) => !withLicenceText.includes(name))).toEqual([])
+}
