@@ -19,7 +19,7 @@ import { docBlocks } from "./DocBlocks.js"
 import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
 /** From Node 22 on, npm also installs better-sqlite3 13, with its binaries for all platforms. */
-const installedBytesMax = (120 + (Number.parseInt(process.versions.node) >= 22 ? 28 : 0)) * 1024 * 1024
+const installedBytesMax = (120 + (Number.parseInt(process.versions.node, 10) >= 22 ? 28 : 0)) * 1024 * 1024
 
 /** The sum of the sizes of its files, which does not depend on the block size of the file system. */
 const sizeBytesOf = (folder: string): number =>

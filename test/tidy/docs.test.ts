@@ -66,8 +66,8 @@ it("the README shows the example broker, which has 12 lines", () => {
   expect(example.trimEnd().split("\n")).toHaveLength(12)
 })
 
-it("the error messages of the troubleshooting page are in the source", () => {
-  const [, tables = ""] = read("docs/how-to/troubleshooting.md").split("\n## By error message\n")
+it("the error messages that the manual explains are in the source", () => {
+  const tables = read("docs/reference/error-messages.md")
   const messages = Array.from(tables.matchAll(/^\| `(.+?)` \|/gm), ([, message = ""]) => message)
   expect(messages.length).toBeGreaterThan(30)
   const code = paths.filter(isProduct).map((path) => read(path).replace(/^ *(\/\/|\/?\*).*$/gm, ""))

@@ -37,7 +37,7 @@ const loadPrebuilt = (): Library => {
     return library.DatabaseSync
   } catch (cause) {
     throw new Error(
-      `no prebuilt SQLite library loads on this machine (${process.platform} ${process.arch}). ` +
+      "no prebuilt SQLite library loads on this machine. " +
         'Run "npm install better-sqlite3@12 --foreground-scripts", which downloads one or takes a few minutes to compile it',
       { cause }
     )
