@@ -40,14 +40,31 @@ const findProject = () => {
   return starts.flatMap(withAncestors).find((folder) => "effectmq" in dependenciesOf(folder))
 }
 
+const installedManifest = (project, name) =>
+  withAncestors(project)
+    .map((folder) => readManifest(join(folder, "node_modules", name)))
+    .find((manifest) => manifest !== undefined)
+
+/** pnpm also keeps the settings of a single package in this file. */
+const hasPnpmWorkspaces = (project) => {
+  const path = join(project, "pnpm-workspace.yaml")
+  return existsSync(path) && /^packages:/m.test(readFileSync(path, "utf8"))
+}
+
+/** A module cannot tell who imports it. The importer may be a workspace or a dependency with its own Effect 3, or use an alias of Effect 3. */
+const mayAlsoUseEffect3 = (project) =>
+  readManifest(project).workspaces !== undefined ||
+  hasPnpmWorkspaces(project) ||
+  Object.entries(dependenciesOf(project)).some(([name, range]) => {
+    const { dependencies, peerDependencies } = installedManifest(project, name) ?? {}
+    return /^npm:effect@[~^]?3/.test(range) || "effectmq" in { ...dependencies, ...peerDependencies }
+  })
+
 const findProblem = () => {
   const project = findProject()
   if (project === undefined) return undefined
-  // A project can have Effect 3 under another name, beside Effect 4.
-  if (Object.values(dependenciesOf(project)).some((range) => /^npm:effect@[~^]?3/.test(range))) return undefined
-  const versions = withAncestors(project).map((folder) => readManifest(join(folder, "node_modules", "effect"))?.version)
-  const version = versions.find((each) => each !== undefined)
-  if (version === undefined || version.startsWith("3.")) return undefined
+  const version = installedManifest(project, "effect")?.version
+  if (version === undefined || version.startsWith("3.") || mayAlsoUseEffect3(project)) return undefined
   return (
     `The libraries of EffectMQ need Effect 3, but the project in ${project} has effect ${version}. ` +
     'Run "npm install effect@3", or use the libraries from a separate package that depends on effect@3. ' +

@@ -1,6 +1,7 @@
 /**
  * Checks what docs/how-to/install.md promises to a project that has Effect 4 and has installed `effectmq`.
  */
+import { mkdirSync } from "node:fs"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { expect } from "vitest"
@@ -54,4 +55,18 @@ export const checkBesideEffect4 = async (project: Project): Promise<void> => {
   project.write("effect4.mjs", script)
   // Any other output is a warning, such as Effect's about two of its versions in one process.
   expect(await Tool.run(execPath, [join(project.folder, "effect4.mjs")])).toBe("checked\n")
+
+  // The remedy that the error names: the project imports a separate package, which uses the libraries.
+  mkdirSync(join(project.folder, "node_modules", "orders"))
+  project.write(
+    "node_modules/orders/package.json",
+    JSON.stringify({ type: "module", dependencies: { effect: "3", effectmq: "*" } })
+  )
+  project.write("node_modules/orders/index.js", 'export * from "effectmq/server/ServerSettings"')
+  project.write("orders.mjs", 'import "orders/index.js"')
+  const manifest = JSON.parse(project.read("package.json"))
+  for (const change of [{ devDependencies: { orders: "*" } }, { workspaces: ["orders"] }]) {
+    project.write("package.json", JSON.stringify({ ...manifest, ...change }))
+    await Tool.run(execPath, [join(project.folder, "orders.mjs")])
+  }
 }
