@@ -14,8 +14,8 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
 
-/** What `ws`, `msgpackr` and `pg` use only where it is there. */
-const optional = ["msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
+/** What storage, `ws`, `msgpackr` and `pg` use only where it is there. */
+const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
 
 /** What CommonJS packages inside the bundle expect. */
 const forCommonJs = [
@@ -132,11 +132,8 @@ export const commonOptions = () => ({
   legalComments: "none",
   logLevel: "warning",
   external: [...Object.keys(machineCode()), ...optional],
-  alias: {
-    // This entry has its WebAssembly inline, and not in a file beside it.
-    "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled",
-    "better-sqlite3": "./.ci/packaged/betterSqlite.cjs"
-  },
+  // This entry has its WebAssembly inline, and not in a file beside it.
+  alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
   plugins: [loadsFromOwnFile, patternLibraries],
   define: { __dirname: "bundleFolder" }
 })

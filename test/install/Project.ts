@@ -9,7 +9,6 @@ import { execPath } from "node:process"
 import { fileURLToPath } from "node:url"
 import { freePort } from "../support/BrokerProcess.js"
 import { Tool } from "../support/Tool.js"
-import { until } from "../support/Until.js"
 
 export const root = fileURLToPath(new URL("../../", import.meta.url))
 
@@ -34,9 +33,6 @@ export const npm = (folder: string, ...args: ReadonlyArray<string>): Promise<str
 export const pnpm = (folder: string, ...args: ReadonlyArray<string>): Promise<string> =>
   npm(folder, "exec", "--yes", "--call", ["pnpm", ...args].join(" "), "--package", "pnpm@10.18.0")
 
-/** better-sqlite3 13, which the package installs for the default driver, needs Node-API 10. */
-const installedDriver = Number(process.versions.napi) >= 10 ? "@effect/sql-sqlite-node" : "@photostructure/sqlite"
-
 /** False, and said, where no registry answers. */
 export const hasRegistry = (): boolean => {
   const { status } = spawnSync("npm", ["view", "effect@3.22.4", "version"], { env: environment, timeout: 30_000 })
@@ -59,12 +55,6 @@ export class Project {
     return readFileSync(join(this.folder, name), "utf8")
   }
 
-  /** The installed packages that run a script during the installation, such as a compiler. */
-  packagesWithInstallScripts(): ReadonlyArray<string> {
-    const packages: Record<string, { readonly hasInstallScript?: boolean }> = JSON.parse(this.read("package-lock.json")).packages
-    return Object.keys(packages).filter((folder) => packages[folder]?.hasInstallScript === true)
-  }
-
   install(...packages: ReadonlyArray<string>): Promise<string> {
     return npm(this.folder, "install", ...packages)
   }
@@ -76,16 +66,21 @@ export class Project {
     return new Tool(execPath, [join(this.folder, "node_modules", "effectmq", "dist", "effectmq.js"), ...args])
   }
 
-  /** Starts a broker by the command line that was installed, and has it deliver a message. */
-  async serves(driver = installedDriver): Promise<string> {
+  /** Starts a broker on the project's data directory, by the command line that was installed. */
+  start(mqttPort = 0): Tool {
+    const others = ["mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.enabled=false`)
+    const settings = [...others, `mqtt.tcp.port=${mqttPort}`, "admin.http.port=0"]
+    return this.effectmq("start", "--data-dir", join(this.folder, "data"), ...settings.flatMap((setting) => ["--set", setting]))
+  }
+
+  /** Starts a broker, and has it deliver a message. The default driver is not built, because the project has no compiler. */
+  async serves(): Promise<string> {
     const port = await freePort()
-    const settings = ["mqtt.ws.enabled=false", "kafka.tcp.enabled=false", `mqtt.tcp.port=${port}`, "admin.http.port=0"]
-    const data = join(this.folder, "data")
-    const broker = this.effectmq("start", "--data-dir", data, ...settings.flatMap((setting) => ["--set", setting]))
+    const broker = this.start(port)
     try {
       await broker.says(/ serves /)
       await broker.says(/http:\/\/127\.0\.0\.1:\d+/)
-      await until(() => (broker.stdout + broker.stderr).includes(driver), `the log names ${driver}`)
+      await broker.says(/@photostructure\/sqlite/)
       const [admin = ""] = /http:\/\/127\.0\.0\.1:\d+/.exec(broker.stdout) ?? []
       const page = await (await fetch(admin)).text()
       if (!page.includes("<title>EffectMQ</title>")) throw new Error(`no dashboard: ${page.slice(0, 200)}`)

@@ -41,7 +41,7 @@ describe.runIf(hasRegistry())("the examples, from the installed package", () => 
     try {
       await npm(root, "pack", "--pack-destination", tarballs)
       cpSync(join(root, "docs", "examples"), project.folder, { recursive: true })
-      const packages = /npm install \S+\.tgz (.*)/.exec(readFileSync(join(project.folder, "README.md"), "utf8"))?.[1] ?? ""
+      const packages = /npm install .*\.tgz (.*)/.exec(readFileSync(join(project.folder, "README.md"), "utf8"))?.[1] ?? ""
       await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), ...packages.split(" "))
     } finally {
       rmSync(tarballs, { recursive: true, force: true })

@@ -3,7 +3,7 @@
  * empty project, without a compiler, and they run there.
  */
 import { execFile } from "node:child_process"
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs"
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
@@ -15,11 +15,11 @@ import { checkBesideEffect4 } from "./checkBesideEffect4.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
+import { checkSqliteDrivers, hasBuiltSqlite } from "./checkSqliteDrivers.js"
 import { docBlocks } from "./DocBlocks.js"
 import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
-/** From Node 22 on, npm also installs better-sqlite3 13, with its binaries for all platforms. */
-const installedBytesMax = (120 + (Number.parseInt(process.versions.node, 10) >= 22 ? 28 : 0)) * 1024 * 1024
+const installedBytesMax = 120 * 1024 * 1024
 
 /** The sum of the sizes of its files, which does not depend on the block size of the file system. */
 const sizeBytesOf = (folder: string): number =>
@@ -55,8 +55,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
 
   it("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
     await project.install("effect@4.2.2")
-    await project.install(tarball("effectmq"))
-    expect(project.packagesWithInstallScripts()).toEqual([])
+    await project.install("--foreground-scripts", tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
     await checkBesideEffect4(project)
   })
@@ -80,17 +79,11 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     expect(await Tool.run(execPath, [join(project.folder, "orders.mjs")])).toContain("ann owes 1200")
   })
 
-  const binary = join("node_modules", "better-sqlite3", "build", "Release", "better_sqlite3.node")
-  it.runIf(existsSync(join(root, binary)))(
-    "without a prebuilt SQLite, the broker asks for better-sqlite3 12 and runs on it",
+  it.runIf(hasBuiltSqlite)(
+    "it runs on @effect/sql-sqlite-node once that is built, with the fallback's data and lock",
     async () => {
-      await project.install("--ignore-scripts", tarball("effectmq"), "better-sqlite3@12.11.1")
-      for (const folder of ["better-sqlite3-prebuilt", "effectmq/dist/prebuilds"]) {
-        rmSync(join(project.folder, "node_modules", folder), { recursive: true, force: true })
-      }
-      await expect(project.serves()).rejects.toThrow("npm install better-sqlite3@12 --foreground-scripts")
-      cpSync(join(root, binary), join(project.folder, binary))
-      expect(await project.serves("@effect/sql-sqlite-node")).toBe("hello")
+      await project.install("--ignore-scripts", tarball("effectmq"))
+      await checkSqliteDrivers(project)
     }
   )
 

@@ -37,8 +37,8 @@ const loadPrebuilt = (): Library => {
     return library.DatabaseSync
   } catch (cause) {
     throw new Error(
-      "no prebuilt SQLite library loads on this machine. " +
-        'Run "npm install better-sqlite3@12 --foreground-scripts", which downloads one or takes a few minutes to compile it',
+      "the fallback SQLite driver does not load on this machine. To build the default driver, which can take a few minutes, " +
+        'run "npm install better-sqlite3@12 --ignore-scripts" and "npm rebuild better-sqlite3 --foreground-scripts"',
       { cause }
     )
   }
