@@ -292,9 +292,9 @@ export const mutants = {
   "a member that loads its snapshot forgets which commands were carried out": {
     suite: "metadata",
     path: metadataMachine,
-    find: "const before = this.replica.image\n        this.replica.replace(content)",
+    find: "this.replica.replace(content)\n          this.show(change)",
     replace:
-      "const before = this.replica.image\n        this.replica.replace({ ...content, image: { ...content.image, recentCommands: before.recentCommands } })",
+      "const after = { ...content.image, recentCommands: change.before.recentCommands }\nthis.replica.replace({ ...content, image: after })\nthis.show(change)",
     seed: 5
   },
   "a write that failed counts as done": {
