@@ -14,6 +14,8 @@ import type { WritePressure } from "./WritePressure.js"
 
 /** A queue does most of its work after the turn in which it begins to open, so a turn is bounded by a count and not by the clock. */
 const openedPerTurn = 25
+/** The background begins no queue while so many are in their first try, so that a client's queue does not wait behind all their reads. */
+const firstTriesMax = 250
 /** The background waits until no queue has been deferred for so long, so that it does not slow the restore of a virtual host. */
 const quietMs = 100
 
@@ -76,6 +78,7 @@ export class DeferredQueues {
   private readonly unbegun = new Set<DeferredQueue>()
   /** Those of the unbegun for which messages or consumers wait. */
   private readonly wanted = new Set<DeferredQueue>()
+  private readonly inFirstTry = new Set<DeferredQueue>()
   /** A new iterator would have to skip all entries that were deleted from the front of the set. */
   private background: Iterator<DeferredQueue> | undefined
   private hasJustDeferred = false
@@ -119,6 +122,15 @@ export class DeferredQueues {
     if (this.queuesByKey.get(key) === queue) this.queuesByKey.delete(key)
     this.unbegun.delete(queue)
     this.wanted.delete(queue)
+    this.endFirstTry(queue)
+  }
+
+  private endFirstTry(queue: DeferredQueue): void {
+    if (this.inFirstTry.delete(queue)) this.scheduleTurn()
+  }
+
+  private get hasBackgroundWork(): boolean {
+    return this.isQuiet && this.unbegun.size > 0 && this.inFirstTry.size < firstTriesMax
   }
 
   private awaitQuiet(): void {
@@ -129,7 +141,7 @@ export class DeferredQueues {
   }
 
   private scheduleTurn(): void {
-    if (this.isTurnDue || (this.wanted.size === 0 && (!this.isQuiet || this.unbegun.size === 0))) return
+    if (this.isTurnDue || (this.wanted.size === 0 && !this.hasBackgroundWork)) return
     this.isTurnDue = true
     this.ports.time.afterTick(() => this.takeTurn())
   }
@@ -141,7 +153,7 @@ export class DeferredQueues {
       this.begin(queue)
       if (--left === 0) break
     }
-    for (; left > 0 && this.isQuiet && this.unbegun.size > 0; left--) {
+    for (; left > 0 && this.hasBackgroundWork; left--) {
       const next = (this.background ??= this.unbegun.values()).next()
       if (next.done === true) this.background = undefined
       else this.begin(next.value)
@@ -154,8 +166,12 @@ export class DeferredQueues {
     const { declaration, host, queueId, tenant } = queue
     this.unbegun.delete(queue)
     this.wanted.delete(queue)
+    this.inFirstTry.add(queue)
     const open = () => ports.open(tenant, declaration, host, queueId)
-    const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, (fault) => host.standIn?.failed(fault))
+    const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, (fault) => {
+      this.endFirstTry(queue)
+      host.standIn?.failed(fault)
+    })
     ports.run(
       Effect.withFiberRuntime<void>((fiber) => {
         queue.fiber = fiber

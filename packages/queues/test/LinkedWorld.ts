@@ -7,7 +7,7 @@ import { QueueServer } from "../src/QueueServer.js"
 import { RemoteQueue } from "../src/RemoteQueue.js"
 import { MemoryBudget } from "../src/MemoryBudget.js"
 import { MessageQueue } from "../src/MessageQueue.js"
-import type { QueueDeclaration } from "../src/Queue.js"
+import type { Queue, QueueDeclaration } from "../src/Queue.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
 import { noStorage } from "../src/QueueStorage.js"
 import { WritePressure } from "../src/WritePressure.js"
@@ -16,6 +16,8 @@ import { plainFormats, QueueWorld } from "./QueueWorld.js"
 export class LinkedWorld extends QueueWorld {
   isReachable = true
   canOpen = true
+  /** The server gets this queue instead of a new one. */
+  given: Queue | undefined = undefined
   foreignTopic: string | undefined = undefined
   readonly removed: Array<string> = []
   readonly pressure = new WritePressure(10_000)
@@ -26,6 +28,7 @@ export class LinkedWorld extends QueueWorld {
     time: this.time,
     whenOwned: (callback) => void this.proofs.push(callback),
     open: (_, declaration, host, done) => {
+      if (this.given !== undefined) return done(this.given)
       const queue = new MessageQueue(declaration, host, this.turns, new MemoryBudget(), noStorage, plainFormats)
       done(this.canOpen ? Object.assign(queue, { foreignTopic: this.foreignTopic }) : undefined)
     },

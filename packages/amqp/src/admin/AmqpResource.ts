@@ -129,8 +129,8 @@ const deleteQueue = Effect.gen(function* () {
     client.host.queueNamed(hosted.definition.name, undefined)
   })
   yield* checkMayDiscard(tenant, "queue", hosted.definition.name, hosted.queue.ownTopic)
-  // The counts of a queue in another shard group are old until it has answered.
-  if ((ifEmpty || ifUnused) && hosted.queue.whenCurrent !== undefined)
+  // The counts of a queue in another shard group are old until it has answered, and a queue that is not open has none.
+  if ((ifEmpty || ifUnused || hosted.queue.fault !== undefined) && hosted.queue.whenCurrent !== undefined)
     yield* asked((done) => hosted.queue.whenCurrent?.(() => done(undefined)))
   const { consumers, ready } = hosted.queue.counts()
   const what = `queue '${hosted.definition.name}' in vhost '${vhost.name}'`

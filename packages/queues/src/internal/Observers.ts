@@ -14,13 +14,13 @@ export class Observers {
     return this.waiting.size === 0
   }
 
-  add(position: number, callback: () => void): void {
+  add(position: number, callback: () => void, waitMs = waitMsMax): void {
     const call = (): void => {
       stop()
       if (this.waiting.delete(observer)) callback()
     }
     const observer = { position, call }
-    const stop = this.time.after(waitMsMax, call)
+    const stop = this.time.after(waitMs, call)
     this.waiting.add(observer)
   }
 

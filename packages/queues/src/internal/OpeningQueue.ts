@@ -48,6 +48,12 @@ export interface OpeningQueuePorts {
   want?(isAwaited: boolean): void
 }
 
+/** A queue that is opened on demand counts as down only when it has been needed for so long, or a try has failed. */
+const startMsMax = 8000
+
+/** Stands for a consumer that has left. */
+const formerConsumer: Consumer = { hasRoom: () => false, deliver: () => {}, cancelled: () => {} }
+
 const costOf = (message: QueueMessage): number => message.sizeBytes + 512
 
 const letGo = (pressure: WritePressure, held: ReadonlyArray<Held>, visit: (one: Held) => void): void => {
@@ -60,8 +66,13 @@ class Waiters {
   held: Array<Held> = []
   readonly consumers = new Set<Waiting>()
   readonly observers: Observers
+  /** The last consumer that was cancelled. */
+  cancelled: { readonly options: ConsumeOptions; readonly isLost: boolean | undefined } | undefined
+  /** Until then, a queue that is opened on demand is expected to open soon. */
+  startsUntilMs: number
 
-  constructor(time: Time) {
+  constructor({ time, want }: OpeningQueuePorts) {
+    this.startsUntilMs = want === undefined ? Number.NEGATIVE_INFINITY : time.nowMs() + startMsMax
     this.observers = new Observers(time)
   }
 }
@@ -96,7 +107,13 @@ export class OpeningQueue implements Queue {
   /** Only while the queue is not open. */
   private get unopened(): readonly [OpeningQueuePorts, Waiters] {
     const ports = this.ports as OpeningQueuePorts
-    return [ports, (this.waiters ??= new Waiters(ports.time))]
+    return [ports, (this.waiters ??= new Waiters(ports))]
+  }
+
+  /** Whether the queue is expected to open soon. Only while it is not open. */
+  private get isStarting(): boolean {
+    const [{ time }, { startsUntilMs }] = this.unopened
+    return time.nowMs() < startsUntilMs
   }
 
   opened(queue: Queue): void {
@@ -108,6 +125,10 @@ export class OpeningQueue implements Queue {
     if (waiters === undefined) return
     // Somebody else has created a stream's topic meanwhile: those who wait were not checked for the rights to it.
     const isUnchecked = queue.foreignTopic !== undefined && foreignTopic === undefined
+    // An auto-delete queue must learn that it has had a consumer.
+    const { cancelled } = waiters
+    if (cancelled !== undefined && this.kind === "classic")
+      queue.consume(formerConsumer, cancelled.options)?.cancel(cancelled.isLost)
     for (const one of waiters.consumers) {
       if (isUnchecked) one.consumer.cancelled("deleted")
       else one.subscription = queue.consume(one.consumer, one.options)
@@ -122,6 +143,7 @@ export class OpeningQueue implements Queue {
   failed(fault: string): void {
     const [{ pressure }, waiters] = this.unopened
     this.fault = fault
+    waiters.startsUntilMs = Number.NEGATIVE_INFINITY
     queueChanges.count++
     const refused = waiters.held.filter(({ publisher }) => publisher !== undefined)
     waiters.held = waiters.held.filter(({ publisher }) => publisher === undefined)
@@ -141,8 +163,8 @@ export class OpeningQueue implements Queue {
 
   whenCurrent(callback: () => void): void {
     this.ports?.want?.(true)
-    if (this.queue === undefined) this.unopened[1].observers.add(0, () => this.whenOpenIsCurrent(callback))
-    else this.whenOpenIsCurrent(callback)
+    if (this.queue !== undefined) return this.whenOpenIsCurrent(callback)
+    this.unopened[1].observers.add(0, () => this.whenOpenIsCurrent(callback), this.isStarting ? startMsMax : undefined)
   }
 
   private whenOpenIsCurrent(callback: () => void): void {
@@ -163,7 +185,8 @@ export class OpeningQueue implements Queue {
     if (this.queue !== undefined) return this.queue.publish(message, publisher, tag)
     const [ports, { held }] = this.unopened
     const { pressure, time } = ports
-    if (pressure.isOverrun) time.afterTick(() => publisher?.settled(tag, false))
+    // One message counts for each of its queues, so a large fan-out can exceed the limit before its publisher can be slowed.
+    if (pressure.isOverrun && !this.isStarting) time.afterTick(() => publisher?.settled(tag, false))
     else {
       held.push({ message: message.compact(), publisher, tag })
       pressure.add(costOf(message))
@@ -174,17 +197,21 @@ export class OpeningQueue implements Queue {
 
   consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined {
     if (this.queue !== undefined) return this.queue.consume(consumer, options)
-    const [ports, { consumers }] = this.unopened
+    const [ports, waiters] = this.unopened
+    const { consumers } = waiters
     const [first] = consumers
     if (first !== undefined && (first.options.exclusive || options.exclusive)) return undefined
     const one: Waiting = { consumer, options }
     consumers.add(one)
     ports.want?.(false)
+    const whenDrained = (callback: () => void) =>
+      one.subscription?.whenDrained ? one.subscription.whenDrained(callback) : callback()
     return {
       resume: () => one.subscription?.resume(),
-      whenDrained: (callback) => (one.subscription?.whenDrained ? one.subscription.whenDrained(callback) : callback()),
+      whenDrained: (callback) =>
+        this.queue === undefined && this.isStarting ? this.whenCurrent(() => whenDrained(callback)) : whenDrained(callback),
       cancel: (isLost) => {
-        consumers.delete(one)
+        if (consumers.delete(one)) waiters.cancelled = { options, isLost }
         one.subscription?.cancel(isLost)
       }
     }
@@ -242,9 +269,11 @@ export class OpeningQueue implements Queue {
     if (this.queue !== undefined) return this.queue.remove()
     const [ports, waiters] = this.unopened
     queueChanges.count++
+    waiters.startsUntilMs = Number.NEGATIVE_INFINITY
     ports.time.afterTick(() => {
       letGo(ports.pressure, waiters.held.splice(0), ({ publisher, tag }) => publisher?.settled(tag, true))
       for (const { consumer } of waiters.consumers) consumer.cancelled("deleted")
+      waiters.observers.notify()
     })
     return { ready: 0, done: ports.discard }
   }

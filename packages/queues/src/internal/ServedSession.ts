@@ -20,6 +20,7 @@ import {
   type DeadLetter,
   type Delivery,
   type Publisher,
+  purgeQueue,
   type Queue,
   type Subscription,
   whenConfirmed
@@ -302,7 +303,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     if (is === "current" && needsProof === true) return whenConfirmed(queue, this.server.whenOwned, answer)
     if (is === "current") return queue.whenCurrent === undefined ? answer() : queue.whenCurrent(answer)
     if (is === "settled") return queue.whenSettled((isDone) => answer({ isDone }))
-    if (is === "purge") return answer({ count: queue.fault === undefined ? queue.purge() : undefined })
+    if (is === "purge") return purgeQueue(queue, (count) => answer({ count }))
     queue.get(false, (message, _, delivery, count) => {
       if (delivery === undefined) return answer()
       if (this.wire.isClosed) return queue.release(delivery, false)
