@@ -18,10 +18,16 @@ const text = (value) => {
 
 const packet = (first, body) => Buffer.concat([Buffer.from([first]), remainingLength(body.length), body])
 
-export const connect = (clientId, { clean = true, keepAliveSeconds = 600 } = {}) =>
+/** `login` is the user name and the password. */
+export const connect = (clientId, { clean = true, keepAliveSeconds = 600, login = [] } = {}) =>
   packet(
     0x10,
-    Buffer.concat([text("MQTT"), Buffer.from([4, clean ? 2 : 0, keepAliveSeconds >> 8, keepAliveSeconds & 255]), text(clientId)])
+    Buffer.concat([
+      text("MQTT"),
+      Buffer.from([4, (clean ? 2 : 0) | (login.length > 0 ? 0xc0 : 0), keepAliveSeconds >> 8, keepAliveSeconds & 255]),
+      text(clientId),
+      ...login.map(text)
+    ])
   )
 
 /** `filters` is one filter or a list of them. */

@@ -43,7 +43,7 @@ export class Cluster {
   pids = []
 
   /** Starts `size` nodes or, with `processes`, one node with `size` processes. */
-  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false }) {
+  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false, program, nodeFlags = [] }) {
     const cluster = new Cluster(size, processes)
     const plans = []
     for (const index of range(processes ? 1 : size)) {
@@ -62,7 +62,8 @@ export class Cluster {
         dataDir: join(cluster.folder, `node-${id}`),
         processes: processes ? size : 1,
         isPinned: false,
-        nodeFlags: ["--expose-gc", "--require", probe],
+        program,
+        nodeFlags: ["--expose-gc", "--require", probe, ...nodeFlags],
         env
       })
       return { ...broker, mqtt: broker.port, kafka, amqp }

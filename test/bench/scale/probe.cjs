@@ -53,7 +53,7 @@ const turns = {
   timer: undefined,
   tick() {
     const usedMs = usedNanoseconds() / 1e6
-    const turn = { ms: usedMs - turns.usedMs, fromUs: turns.tickedAtUs, toUs: nowUs() }
+    const turn = { ms: usedMs - turns.usedMs, fromUs: turns.tickedAtUs, toUs: nowUs(), atSeconds: process.uptime() }
     if (turn.ms > 30) turns.long.push(turn)
     else turns.longestMs = Math.max(turns.longestMs, turn.ms)
     turns.usedMs = usedMs
@@ -65,7 +65,8 @@ const turns = {
   },
   /** Begins a new measurement, and returns the result of the last one. */
   restart(tickMs) {
-    const longestMs = turns.long.reduce((most, turn) => Math.max(most, turns.withoutCollections(turn)), turns.longestMs)
+    for (const turn of turns.long) turn.ownMs = turns.withoutCollections(turn)
+    const longestMs = turns.long.reduce((most, { ownMs }) => Math.max(most, ownMs), turns.longestMs)
     Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], collections: [] })
     clearInterval(turns.timer)
     turns.timer = setInterval(turns.tick, tickMs).unref()
@@ -100,6 +101,8 @@ const requests = {
     turns.tick()
     setTimeout(() => setImmediate(() => answer(turns.restart(tickMs))), 1)
   },
+  /** Of the last measurement: each long turn, with the time since the start of the process. */
+  longTurns: () => answer(turns.ended.map((turn) => ({ ms: turn.ms, ownMs: turn.ownMs, atSeconds: turn.atSeconds }))),
   startProfile: () => {
     if (inspector === undefined) startProfile()
     answer(true)
@@ -116,6 +119,8 @@ const requests = {
 if (require("node:worker_threads").isMainThread) {
   if (process.env.BENCH_STALLS) turns.start()
   if (process.env.BENCH_STEP_PROFILES) startProfile()
+  // A program of the benchmark can add requests of its own.
+  globalThis.benchProbe = { answer, requests }
   process.on("SIGUSR2", () => {
     const [name, argument] = JSON.parse(readFileSync(join(folder, "request"), "utf8"))
     requests[name](argument)

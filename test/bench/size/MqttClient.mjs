@@ -15,9 +15,9 @@ export class MqttClient {
   #held = Buffer.alloc(0)
 
   /** `index` chooses the node, and one of several loopback addresses, which together have enough source ports. */
-  static async open(run, clientId, { clean = true, index = 0 } = {}) {
+  static async open(run, clientId, { clean = true, index = 0, ...more } = {}) {
     const client = new MqttClient(run.nodes[index % run.nodes.length].mqtt, `127.0.0.${2 + (index % 50)}`)
-    await client.#ask(packets.connect(clientId, { clean }))
+    await client.#ask(packets.connect(clientId, { clean, ...more }))
     return client
   }
 

@@ -40,7 +40,7 @@ export class Run {
   closers = []
   #emptyBytes = []
 
-  static async start({ nodeCount, say, seconds, settings }) {
+  static async start({ launch, nodeCount, say, seconds, settings }) {
     const all = {
       ...usualTimeouts,
       "amqp.http.enabled": true,
@@ -48,7 +48,7 @@ export class Run {
       "kafka.groups.initialDelayMs": 0,
       ...settings
     }
-    const run = new Run(await Cluster.start({ size: nodeCount, settings: all, watchesStalls: true }), say, seconds)
+    const run = new Run(await Cluster.start({ ...launch, size: nodeCount, settings: all, watchesStalls: true }), say, seconds)
     say(`| step | seconds | processor ms | longest turn, ms (goal ${stallMsMax}) | result |\n| --- | --- | --- | --- | --- |`)
     await run.#online()
     run.#emptyBytes = (await run.cluster.probe("memory")).map(liveBytesOf)
@@ -96,7 +96,13 @@ export class Run {
     const used = Array.from(usedMs(), ([pid, ms]) => ms - (before.get(pid) ?? 0))
     const turns = await cluster.probe("longestTurn", 10)
     if (profiles !== undefined) await cluster.probe("stopProfile", join(profiles, name.replace(/\W+/g, "-")))
-    const verdict = Math.max(...turns) > stallMsMax ? ", missed" : ""
+    const long = (await cluster.probe("longTurns")).flat()
+    const missed = long.filter(({ ownMs }) => ownMs > stallMsMax)
+    const first = missed.slice(0, 20).map(({ atSeconds, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s`)
+    const wholeMs = long.reduce((most, { ms }) => Math.max(most, ms), 0)
+    const verdict =
+      (wholeMs > Math.max(stallMsMax, ...turns) ? ` (${wholeMs.toFixed()} with collections)` : "") +
+      (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "")
     this.say(
       `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${typeof result === "string" ? result : ""} |`
     )
@@ -144,6 +150,8 @@ export class Run {
       await this.#online()
       return retried(check)
     })
+    const fenced = this.nodes.filter((node) => node !== victim && node.log().includes("has fenced this node"))
+    if (this.cluster.size > 1) this.say(`| other nodes that were fenced | | | | ${fenced.length} |`)
   }
 
   async stop() {

@@ -7,7 +7,7 @@ import { kafkaCases } from "./kafkaCases.mjs"
 import { mqttCases } from "./mqttCases.mjs"
 import { Run } from "./Run.mjs"
 
-/** Each case has its full `size`, the name of the `objects` that it counts, and `run(run, count)`. */
+/** Each case has its full `size`, the name of the `objects` that it counts, and `run(run, count)`. `launch` names another program than the command line. */
 const cases = { ...kafkaCases, ...amqpCases, ...mqttCases }
 
 export const benchSize = async ({ chosen = Object.keys(cases), flags, list, machine, say, seconds }) => {
@@ -32,11 +32,11 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
   say(machine)
   let failures = 0
   for (const name of chosen) {
-    const { objects, run: load, size } = cases[name]
+    const { launch, objects, run: load, size } = cases[name]
     const count = Math.ceil(size * scale)
     for (const nodeCount of nodeCounts) {
       say(`\n### ${name}: ${count.toLocaleString("en")} ${objects} on ${nodeCount} ${nodeCount === 1 ? "node" : "nodes"}\n`)
-      const run = await Run.start({ nodeCount, settings: Object.fromEntries(given), say, seconds })
+      const run = await Run.start({ launch, nodeCount, settings: Object.fromEntries(given), say, seconds })
       try {
         await load(run, count)
       } catch (error) {

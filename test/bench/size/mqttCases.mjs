@@ -2,9 +2,14 @@
  * The cases of the benchmark `size` for a fleet of MQTT devices: their sessions, messages, users and rules.
  */
 import assert from "node:assert/strict"
+import { totalmem } from "node:os"
+import { fileURLToPath } from "node:url"
+import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
+import { openFilesMax } from "@effectmq/storage/OpenFiles"
+import { sleep } from "../processes.mjs"
 import { pooled, range, until } from "../scale/tasks.mjs"
 import { MqttClient } from "./MqttClient.mjs"
-import { slices } from "./Run.mjs"
+import { retried, slices } from "./Run.mjs"
 
 const withClient = async (run, clientId, options, use) => {
   const client = await MqttClient.open(run, clientId, options)
@@ -22,22 +27,93 @@ const publishMany = (run, count, topicOf, isRetained) =>
 
 const receive = (client, count, secondsMax) => until(`${count} messages`, () => client.received >= count, secondsMax)
 
+/** A million requests through sockets would take most of the run. The heap's limit is the one that `effectmq start` chooses. */
+const withFleet = {
+  program: fileURLToPath(new URL("firstWithFleet.mjs", import.meta.url)),
+  nodeFlags: [`--max-old-space-size=${Math.floor(totalmem() / 2 ** 21)}`]
+}
+
+/** Lets the devices `from` to `until` act over the in-memory network. See fleetNode.mjs. */
+const inMemory = async (run, action, from, until) => {
+  const failures = await run.cluster.probe("fleet", { action, from, until, nodeCount: run.cluster.size })
+  for (const failure of failures) assert.equal(failure, null)
+}
+
+/** Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. */
+const settleAndIdle = async (run, name) => {
+  const usedMs = () => run.cluster.counters().map(({ cpu }) => cpu / 1000)
+  const isQuietDuring = async (wait) => {
+    const [before, fromMs] = [usedMs(), performance.now()]
+    await wait()
+    return usedMs().every((ms, at) => ms - before[at] < 0.15 * (performance.now() - fromMs))
+  }
+  // Such work may also begin during the measurement. Every attempt is printed.
+  for (let attempts = 0; attempts < 3; attempts++) {
+    await run.step("background work ends", () => retried(async () => assert(await isQuietDuring(() => sleep(500))), 60))
+    if (await isQuietDuring(() => run.idle(name))) return
+  }
+}
+
+const loadAccounts = (run, kind, count) =>
+  run.step("load in bulk", async () => {
+    for (const failure of await run.cluster.probe("accounts", { count, kind })) assert.equal(failure, null)
+  })
+
+const devices = async (run, count) => {
+  const socketCount = Math.min(count, connectionsPossible(openFilesMax()) - 100, 100_000)
+  const sockets = []
+  run.closers.push(() => {
+    for (const client of sockets) client?.socket.destroy()
+  })
+  const open = (index) => MqttClient.open(run, `device-${index}`, { clean: false, index, keepAliveSeconds: 3600 })
+  const all = (name, action, overSocket) =>
+    run.step(name, async () => {
+      await pooled(socketCount, 50, overSocket)
+      await inMemory(run, action, socketCount, count)
+      return `${socketCount} sockets, ${count - socketCount} in memory`
+    })
+  await all("all connect and subscribe", "connect", async (at) => {
+    sockets[at] = await open(at)
+    await sockets[at].subscribe(`devices/${at}/commands`)
+  })
+  await all("each publishes a retained message", "publish", (at) => sockets[at].publish([`devices/${at}/state`], true))
+  await run.memory("connected", count)
+  await settleAndIdle(run)
+  await all("all reconnect", "reconnect", async (at) => {
+    sockets[at].socket.destroy()
+    sockets[at] = await open(at)
+    assert(sockets[at].isSessionPresent)
+  })
+  await run.read("/metrics", "/sessions?order=traffic&limit=50", "/status")
+  await run.crash(() =>
+    withClient(run, `device-${count - 1}`, { clean: false }, async (client) => {
+      assert(client.isSessionPresent)
+      await client.subscribe(`devices/${count - 1}/state`, 0)
+      await receive(client, 1, 5)
+    })
+  )
+}
+
 const sessions = async (run, count) => {
   const topicOf = (at) => `devices/${at}/commands`
   const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
-  await run.step("each connects, subscribes and leaves", () =>
-    pooled(count, 200, (at) => visit(at, (client) => client.subscribe(topicOf(at))))
-  )
+  await run.step("each connects, subscribes and leaves", () => inMemory(run, "visit", 0, count))
   await run.memory("filled", count)
-  await run.idle()
+  await settleAndIdle(run)
   await run.step("one message to each", () => publishMany(run, count, topicOf))
   await run.memory("with messages", count)
-  await run.read("/metrics", "/sessions", "/sessions?order=traffic&limit=50", "/subscriptions", "/backlog", "/status")
+  await settleAndIdle(run, "idle, with messages")
+  await run.read("/metrics", "/sessions?contains=99&limit=50", "/subscriptions?contains=none", "/backlog", "/status")
   await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
+  const last = `device-${count - 1}`
+  await run.step("the backlog is counted", () =>
+    retried(async () => assert.equal((await run.api("GET", `/sessions/${last}`)).queued, 1))
+  )
   const returning = Math.min(count - 1, 1000)
   await run.step(`${returning} devices return`, () =>
     pooled(returning, 50, (at) => visit(count - 1 - at, (client) => receive(client, 1)))
   )
+  await run.memory("restarted", count)
 }
 
 const retained = async (run, count) => {
@@ -48,10 +124,10 @@ const retained = async (run, count) => {
     })
   await run.step("publish", () => publishMany(run, count, (at) => `devices/${at}/state`, true))
   await run.memory("filled", count)
-  await run.idle()
+  await settleAndIdle(run)
   await run.step("subscribe to one, 100 times", () => pooled(Math.min(count, 100), 10, (at) => read(`devices/${at}/#`, 1)))
   await run.step("subscribe to all", () => read("devices/+/state", count))
-  await run.read("/metrics", "/retained", "/retained?limit=50&filter=devices/%2B/state", "/status")
+  await run.read("/metrics", "/retained", "/retained?limit=50&filter=devices/%2B/none", "/status")
   await run.crash(() => read(`devices/${count - 1}/state`, 1, 5))
   await run.memory("restarted", count)
 }
@@ -71,7 +147,7 @@ const straggler = async (run, count) => {
   )
   await publishMany(run, 1, () => "rare/last")
   await run.memory("delivered", count)
-  await run.idle()
+  await settleAndIdle(run)
   await run.crash(() => withClient(run, "other", {}, () => {}))
   await run.step("the session returns", () => withClient(run, "away", durable, (client) => receive(client, 2)))
 }
@@ -79,7 +155,7 @@ const straggler = async (run, count) => {
 const delayed = async (run, count) => {
   await run.step("publish", () => publishMany(run, count, (at) => `$delayed/${3600 + (at % 3600)}/devices/${at}/wake`))
   await run.memory("filled", count)
-  await run.idle()
+  await settleAndIdle(run)
   await run.read("/metrics", "/delayed", "/delayed?limit=50")
   await run.crash(async () => assert((await run.api("GET", "/delayed?limit=1")).messages.length > 0))
   await run.memory("restarted", count)
@@ -87,14 +163,17 @@ const delayed = async (run, count) => {
 
 const users = async (run, count) => {
   const add = (names) => run.api("POST", "/devices", { names })
-  // The limit of users must leave room for the 50 that come later.
-  const lists = slices(Math.max(1, count - 50), 5000)
-  await run.step("create", () => pooled(lists.length, 1, (list) => add(lists[list].map((at) => `device-${at}`))))
+  const [{ name, secret }] = (await add(["first"])).devices
+  // The limit of users must leave room for the 51 others.
+  await loadAccounts(run, "users", Math.max(1, count - 51))
   await run.memory("filled", count)
-  await run.idle()
+  await settleAndIdle(run)
   await run.step("add one, 50 times", () => pooled(50, 1, (at) => add([`more-${at}`])))
   await run.step("delete one, 50 times", () => pooled(50, 1, (at) => run.api("DELETE", `/users/more-${at}`)))
-  await run.read("/metrics", "/users", "/users?limit=50", "/amqp-users")
+  await run.step("log in, 500 times", () =>
+    pooled(500, 10, (at) => withClient(run, `c${at}`, { login: [name, secret] }, () => {}))
+  )
+  await run.read("/metrics", "/cluster", "/users", "/users?limit=50", "/amqp-users")
   await run.crash(() => run.api("GET", "/users/device-0"))
 }
 
@@ -107,8 +186,9 @@ const acl = async (run, count) => {
       who: { clientId: `device-${at}` }
     })
   await run.api("PUT", "/acl/default", { effect: "deny" })
-  await run.step("add", () => pooled(count, 50, put))
+  await loadAccounts(run, "rules", count)
   await run.memory("filled", count)
+  await settleAndIdle(run)
   const indexes = range(Math.min(count, 100))
   const clients = await Promise.all(indexes.map((index) => MqttClient.open(run, `device-${index}`, { index })))
   await run.step("change a rule, 200 times", () => pooled(200, 1, () => put(count - 1)))
@@ -121,10 +201,11 @@ const acl = async (run, count) => {
 }
 
 export const mqttCases = {
-  sessions: { size: 1_000_000, objects: "offline sessions", run: sessions },
+  sessions: { size: 1_000_000, objects: "offline sessions", run: sessions, launch: withFleet },
+  devices: { size: 1_000_000, objects: "connected devices", run: devices, launch: withFleet },
   retained: { size: 1_000_000, objects: "retained messages", run: retained },
   straggler: { size: 5_000_000, objects: "messages that pass an offline session", run: straggler },
   delayed: { size: 1_000_000, objects: "delayed messages", run: delayed },
-  users: { size: 100_000, objects: "users", run: users },
-  acl: { size: 100_000, objects: "ACL rules", run: acl }
+  users: { size: 1_000_000, objects: "users", run: users, launch: withFleet },
+  acl: { size: 100_000, objects: "ACL rules", run: acl, launch: withFleet }
 }
