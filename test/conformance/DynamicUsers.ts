@@ -21,6 +21,23 @@ export const dynamicUsers = ({ api, set, shows }: DynamicWorld): void => {
     await api("DELETE", `tenants/${tenant}`)
   })
 
+  shows("limits.tenant.usersMax", "more are refused", async () => {
+    const broker = await startBroker()
+    try {
+      const send = async (method: string, path: string, body: unknown) => {
+        const url = `http://127.0.0.1:${broker.adminPort}/api/v1/${path}`
+        return (await fetch(url, { method, body: JSON.stringify(body) })).json()
+      }
+      await send("PUT", "config/limits.tenant.usersMax", { value: 1 })
+      expect(await send("POST", "devices", { names: ["a", "b"] })).toMatchObject({
+        devices: [{ name: "a" }],
+        skipped: [{ name: "b", reason: expect.stringContaining("users in a tenant") }]
+      })
+    } finally {
+      await broker.stop()
+    }
+  })
+
   shows("auth.scramIterations", "new passwords have it, others once their user logs in", async () => {
     const broker = await startBroker()
     const clients: Array<RawClient> = []

@@ -59,6 +59,12 @@ it("the limit of rules is the configured one, but the earlier one while a node r
   expect(refusal(10_000, "0.7.1", 20_000)._tag).toBe("Left")
 })
 
+it("the configured limit of users holds for every command that creates one", () => {
+  const user = { tenant, name: "ann", superuser: false }
+  for (const wish of [command("PutUser", user), command("ChangeAccounts", { steps: [{ _tag: "PutUser", ...user }] })])
+    expect(Either.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
+})
+
 describe("the image holds so many and no more:", () => {
   const cases: ReadonlyArray<readonly [string, number, (size: number) => Image, MetadataCommand]> = [
     ["nodes", limits.nodesMax, (size) => ({ ...begun, nodesById: filled(size) }), node(1)],

@@ -13,6 +13,7 @@ import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/Image"
 import type { Meters } from "@effectmq/metrics/Meters"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { createHmac, randomBytes } from "node:crypto"
@@ -41,6 +42,7 @@ import {
 } from "./core/Scram.js"
 import { withImmediateCheck } from "./ImmediateCheck.js"
 import { loginCounts } from "./internal/LoginCounts.js"
+import { ScramIterations } from "./internal/ScramIterations.js"
 import { renewsSecrets } from "./internal/renewsSecrets.js"
 import { PasswordHash } from "./PasswordHash.js"
 import type { RightsChange } from "./Rights.js"
@@ -83,19 +85,6 @@ const keysOfUser = (user: User | undefined, hash: Hash): ScramKeys | undefined =
   }
 }
 
-/** Users that are looked at for the number of rounds of one that does not exist. */
-const lookedAtMax = 64
-
-/** As many rounds as one of the users has, if any: a number of its own would tell who does not exist. */
-const iterationsLike = (users: Iterable<User>, which: number): number => {
-  const found: Array<number> = []
-  for (const { scram } of users) {
-    if (scram !== undefined) found.push(scram.iterations)
-    if (found.length === lookedAtMax) break
-  }
-  return found[which % found.length] ?? iterationsMin
-}
-
 const make = (options: Live<UsersAuthenticatorOptions>) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
@@ -121,11 +110,17 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
 
     const nobodyExists = () => metadata.image().usersByName.size === 0
     let everConfigured = options.current.isRequired === true || useCertificates() || !nobodyExists()
+    const scramIterations = new ScramIterations()
+    const firstUsers = metadata.image().usersByName.values()
     const stopListening = metadata.onChange((delta) => {
+      for (const user of delta.users.added.values()) scramIterations.count(user, 1)
+      for (const user of delta.users.removed.values()) scramIterations.count(user, -1)
       if (delta.after.usersByName.size > 0) everConfigured = true
       for (const { passwordHash } of delta.users.removed.values())
         if (passwordHash !== undefined) passwords.forget?.(passwordHash)
       for (const { after, before } of delta.users.changed.values()) {
+        scramIterations.count(before, -1)
+        scramIterations.count(after, 1)
         if (before.passwordHash !== undefined && before.passwordHash !== after.passwordHash)
           passwords.forget?.(before.passwordHash)
       }
@@ -139,6 +134,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
         stopFollowing()
       })
     )
+    yield* visitInSteps(firstUsers, (user) => scramIterations.count(user, 1))
     const hasNoLogins = () => !everConfigured && nobodyExists()
     const isOpen = () => !allowAnonymous && hasNoLogins()
 
@@ -263,7 +259,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       }
       const keys = keysOfUser(userOf(metadata.image(), tenant, user), hash)
       const secret = createHmac("sha256", salting).update(`${tenant}/${user}`).digest()
-      const iterations = iterationsLike(metadata.image().usersByName.values(), secret.readUInt32BE(16))
+      const iterations = scramIterations.at(secret.readUInt32BE(16) / 2 ** 32) ?? iterationsMin
       const noKey = Buffer.alloc(hash === "sha512" ? 64 : 32)
       const madeUp = { salt: secret.subarray(0, 16), iterations, storedKey: noKey, serverKey: noKey }
       const asked = challenge(first, keys ?? madeUp, randomBytes(18).toString("base64"))

@@ -24,6 +24,12 @@ export const limitKeys = {
   }),
   "limits.client.messagesPerSecond": rate("Maximum number of publishes per second by one client", "per second"),
   "limits.client.bytesPerSecond": rate("Maximum bytes per second received from one client", "bytes per second"),
+  "limits.tenant.usersMax": integer({
+    fallback: 1_000_000,
+    min: 1,
+    max: 5_000_000,
+    doc: "Maximum number of users of a tenant, including devices. At most 100,000 are allowed while a node runs a release before 0.7.1. The value on the metadata leader applies."
+  }),
   "limits.tenant.aclRulesMax": integer({
     fallback: 100_000,
     min: 1,

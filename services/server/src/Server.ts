@@ -99,6 +99,7 @@ export const connectionLimits = (protocols: ReadonlyArray<Protocols.AnyProtocol>
 })
 
 const metadataLimits = (settings: Settings) => ({
+  usersMax: settings["limits.tenant.usersMax"],
   aclRulesPerTenantMax: settings["limits.tenant.aclRulesMax"],
   amqpDefinitionsMax: settings["limits.tenant.amqpDefinitionsMax"]
 })

@@ -6,12 +6,15 @@ import { type Image, isEveryNodeAtLeast } from "./Image.js"
 import { limits } from "./limits.js"
 
 export interface ConfiguredLimits {
+  readonly usersMax?: number
   readonly aclRulesPerTenantMax: number
   readonly amqpDefinitionsMax: number
 }
 
 /** Earlier releases had these fixed limits, and were not built for more. */
-const earlierLimits: ConfiguredLimits = { aclRulesPerTenantMax: 10_000, amqpDefinitionsMax: 200_000 }
+const earlierLimits: Required<ConfiguredLimits> = { usersMax: 100_000, aclRulesPerTenantMax: 10_000, amqpDefinitionsMax: 200_000 }
 
 export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>
-  isEveryNodeAtLeast(image, "0.7.1") ? configured[name] : Math.min(configured[name], earlierLimits[name])
+  isEveryNodeAtLeast(image, "0.7.1")
+    ? (configured[name] ?? limits[name])
+    : Math.min(configured[name] ?? limits[name], earlierLimits[name])

@@ -99,12 +99,14 @@ export const topicWithId = (image: Image, tenant: string, name: string, topicId:
 export const userOf = (image: Image, tenant: string, name: string): User | undefined =>
   image.usersByName.get(nameKey(tenant, name))
 
-/** The indexed rules from which each table of arrays was derived. */
+/** Names the indexed rules from which `withAcl` has derived a table of arrays. A weak map with an entry for each change would cause long pauses. */
+const indexed = Symbol("indexed rules")
+/** The same for the tables that other code has built. */
 const aclsByArrays = new WeakMap<Image["aclRulesByTenant"], Table<TenantAcl>>()
 
 /** By tenant, for those that have rules. If the table of arrays was built by other code than `withAcl`, it is indexed now. */
 export const aclsOf = ({ aclRulesByTenant }: Image): Table<TenantAcl> => {
-  let acls = aclsByArrays.get(aclRulesByTenant)
+  let acls = (aclRulesByTenant as { readonly [indexed]?: Table<TenantAcl> })[indexed] ?? aclsByArrays.get(aclRulesByTenant)
   if (acls === undefined) {
     acls = aclRulesByTenant.lazyMap((rules) => rules.reduce((acl, rule) => acl.put(rule), TenantAcl.empty))
     aclsByArrays.set(aclRulesByTenant, acls)
@@ -122,9 +124,7 @@ const arrayOf = ({ rules }: TenantAcl): ReadonlyArray<AclRule> => rules.toArray(
 /** The member of the image in which the tenant has these rules. */
 export const withAcl = (image: Image, tenant: string, acl: TenantAcl): Pick<Image, "aclRulesByTenant"> => {
   const acls = acl.size === 0 ? aclsOf(image).delete(tenant) : aclsOf(image).set(tenant, acl)
-  const aclRulesByTenant = acls.lazyMap(arrayOf)
-  aclsByArrays.set(aclRulesByTenant, acls)
-  return { aclRulesByTenant }
+  return { aclRulesByTenant: Object.defineProperty(acls.lazyMap(arrayOf), indexed, { value: acls }) }
 }
 
 /** Whether all nodes of the cluster run that release or a later one: before, nothing is written in its new forms. */

@@ -60,7 +60,7 @@ const otherAccounts = (image: Image, tenant: string, name: string, passwordHash:
     return user?.passwordHash === passwordHash ? [user] : []
   })
 
-export const putUser: DecideOne<"PutUser"> = (image, command) => {
+export const putUser: DecideOne<"PutUser"> = (image, command, _passedMs, configured) => {
   const { replacing, withCopies, preconditions: _, ...user } = command
   const { tenant, name } = user
   const known = userOf(image, tenant, name)
@@ -73,7 +73,7 @@ export const putUser: DecideOne<"PutUser"> = (image, command) => {
     checkScram("scram512", command.scram512, 64)
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
-  const full = created ? shareReached("users", limits.usersMax, image.usersByName, tenant) : undefined
+  const full = created ? shareReached("users", limitInForce(image, "usersMax", configured), image.usersByName, tenant) : undefined
   if (full !== undefined) return refuse(full)
   const isExpected = replacing === undefined || (replacing === null ? created : known?.passwordHash === replacing)
   if (!isExpected) return refuse(new UserChanged({ tenant, name, exists: !created }))

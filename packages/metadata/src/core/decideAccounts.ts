@@ -17,7 +17,7 @@ const decideStep = (
 ) => {
   switch (step._tag) {
     case "PutUser":
-      return putUser(image, step, undefined)
+      return putUser(image, step, undefined, configured)
     case "DeleteUser":
       return deleteUser(image, step, undefined)
     case "PutAcl":

@@ -61,7 +61,7 @@ export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (tenant === defaultTenant) return refuse(new TenantInUse({ tenant, reason: "it always exists" }))
   if (holdsAny(image.topicsByName, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has topics" }))
-  if (holdsAny(image.usersByName, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has users" }))
+  if (image.usersByName.sizeOf(tenant) > 0) return refuse(new TenantInUse({ tenant, reason: "it has users" }))
   if (holdsAny(image.amqpByKey, `${tenant}/queue`)) return refuse(new TenantInUse({ tenant, reason: "it has queues" }))
   const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)
   const events: Array<MetadataEvent> = []

@@ -10,6 +10,9 @@ import type { RightsChange } from "../Rights.js"
 /** Rules that differ, above which everybody in the tenant is looked at. */
 export const narrowMax = 100
 
+/** Rules that may differ, above which they are not compared. After a snapshot, that is all of them. */
+const comparedMax = 10_000
+
 export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): RightsChange => ({
   tenant,
   ...(user === undefined ? {} : { user }),
@@ -17,6 +20,8 @@ export const changeOfRule = ({ tenant, who: { clientId, user } }: AclRule): Righ
 })
 
 const byRules = (tenant: string, before: TenantAcl, after: TenantAcl): ReadonlyArray<RightsChange> => {
+  if (before.rules.unsharedWith(after.rules).length + after.rules.unsharedWith(before.rules).length > comparedMax)
+    return [{ tenant }]
   const differing = [...before.notIn(after), ...after.notIn(before)]
   const everybody = differing.some(({ who }) => who.user === undefined && who.clientId === undefined)
   if (everybody || differing.length > narrowMax) return [{ tenant }]
