@@ -4,7 +4,7 @@ import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { onTestFinished } from "vitest"
+import { onTestFinished, vi } from "vitest"
 import { Delayed } from "../src/delayed/Delayed.js"
 import { Message } from "../src/Message.js"
 
@@ -50,4 +50,28 @@ it("a message that is scheduled twice keeps its source id, also across a restart
   after.start(({ sourceId }) => sourceIds.push(sourceId), new Set())
   time.advance(minuteMs)
   expect(sourceIds).toEqual([message.sourceId, message.sourceId])
+})
+
+it("messages that fall due together are published a thousand in a turn, and cancelled ones not at all", () => {
+  const time = new ManualTime()
+  const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 1e4, bytesMax: 1e8, countsOverhead: true }))
+  const message = new Message("alarm", Buffer.from("x"), 0, 1, 0, false, undefined, time.nowMs(), 0, "sensor", undefined)
+  const ids = Array.from({ length: 6000 }, (_, at) =>
+    delayed.schedule(message, time.nowMs() + ((at * 7919) % 6000), undefined, 0)
+  )
+  for (const [at, id = ""] of ids.entries()) if (at % 4 > 0) delayed.cancel(id)
+  const fires: Array<() => void> = []
+  vi.spyOn(time, "after").mockImplementation((_, fire) => {
+    fires.push(fire)
+    return () => {}
+  })
+  time.advance(minuteMs)
+  const dueTimes: Array<number> = []
+  delayed.start(({ publishedAtMs }) => dueTimes.push(publishedAtMs), new Set())
+  fires.shift()?.()
+  expect(dueTimes.length).toBeLessThanOrEqual(1000)
+  while (fires.length > 0) fires.shift()?.()
+  expect(dueTimes).toHaveLength(1500)
+  expect(dueTimes).toEqual([...dueTimes].sort((left, right) => left - right))
+  expect(delayed.bytes).toBe(0)
 })

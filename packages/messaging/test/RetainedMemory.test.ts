@@ -44,3 +44,13 @@ it("far over the limit, a topic still takes a message that is no larger than its
   retained.publish(message("d/1", Buffer.alloc(64, 1)), undefined)
   expect(retained.get("d/1")?.message.payload).toEqual(Buffer.alloc(64, 1))
 })
+
+it("keeps nothing of the buffer in which correlation data came", () => {
+  const retained = open(true)
+  const chunk = Buffer.alloc(65_536, 7)
+  retained.publish(
+    new Message("a", chunk, 0, 1, 1, true, { correlationData: chunk.subarray(1, 3) }, 1, 0, "", undefined),
+    undefined
+  )
+  expect(retained.get("a")?.message.properties?.correlationData?.buffer.byteLength).toBe(2)
+})

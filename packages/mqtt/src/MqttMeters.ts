@@ -95,8 +95,6 @@ export const figuresOf = (
 ): SysFigures => {
   const { connectsAccepted, subscribes, unsubscribes, pings } = counters
   const answered = connectsAccepted + subscribes + unsubscribes + pings
-  let inflightMessages = 0
-  for (const session of registry.values()) inflightMessages += session.outbound.inflightCount
   return {
     clientsConnected: registry.connectedCount,
     sessions: registry.size,
@@ -104,7 +102,7 @@ export const figuresOf = (
     subscriptions: space.routes.subscriptionCount,
     retainedMessages: space.retained.count,
     delayedMessages: space.delayed.count,
-    inflightMessages,
+    inflightMessages: dropped.totals.inflight,
     packetsReceived: answered + counters.publishesReceived + counters.acknowledgementsReceived,
     packetsSent: answered + counters.publishesSent + counters.acknowledgementsSent,
     publishesReceived: counters.publishesReceived,

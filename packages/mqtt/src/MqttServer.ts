@@ -239,10 +239,11 @@ const make = (given: MqttServerOptions) =>
     })
     if (cluster !== undefined && (yield* areMoving)) {
       const stalled = new StalledPublishers()
-      const clients = () => openTenants().flatMap(({ registry }) => Array.from(registry.values(), ({ client }) => client))
-      yield* every(stalledLookMs, () =>
-        stalled.look(cluster.isCutOff() ? clients().filter((one) => one instanceof ClientConnection) : [])
-      )
+      const clients = function* () {
+        for (const { registry } of openTenants())
+          for (const { client } of registry.values()) if (client instanceof ClientConnection) yield client
+      }
+      yield* every(stalledLookMs, () => stalled.look(cluster.isCutOff() ? clients() : []))
     }
     yield* every(droppedIntervalMs, () => {
       for (const tenants of tables()) {

@@ -9,19 +9,24 @@
  *   first, and not at all where the client said goodbye, came back in time, or was never let in [MQTT-3.1.2-8], [MQTT-3.1.2-10],
  *   [MQTT-3.1.3-9].
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { ProtocolVersion, Will } from "./codec/Packets.js"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
 import { type ClientEvents, type DisconnectReason, noClientEvents } from "./core/ClientEvents.js"
-import { neverExpires, Session } from "./core/Session.js"
+import { Session } from "./core/Session.js"
 import type { SessionContext, SessionOutput, SessionPublisher } from "./core/SessionPorts.js"
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
-import { willMessage, WillPublication } from "./WillPublication.js"
+import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
+import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
+import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
+
+export type { SessionSummary }
 
 export interface OpenRequest {
   readonly clientId: string
@@ -34,29 +39,17 @@ export interface OpenRequest {
   readonly address: string
 }
 
-/** A session as the admin API shows it. */
-export interface SessionSummary {
-  readonly clientId: string
-  readonly user: string | undefined
-  readonly address: string
-  readonly version: ProtocolVersion
-  readonly connected: boolean
-  readonly durable: boolean
-  readonly expirySeconds: number
-  readonly createdAtMs: number
-  readonly connectedAtMs: number
-  readonly disconnectedAtMs: number
-  readonly subscriptions: number
-  readonly inflight: number
-  readonly queued: number
-}
-
 export class SessionRegistry {
-  private readonly sessionsByClientId = new Map<string, Session>()
+  private readonly sessionsByClientId = new LargeMap<string, Session>()
   private readonly timers = new TimerHeap()
   private lastIncarnation = 0
   /** When the restored sessions began to run. */
   private begunAtMs = 0
+  /** The sum of all corrections of the clock. */
+  private clockShiftMs = 0
+  /** Sessions up to this incarnation are being deleted, and no client may resume them. */
+  private deletedIncarnation = -1
+  private isExpiring = false
   private connected = 0
   private persistent = 0
   /** Wills published since start. */
@@ -73,6 +66,7 @@ export class SessionRegistry {
 
   constructor(private readonly context: SessionContext<Session>) {
     this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
+    context.space.log.holdSessions(() => this.values())
   }
 
   get size(): number {
@@ -86,6 +80,11 @@ export class SessionRegistry {
   /** Sessions that outlive their connections, whether there is one or not. */
   get persistentCount(): number {
     return this.persistent
+  }
+
+  /** Messages that wait for any of the sessions. */
+  get queuedCount(): number {
+    return this.context.counters.totals.queued
   }
 
   get(clientId: string): Session | undefined {
@@ -103,7 +102,7 @@ export class SessionRegistry {
   open(request: OpenRequest, client: SessionOutput): { readonly session: Session; readonly present: boolean } {
     const { clientId } = request
     const nowMs = this.context.nowMs()
-    let session = this.sessionsByClientId.get(clientId)
+    let session = this.unlessDeleted(clientId)
     const startsNew = request.cleanStart || session?.belongsToAnother(request.user) === true
     if (session?.client !== undefined) this.takeOver(session, startsNew)
     // What has been due since the last tick, or since before a restart, comes first: its will, or its end.
@@ -164,6 +163,7 @@ export class SessionRegistry {
     this.connected--
     session.detach()
     session.disconnectedAtMs = nowMs
+    session.clockShiftMs = this.clockShiftMs
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
     // [MQTT-3.14.4-3]; and where the CONNECT has not been accepted there was none yet [MQTT-3.1.2-8].
     if (!keepWill || !client.accepted) this.dropWill(session)
@@ -199,7 +199,7 @@ export class SessionRegistry {
    * it is told when somebody was last connected to it, else 0.
    */
   leave(clientId: string, startsNew: boolean): number {
-    const session = this.sessionsByClientId.get(clientId)
+    const session = this.unlessDeleted(clientId)
     if (session === undefined) return 0
     if (session.client === undefined) this.deadline(session, this.context.nowMs())
     else if (startsNew || session.expirySeconds === 0) this.takeOver(session, startsNew)
@@ -212,6 +212,7 @@ export class SessionRegistry {
   /** The deadline of a session without a connection: `SessionContext.deadline` leads here. */
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
+    this.followClock(session)
     const isDue = expiresAtMs(session) <= nowMs
     if (isDue && expiresAtMs(session) + postponedMs(session.disconnectedAtMs) <= nowMs) {
       this.sessionsExpired++
@@ -223,9 +224,24 @@ export class SessionRegistry {
     else this.arm(session)
   }
 
-  /** Lets deadlines come that have. Called a few times a second. */
+  /** Lets deadlines come that have, in steps if they are many. Called a few times a second. */
   advance(nowMs: number): void {
-    this.timers.advance(nowMs)
+    if (this.isExpiring || this.timers.nextMs > nowMs) return
+    const shiftMs = this.clockShiftMs
+    this.isExpiring = true
+    // The deadlines may be those of wills.
+    this.publishing++
+    const step = () => {
+      this.isExpiring = this.timers.advanceOne(nowMs + this.clockShiftMs - shiftMs)
+      if (!this.isExpiring) this.published()
+      return this.isExpiring
+    }
+    this.context.slices.run({ step })
+  }
+
+  /** Visits all sessions: some at once, and the others in later turns of the event loop. */
+  visitAll(visit: (session: Session) => void, done?: () => void): void {
+    this.context.slices.visit(this.values(), visit, done)
   }
 
   /** Disconnects a client; answers whether there was one. */
@@ -251,8 +267,8 @@ export class SessionRegistry {
    */
   endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)): void {
     const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
-    for (const session of [...this.sessionsByClientId.values()]) {
-      if (session.connectedAtMs > beforeMs) continue
+    for (const session of this.values()) {
+      if ((session.client ?? session.will) === undefined || session.connectedAtMs > beforeMs) continue
       const isPublished = session.will !== undefined && isWillPublished(session.clientId)
       if (isPublished) {
         this.dropWill(session)
@@ -285,14 +301,21 @@ export class SessionRegistry {
     return true
   }
 
+  /** Ends the sessions that exist now, in steps. None of them can be resumed meanwhile. */
+  deleteAll(): void {
+    this.deletedIncarnation = this.lastIncarnation
+    this.visitAll(({ clientId }) => void this.unlessDeleted(clientId))
+  }
+
+  private unlessDeleted(clientId: string): Session | undefined {
+    const session = this.sessionsByClientId.get(clientId)
+    if (session === undefined || session.incarnation > this.deletedIncarnation) return session
+    this.delete(clientId)
+    return undefined
+  }
+
   list(offset = 0, limit = 1000): ReadonlyArray<SessionSummary> {
-    const summaries: Array<SessionSummary> = []
-    let index = 0
-    for (const session of this.sessionsByClientId.values()) {
-      if (index >= offset + limit) break
-      if (index++ >= offset) summaries.push(summaryOf(session))
-    }
-    return summaries
+    return summariesOf(this.values(), offset, limit)
   }
 
   /** Sessions made from now on are told apart from this one, which may have ended: whatever the clock says. */
@@ -310,32 +333,33 @@ export class SessionRegistry {
       session.disconnectedAtMs = nowMs
       this.context.journal.headerChanged(session)
     }
-    if (session.will === undefined) return
-    session.willDueMs = session.disconnectedAtMs + session.will.delaySeconds * 1000
-    this.tellWill(session)
+    if (session.will !== undefined) {
+      session.willDueMs = session.disconnectedAtMs + session.will.delaySeconds * 1000
+      this.tellWill(session)
+    }
+    this.arm(session)
   }
 
   /** Timers of restored sessions begin: called when all of them are there, so that their wills find their subscribers. */
   begin(): void {
     this.begunAtMs = this.context.nowMs()
-    for (const session of this.sessionsByClientId.values()) this.arm(session)
-    this.timers.advance(this.context.nowMs())
+    this.advance(this.begunAtMs)
   }
 
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
-    const nowMs = this.context.nowMs()
-    for (const session of this.sessionsByClientId.values()) {
-      if (session.client !== undefined) continue
-      // A restored session was not stamped by this clock, which may have been wrong since the start. It must not lose time.
-      const isRestored = session.disconnectedAtMs < this.begunAtMs
-      const shiftMs = isRestored ? Math.max(byMs, Math.min(0, nowMs - session.disconnectedAtMs)) : byMs
-      session.disconnectedAtMs += shiftMs
-      if (session.willDueMs !== 0) session.willDueMs += shiftMs
-      this.context.journal.headerChanged(session)
-      this.arm(session)
-    }
-    this.begunAtMs = Math.min(this.begunAtMs, nowMs)
+    this.clockShiftMs += byMs
+    const finish = () => void (this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs()))
+    this.visitAll((session) => this.followClock(session), finish)
+  }
+
+  private followClock(session: Session): void {
+    const byMs = this.clockShiftMs - session.clockShiftMs
+    if (byMs === 0 || session.client !== undefined) return
+    session.clockShiftMs = this.clockShiftMs
+    shiftTimes(session, byMs, { nowMs: this.context.nowMs(), begunAtMs: this.begunAtMs })
+    this.context.journal.headerChanged(session)
+    this.arm(session)
   }
 
   /** Calls back when no will is on its way. */
@@ -434,10 +458,11 @@ export class SessionRegistry {
 
   private publish(owner: SessionPublisher, will: Will, origin: string | undefined): void {
     this.publishing++
-    new WillPublication(this.context, owner, will, origin, () => {
-      if (--this.publishing > 0) return
-      for (const done of this.waiting.splice(0)) done()
-    }).publish()
+    new WillPublication(this.context, owner, will, origin, () => this.published()).publish()
+  }
+
+  private published(): void {
+    if (--this.publishing === 0) for (const done of this.waiting.splice(0)) done()
   }
 
   /** A restart has found that the will of that connection was published. */
@@ -451,7 +476,7 @@ export class SessionRegistry {
   }
 
   /** Goes on with wills whose publishing a restart interrupted: called when all sessions are there. */
-  resumeWills(willsByOrigin: ReadonlyMap<string, StoredWill>): void {
+  resumeWills(willsByOrigin: Iterable<readonly [origin: string, will: StoredWill]>): void {
     for (const [origin, { owner, ...will }] of willsByOrigin) {
       const found = readWillOrigin(origin)
       if (found !== undefined) {
@@ -468,27 +493,3 @@ export class SessionRegistry {
     }
   }
 }
-
-const ownedBy = ({ external, user }: Session, will: Will): StoredWill => ({ ...will, owner: { user, external } })
-
-/** Not the time of its disconnect: a failover sets that, and would make a discarded session look newer than its successor. */
-const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Math.max(connectedAtMs, createdAtMs)
-
-const expiresAtMs = (session: Session): number =>
-  session.expirySeconds === neverExpires ? Number.POSITIVE_INFINITY : session.disconnectedAtMs + session.expirySeconds * 1000
-
-const summaryOf = (session: Session): SessionSummary => ({
-  clientId: session.clientId,
-  user: session.user,
-  address: session.address,
-  version: session.version,
-  connected: session.client !== undefined,
-  durable: session.durable,
-  expirySeconds: session.expirySeconds,
-  createdAtMs: session.createdAtMs,
-  connectedAtMs: session.connectedAtMs,
-  disconnectedAtMs: session.disconnectedAtMs,
-  subscriptions: session.subscriptionCount,
-  inflight: session.outbound.inflightCount,
-  queued: session.outbound.queuedCount
-})

@@ -4,6 +4,7 @@
  * The order matters: sessions and their subscriptions first; then the messages that were in flight; then the log's QoS 2
  * origins since the checkpoint; then shared groups and delayed messages go on, and timers begin.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { Message } from "@effectmq/messaging/Message"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import { delayedPrefix } from "@effectmq/messaging/delayed/Delayed"
@@ -11,13 +12,20 @@ import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { Delivery, handOutGate, messageGate, notStored, retainedSource } from "./core/Delivery.js"
 import { Session, type SubscribeTarget } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
-import { readOrigin, readWillOrigin, type StoredDelivery, type StoredSubscription } from "./core/SessionRecords.js"
+import {
+  readOrigin,
+  readWillOrigin,
+  type StoredDelivery,
+  type StoredSubscription,
+  type StoredWill
+} from "./core/SessionRecords.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
 import type { LoadedSession, OpenedSessions } from "./SessionStore.js"
 
@@ -39,21 +47,24 @@ export const restoreSessions = (
 ): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     const { space } = context
+    // The closures below must not keep the loaded records alive.
+    const { store } = opened
     const wanted: Array<Wanted> = []
     const finishers: Array<() => void> = []
     const unwritten: Array<() => void> = []
-    for (const [clientId, loaded] of opened.sessionsByClientId) {
-      const progress = loaded.progress && opened.store.withoutReleased(loaded.progress, space.log)
+    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => {
+      const progress = loaded.progress && store.withoutReleased(loaded.progress, space.log)
       const session = makeSession(context, clientId, { ...loaded, progress })
       registry.restored(session)
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
-    }
+    })
     yield* fetchAll(space, wanted)
-    for (const finish of finishers) finish()
+    yield* visitInSteps(finishers, (finish) => finish())
 
     /** What the broker has taken over by its origin, in the log or to be published later, counts as received. */
-    const willsByOrigin = new Map(opened.willsByOrigin)
+    const willsByOrigin = new LargeMap<string, StoredWill>()
+    yield* visitInSteps(opened.willsByOrigin, ([origin, will]) => willsByOrigin.set(origin, will))
     const fold = (origin: string) => {
       const will = readWillOrigin(origin)
       if (will !== undefined) {
@@ -70,7 +81,7 @@ export const restoreSessions = (
       session.progressMoved()
     }
     const fired = new Set<string>()
-    yield* space.log.originsSince(opened.store.checkpointPositions, ({ origin }) => {
+    yield* space.log.originsSince(store.checkpointPositions, ({ origin }) => {
       if (origin.startsWith(delayedPrefix)) {
         fired.add(origin)
         fold(origin.slice(delayedPrefix.length))
@@ -78,14 +89,14 @@ export const restoreSessions = (
         fold(origin)
       }
     })
-    for (const id of space.delayed.ids()) fold(id.slice(delayedPrefix.length))
-    for (const session of registry.values()) if (session.inboundCount > 0) session.inbound.settle()
+    yield* visitInSteps(space.delayed.ids(), (id) => fold(id.slice(delayedPrefix.length)))
+    yield* visitInSteps(registry.values(), (session) => session.inboundCount > 0 && session.inbound.settle())
     space.restored(fired, (holder) => {
       const session = registry.get(holder.clientId)
       return session?.incarnation !== holder.incarnation || holder.handOut < session.nextHandOut
     })
-    for (const write of unwritten) write()
-    registry.resumeWills(willsByOrigin)
+    yield* visitInSteps(unwritten, (write) => write())
+    yield* visitInSteps(willsByOrigin, (will) => registry.resumeWills([will]))
     registry.begin()
   }).pipe(
     Effect.mapError((cause) => {

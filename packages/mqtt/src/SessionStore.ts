@@ -10,10 +10,12 @@ import { firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { groupTime } from "@effectmq/messaging/groupTime"
 import type { LogHolder, MessageLog, TrimRecorder } from "@effectmq/messaging/log/MessageLog"
 import { type Time, systemTime } from "@effectmq/messaging/Time"
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { topicHash } from "@effectmq/messaging/core/RouteTable"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Durability, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -63,6 +65,8 @@ const topic = "__sessions"
 /** Progress that nobody waits for is written for so many sessions at a time, or in so many rounds. */
 const sessionsPerRound = 1000
 const roundsMax = 100
+/** Also when somebody waits: a round is encoded in one turn of the event loop. */
+const sessionsPerRoundMax = 4000
 
 /** The sessions of one tenant. */
 export class TenantSessionStore implements SessionJournal<Session>, LogHolder, TrimRecorder {
@@ -163,7 +167,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     this.checkpointing = true
     const writeFrom = (from: number): void => {
       const isAwaited = done !== undefined || this.again.length > 0
-      const until = isAwaited ? moved.length : from + step
+      const until = from + (isAwaited ? sessionsPerRoundMax : Math.min(step, sessionsPerRoundMax))
       for (const session of moved.slice(from, until)) this.progressChanged(session)
       this.whenAllWritten((ok) => {
         if (!ok) {
@@ -303,12 +307,12 @@ const openShards = (engines: typeof ShardEngines.Service, options: SessionStoreO
 const open = (engines: typeof ShardEngines.Service, options: SessionStoreOptions, time: Time, tenant: string) =>
   Effect.gen(function* () {
     const shards = yield* openShards(engines, options, tenant)
-    const loaded: Loaded = { sessionsByClientId: new Map(), willsByOrigin: new Map(), checkpoint: [] }
+    const loaded: Loaded = { sessionsByClientId: new LargeMap(), willsByOrigin: new LargeMap(), checkpoint: [] }
     for (const shard of shards) yield* load(shard, loaded)
-    for (const [clientId, session] of loaded.sessionsByClientId) {
+    yield* visitInSteps(loaded.sessionsByClientId, ([clientId, session]) => {
       // Parts of a session whose header is gone: it had ended.
       if (session.header === undefined) loaded.sessionsByClientId.delete(clientId)
-    }
+    })
     const store = new TenantSessionStore(shards, time, loaded.checkpoint, loaded.released)
     return { store, sessionsByClientId: loaded.sessionsByClientId, willsByOrigin: loaded.willsByOrigin }
   }).pipe(Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(error)))
@@ -320,12 +324,19 @@ interface Loaded {
   checkpoint: ReadonlyArray<number>
 }
 
+/** The records are small, so a mebibyte of them takes too long for one turn. */
+const unpausedBytes = 64 * 1024
+
 const load = (shard: Shard, loaded: Loaded): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.suspend(() =>
-    replayShard(shard, shard.startOffset(), (batch, fromOffset) =>
-      forEachRecord(batch, (record) => {
-        if (record.offset >= fromOffset) take(loaded, record.key?.toString("utf8") ?? "", record.value)
-      })
+    replayShard(
+      shard,
+      shard.startOffset(),
+      (batch, fromOffset) =>
+        forEachRecord(batch, (record) => {
+          if (record.offset >= fromOffset) take(loaded, record.key?.toString("utf8") ?? "", record.value)
+        }),
+      unpausedBytes
     )
   )
 

@@ -47,6 +47,9 @@ const willsTimeout = "5 seconds"
 /** How long the last progress may take to be written at stop. */
 const saveTimeout = "5 seconds"
 
+/** A tenant with more sessions saves only those whose progress has moved or that have lost messages. The others read a little more of the log. */
+const savedSessionsMax = 50_000
+
 export type { TenantClocks } from "./core/ClockWatch.js"
 
 /** Whether a client that has gone would be let in again: it is not banned, and its user is there. */
@@ -155,8 +158,7 @@ export class TenantTable {
   /** Its shard group leaves this node: clients connect again, and find it where it is then. */
   close(): void {
     this.isClosed = true
-    for (const { registry } of this.tenantsByName.values())
-      for (const { client } of [...registry.values()]) client?.onShutdown?.()
+    for (const { registry } of this.tenantsByName.values()) for (const { client } of registry.values()) client?.onShutdown?.()
   }
 
   /** Lets deadlines come that have. */
@@ -196,14 +198,17 @@ export class TenantTable {
     Effect.flatMap((done) => (done._tag === "None" ? Effect.logWarning("wills could not be published in time") : Effect.void))
   )
 
-  /** Writes everything there is to know of every persistent session, and waits for it. */
+  /** Writes the progress of the persistent sessions, and waits for it. */
   readonly saveAll: Effect.Effect<void> = Effect.suspend(() =>
     Effect.forEach(
       this.tenantsByName.values(),
       ({ registry, store, space }) =>
         Effect.async<void>((resume) => {
-          for (const session of registry.values()) if (session.durable) store.progressMoved(session)
-          store.save(space.log, () => resume(Effect.void))
+          const savesAll = registry.persistentCount <= savedSessionsMax
+          registry.visitAll(
+            (session) => session.durable && (savesAll || session.droppedCount > 0) && store.progressMoved(session),
+            () => store.save(space.log, () => resume(Effect.void))
+          )
         }),
       { discard: true }
     )
@@ -285,7 +290,7 @@ export class TenantTable {
           slow.configure(now.slowSubscribers)
           tellEvents(now)
           if (sameData([before.clientRate, before.tenantRate], [now.clientRate, now.tenantRate])) return
-          for (const session of registry.values()) session.client?.followRate()
+          registry.visitAll(({ client }) => client?.followRate())
         }
       }
       tellEvents(options)

@@ -10,6 +10,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Will } from "./codec/Packets.js"
 import type { Session } from "./core/Session.js"
 import type { SessionContext, SessionPublisher } from "./core/SessionPorts.js"
+import type { StoredWill } from "./core/SessionRecords.js"
 
 const retryMs = 1000
 
@@ -76,3 +77,9 @@ export class WillPublication implements Acknowledger {
     if (isLogged) deliver?.()
   }
 }
+
+/** The will as it is stored apart from its session. */
+export const ownedBy = ({ external, user }: Pick<SessionPublisher, "external" | "user">, will: Will): StoredWill => ({
+  ...will,
+  owner: { user, external }
+})

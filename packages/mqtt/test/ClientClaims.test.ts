@@ -25,8 +25,7 @@ it.each([
     const dropped: Array<number> = []
     for (const groupId of [2, 1]) {
       const registry = {
-        values: () => [],
-        seen: () => (groupId === 1 ? [["device", seenAtMsByGroup.get(1)]] : []),
+        values: () => (groupId === 1 ? [{ clientId: "device" }] : []).values(),
         seenAtMs: () => {
           if (groupId === 2 && reconnects) seenAtMsByGroup.set(1, 300)
           return seenAtMsByGroup.get(groupId)

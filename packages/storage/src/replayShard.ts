@@ -9,13 +9,13 @@ import type { ReadOptions, Shard } from "./Shard.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 const options: ReadOptions = { bytesMax: 1024 * 1024 }
-/** A shorter replay never pauses. */
-const unpausedBytes = 1024 * 1024
 
 export const replayShard = (
   shard: Pick<Shard, "read" | "committedOffset">,
   fromOffset: number,
-  visit: (batch: Uint8Array, fromOffset: number) => void
+  visit: (batch: Uint8Array, fromOffset: number) => void,
+  /** A shorter replay never pauses. */
+  unpausedBytes = 1024 * 1024
 ): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {
     const pause = makePause()

@@ -4,6 +4,7 @@
 export class DueQueue<V> {
   private readonly times: Array<number> = []
   private readonly values: Array<V> = []
+  private prunedIndex = 0
 
   get size(): number {
     return this.times.length
@@ -15,17 +16,15 @@ export class DueQueue<V> {
   }
 
   push(dueMs: number, value: V): void {
-    const { times, values } = this
-    let index = times.length
-    while (index > 0) {
-      const parent = (index - 1) >> 1
-      if ((times[parent] as number) <= dueMs) break
-      times[index] = times[parent] as number
-      values[index] = values[parent] as V
-      index = parent
+    this.siftUp(this.times.length, dueMs, value)
+  }
+
+  /** Looks at the next few entries, and takes out those that the owner would ignore. Repeated calls go round the whole heap. */
+  prune(isWanted: (value: V) => boolean, count: number): void {
+    for (let left = count; left > 0 && this.size > 0; left--) {
+      if (--this.prunedIndex < 0 || this.prunedIndex >= this.size) this.prunedIndex = this.size - 1
+      if (!isWanted(this.values[this.prunedIndex] as V)) this.removeAt(this.prunedIndex)
     }
-    times[index] = dueMs
-    values[index] = value
   }
 
   /** Takes out all that the owner would ignore. */
@@ -41,23 +40,42 @@ export class DueQueue<V> {
     const { times, values } = this
     if (times.length === 0 || (times[0] as number) > nowMs) return undefined
     const first = values[0] as V
-    const dueMs = times.pop() as number
-    const value = values.pop() as V
-    const length = times.length
-    if (length > 0) {
-      let index = 0
-      for (;;) {
-        let child = 2 * index + 1
-        if (child >= length) break
-        if (child + 1 < length && (times[child + 1] as number) < (times[child] as number)) child++
-        if ((times[child] as number) >= dueMs) break
-        times[index] = times[child] as number
-        values[index] = values[child] as V
-        index = child
-      }
-      times[index] = dueMs
-      values[index] = value
-    }
+    this.removeAt(0)
     return first
+  }
+
+  private removeAt(from: number): void {
+    const { times, values } = this
+    const dueMs = times[times.length - 1] as number
+    const value = values[values.length - 1] as V
+    // Unlike `pop`, setting the length gives the memory of a shrinking array back.
+    const length = --times.length
+    values.length = length
+    if (from === length) return
+    let index = from
+    for (;;) {
+      let child = 2 * index + 1
+      if (child >= length) break
+      if (child + 1 < length && (times[child + 1] as number) < (times[child] as number)) child++
+      if ((times[child] as number) >= dueMs) break
+      times[index] = times[child] as number
+      values[index] = values[child] as V
+      index = child
+    }
+    this.siftUp(index, dueMs, value)
+  }
+
+  private siftUp(from: number, dueMs: number, value: V): void {
+    const { times, values } = this
+    let index = from
+    while (index > 0) {
+      const parent = (index - 1) >> 1
+      if ((times[parent] as number) <= dueMs) break
+      times[index] = times[parent] as number
+      values[index] = values[parent] as V
+      index = parent
+    }
+    times[index] = dueMs
+    values[index] = value
   }
 }

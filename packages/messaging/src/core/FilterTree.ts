@@ -3,6 +3,7 @@
  *
  * Filters without wildcards are in a map of their own, so that a tree of a million exact filters costs one look-up.
  */
+import { LargeMap } from "./LargeMap.js"
 import { hasWildcard } from "./TopicFilter.js"
 
 class Node<V> {
@@ -19,7 +20,7 @@ class Node<V> {
 }
 
 export class FilterTree<V> {
-  private readonly exact = new Map<string, V>()
+  private readonly exact = new LargeMap<string, V>()
   private readonly root = new Node<V>()
   private wildcards = 0
 
@@ -52,7 +53,7 @@ export class FilterTree<V> {
       if (level === "+") {
         node = node.plus ??= new Node<V>()
       } else {
-        const children = (node.children ??= new Map<string, Node<V>>())
+        const children = (node.children ??= new LargeMap<string, Node<V>>())
         let child = children.get(level)
         if (child === undefined) {
           child = new Node<V>()

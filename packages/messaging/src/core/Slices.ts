@@ -41,6 +41,17 @@ export class Slices {
     this.goOn()
   }
 
+  /** Visits one item in each step, and then calls `done`. */
+  visit<A>(items: Iterator<A>, visit: (item: A) => void, done?: () => void): void {
+    const step = () => {
+      const next = items.next()
+      if (next.done === true) done?.()
+      else visit(next.value)
+      return next.done !== true
+    }
+    this.run({ step })
+  }
+
   private turn(): void {
     this.scheduled = false
     this.stepsLeft = this.stepsPerTurn

@@ -2,6 +2,8 @@
  * A tree of topic names, one value per name: finds the values of all names that a filter matches, piece by piece. The mirror of
  * `FilterTree`.
  */
+import { LargeMap } from "./LargeMap.js"
+
 class Node<V> {
   /** Most nodes have one child at most, and a map would cost four times as much as the node. */
   private children: Map<string, Node<V>> | Node<V> | undefined = undefined
@@ -25,7 +27,8 @@ class Node<V> {
   add(child: Node<V>): void {
     const { children } = this
     if (children === undefined) this.children = child
-    else this.children = (children instanceof Map ? children : new Map([[children.level, children]])).set(child.level, child)
+    else if (children instanceof Map) children.set(child.level, child)
+    else this.children = new LargeMap<string, Node<V>>().set(children.level, children).set(child.level, child)
   }
 
   remove(child: Node<V>): void {

@@ -26,7 +26,9 @@ import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeCloc
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../core/DueQueue.js"
-import { Message } from "../Message.js"
+import { LargeMap } from "../core/LargeMap.js"
+import { WaitingMessage } from "../internal/WaitingMessage.js"
+import type { Message } from "../Message.js"
 import { appendMessage, messageAt } from "../MessageRecord.js"
 import type { Acknowledger } from "../Publish.js"
 import { isNumberedId } from "../sourceIdOfMessage.js"
@@ -77,15 +79,17 @@ const retryMs = 1000
 const retriedMax = 10_000
 const retriedShare = 0.1
 
-/** Cancelled ids that the heap may keep, beyond as many as there are messages. */
+/** While the heap has more cancelled ids than this, each cancellation looks at `prunedCount` of its entries. */
 const cancelledMax = 1024
+const prunedCount = 4
 
-/** Measured on Node 20: the memory of a waiting message beyond its `sizeBytes`. */
-const entryBytes = 560
+/** Due messages that are published in one turn of the event loop. */
+const firedPerTurnMax = 1000
 
 export class Delayed {
-  private readonly entriesById = new Map<string, DelayedEntry>()
+  private readonly entriesById = new LargeMap<string, WaitingMessage>()
   private sizeBytes = 0
+  private overheadBytes = 0
   /** The ids of those whose publish has failed. */
   private readonly retried = new Set<string>()
   private retriedBytes = 0
@@ -94,13 +98,11 @@ export class Delayed {
   private readonly postponed = new DueQueue<string>()
   /** The latest time at which a message was received, by the clock of that moment. */
   private latestReceivedMs = 0
-  private readonly table: StateTable<DelayedEntry>
+  private readonly table: StateTable<WaitingMessage>
   private stopTimer: (() => void) | undefined
   /** What was given an id in an earlier life and is known today has moved the shard's end. */
   private readonly life: number
   private sequence = 0
-  /** Since the heap was last cleared of them. */
-  private cancelledCount = 0
   private publish: ((message: Message, acknowledger: Acknowledger) => void) | undefined
   private publishToExchange: typeof this.publish
   /** Fell due before their protocol had started. */
@@ -177,7 +179,7 @@ export class Delayed {
 
   /** What those that wait cost to keep. */
   get bytes(): number {
-    return this.sizeBytes + (this.limits.countsOverhead === true ? this.count * entryBytes : 0)
+    return this.sizeBytes + (this.limits.countsOverhead === true ? this.overheadBytes : 0)
   }
 
   /** Whether its disks have no room for publishers. `schedule` ignores that. */
@@ -190,7 +192,8 @@ export class Delayed {
   }
 
   get(id: string): DelayedEntry | undefined {
-    return this.entriesById.get(id)
+    const entry = this.entriesById.get(id)
+    return entry && plainOf(entry)
   }
 
   ids(): IterableIterator<string> {
@@ -203,7 +206,7 @@ export class Delayed {
   }
 
   list(): ReadonlyArray<DelayedEntry> {
-    return [...this.entriesById.values()].sort((a, b) => a.dueMs - b.dueMs)
+    return Array.from(this.entriesById.values(), plainOf).sort((a, b) => a.dueMs - b.dueMs)
   }
 
   /**
@@ -224,23 +227,8 @@ export class Delayed {
     const isFull = this.entriesById.size >= countMax || this.bytes + message.sizeBytes > bytesMax
     if (isFull && (succeeds === undefined || !this.has(succeeds))) return undefined
     const id = `${delayedPrefix}${message.origin ?? `${this.life.toString(36)}:${(this.sequence++).toString(36)}`}`
-    const payload = Buffer.from(message.payload)
-    const kept = new Message(
-      message.topic,
-      payload,
-      0,
-      payload.length,
-      message.qos,
-      message.retain,
-      message.properties,
-      // As it is found again after a restart: from then on it counts as published.
-      dueMs,
-      message.expiresAtMs,
-      message.publisher,
-      id
-    )
-    if (message.origin === undefined) kept.sourceId = message.sourceId
-    const entry = { id, dueMs, message: kept, scheduling: { user, external, receivedAtMs: message.publishedAtMs } }
+    const scheduling = { user, external, receivedAtMs: message.publishedAtMs }
+    const entry = new WaitingMessage(id, dueMs, message, scheduling, message.origin === undefined ? message.sourceId : undefined)
     if (!this.entriesById.has(id)) this.queue.push(dueMs, id)
     const done = (error: StorageError | undefined) => {
       // It is not there, and its publisher knows: it may send it again under another id.
@@ -257,10 +245,7 @@ export class Delayed {
     if (!this.forget(id)) return false
     this.table.write({ key: id, value: undefined, atMs: 0, done })
     // Else the id would stay until it is due, which may be a year away.
-    if (++this.cancelledCount > this.entriesById.size + cancelledMax) {
-      this.cancelledCount = 0
-      this.queue.retain((one) => this.entriesById.has(one))
-    }
+    if (this.queue.size > this.count + cancelledMax) this.queue.prune((one) => this.entriesById.has(one), prunedCount)
     return true
   }
 
@@ -269,18 +254,20 @@ export class Delayed {
     this.table.flush()
   }
 
-  private remember(entry: DelayedEntry): void {
+  private remember(entry: WaitingMessage): void {
     this.forget(entry.id)
     this.entriesById.set(entry.id, entry)
-    this.sizeBytes += entry.message.sizeBytes
-    this.latestReceivedMs = Math.max(this.latestReceivedMs, entry.scheduling?.receivedAtMs ?? 0)
+    this.sizeBytes += entry.sizeBytes
+    this.overheadBytes += entry.overheadBytes
+    this.latestReceivedMs = Math.max(this.latestReceivedMs, entry.receivedAtMs ?? 0)
   }
 
   private forget(id: string): boolean {
     const entry = this.entriesById.get(id)
     if (entry === undefined) return false
-    this.sizeBytes -= entry.message.sizeBytes
-    if (this.retried.delete(id)) this.retriedBytes -= entry.message.sizeBytes
+    this.sizeBytes -= entry.sizeBytes
+    this.overheadBytes -= entry.overheadBytes
+    if (this.retried.delete(id)) this.retriedBytes -= entry.sizeBytes
     return this.entriesById.delete(id)
   }
 
@@ -319,10 +306,12 @@ export class Delayed {
     const nowMs = this.time.nowMs()
     if (this.hasFutureStamps()) this.restartFutureDelays(nowMs)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let id = pop(); id !== undefined; id = pop()) {
+    for (let count = 0; count < firedPerTurnMax; count++) {
+      const id = pop()
+      if (id === undefined) break
       const entry = this.entriesById.get(id)
       if (entry === undefined) continue
-      const waitMs = postponedMs(entry.scheduling?.receivedAtMs)
+      const waitMs = postponedMs(entry.receivedAtMs)
       if (waitMs > 0 && entry.dueMs > nowMs - waitMs) this.postponed.push(entry.dueMs, id)
       else this.publishDue(entry, this.catchUp === undefined)
     }
@@ -368,7 +357,8 @@ export class Delayed {
       for (const [publisher, count] of countsByPublisher) {
         const doubted = doubtedByPublisher.get(publisher) ?? []
         doubtedByPublisher.delete(publisher)
-        for (const [at, entry] of doubted.entries()) if (this.get(entry.id) === entry) this.publishDue(entry, at < count)
+        for (const [at, entry] of doubted.entries())
+          if (this.entriesById.get(entry.id) === entry) this.publishDue(entry, at < count)
       }
       next()
     })
@@ -386,9 +376,10 @@ export class Delayed {
 
   /** The publish failed, or that it was done: it is tried again. */
   again(entry: DelayedEntry): void {
-    this.remember(entry)
+    const waiting = entry instanceof WaitingMessage ? entry : waitingOf(entry)
+    this.remember(waiting)
     this.retried.add(entry.id)
-    this.retriedBytes += entry.message.sizeBytes
+    this.retriedBytes += waiting.sizeBytes
     this.queue.push(this.time.nowMs() + retryMs, entry.id)
     this.arm()
   }
@@ -445,11 +436,16 @@ const schedulingOf = (record: RecordCursor): Scheduling | undefined => {
   return receivedAtMs === undefined ? undefined : { user, external, receivedAtMs }
 }
 
-const codecOf = (check: MessageCheck | undefined): StateCodec<DelayedEntry> => ({
+const plainOf = ({ dueMs, id, message, scheduling }: DelayedEntry): DelayedEntry => ({ id, dueMs, message, scheduling })
+
+const waitingOf = ({ dueMs, id, message, scheduling }: DelayedEntry): WaitingMessage =>
+  new WaitingMessage(id, dueMs, message, scheduling, message.sourceId)
+
+const codecOf = (check: MessageCheck | undefined): StateCodec<WaitingMessage> => ({
   append: (builder, id, entry) => appendMessage(builder, entry.message, id, entry.dueMs, headersOf(entry)),
   read: (record, id) => {
     const message = messageAt(record, id)
     check?.(message)
-    return { id, dueMs: record.timestampMs, message, scheduling: schedulingOf(record) }
+    return waitingOf({ id, dueMs: record.timestampMs, message, scheduling: schedulingOf(record) })
   }
 })

@@ -24,6 +24,7 @@ import {
   unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -102,7 +103,9 @@ export class HeldRecords {
     return Effect.gen(function* () {
       const delayed = yield* Delayed.open(shard, systemTime, { countMax, bytesMax: ports.rules.heldBytesMax() }, targetOf)
       const held = new HeldRecords(tenant, delayed, ports)
-      for (const { id, message, scheduling } of delayed.list()) held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
+      yield* visitInSteps(delayed.entries(), ({ id, message, scheduling }) =>
+        held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
+      )
       delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {

@@ -28,6 +28,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       log.isCounting = true
       for (const entry of entries) if (entry.offset < until) count(entry)
       log.isCounting = false
+      log.counts[source] = { reached: Math.min(until, nextOffset), until }
       const goOn = () => countFrom(source, Math.max(from + 1, nextOffset), until)
       if (log.arrivals.isFleet) log.arrivals.rest(goOn)
       else time.after(restMs, goOn)

@@ -21,6 +21,8 @@ export interface FeedReader<M> {
   /** How many entries it takes now; 0 while nobody is connected. */
   readonly capacity: number
   accept(entry: LogEntry, match: M): void
+  /** The feed's `waitingCount` has changed by so much. */
+  waitingChanged?(by: number): void
   /** Not asked any more: the tenant's space finds whom an entry is for. */
   matchLogged?(entry: LogEntry): M | undefined
   /** Not asked any more, as `matchLogged`. */
@@ -63,9 +65,12 @@ const marksMax = 32
 
 const nowhere = -1
 
+/** Shared by all feeds whose queue is empty or that have no marks, which are nearly all of a million. Nothing is added to it. */
+const none: Array<never> = []
+
 export class LogFeed<M> implements ReplayRider {
   isAboard = false
-  private queue: Array<Queued<M>> = []
+  private queue: Array<Queued<M>> = none
   private head = 0
   private queuedBytes = 0
   private readonly live: Array<boolean>
@@ -76,14 +81,15 @@ export class LogFeed<M> implements ReplayRider {
   private replaying = nowhere
   private attached = false
   private wasAttached = false
-  /** Entries for the reader that are in the log from the positions on, and not in the queue. */
-  missedCount = 0
+  private missed = 0
+  /** Until the first `attach`: the first offset that was counted for the reader and one past the last, at 2 * source and the index after it. */
+  private countedRanges: Array<number | undefined> | undefined = undefined
   /** False until the feed was live once: of what it missed before a restart not all may be counted. */
   private isCounted = false
   /** Oldest of them that the offline limit says to pass over. */
   private skip = 0
   /** Since the reader went away, oldest first. */
-  private marks: Array<Mark> = []
+  private marks: Array<Mark> = none
   private missedAway = 0
   /** Retention has taken something that was not read yet. */
   private isTrimmed = false
@@ -94,10 +100,20 @@ export class LogFeed<M> implements ReplayRider {
     positions: ReadonlyArray<number>,
     private readonly limits: FeedLimits
   ) {
-    this.positions = [...positions]
+    this.positions = positions.slice()
     this.live = this.positions.map(() => false)
     // Nobody knows what lies between.
     this.missedEnds = this.positions.map((_, source) => log.dispatched(source))
+  }
+
+  /** Entries for the reader that are in the log from the positions on, and not in the queue. */
+  get missedCount(): number {
+    return this.missed
+  }
+
+  set missedCount(count: number) {
+    this.reader.waitingChanged?.(count - this.missed)
+    this.missed = count
   }
 
   /** In memory. */
@@ -115,12 +131,30 @@ export class LogFeed<M> implements ReplayRider {
     return this.queuedCount + this.missedCount
   }
 
+  /**
+   * `attach` for a subscriber whose own subscriptions the count of the backlog covers. After a restart, the feed passes over the parts of
+   * the log in which the count has found nothing for it. Each client of a fleet would otherwise read the whole log.
+   */
+  attachCounted(): void {
+    for (let source = 0; !this.wasAttached && source < this.positions.length; source++) {
+      const count = this.log.counts[source]
+      const position = this.positions[source] as number
+      // The reader has to learn of a loss by retention.
+      if (count === undefined || position < this.log.start(source)) continue
+      this.positions[source] = Math.max(position, this.countedRanges?.[2 * source] ?? count.reached)
+      const isWhollyCounted = count.reached === count.until && (this.missedEnds[source] as number) <= count.until
+      if (isWhollyCounted) this.missedEnds[source] = this.countedRanges?.[2 * source + 1] ?? 0
+    }
+    this.attach()
+  }
+
   /** The reader is there: what it missed is read, from the positions on. */
   attach(): void {
     if (this.attached) return
     this.attached = true
     this.wasAttached = true
-    this.marks = []
+    this.countedRanges = undefined
+    this.marks = none
     this.isTrimmed = this.positions.some((position, source) => this.isBehind(source) && position < this.log.start(source))
     // What retention has taken were the oldest: no more need go.
     this.skip = this.isTrimmed ? 0 : Math.max(0, this.missedCount - this.limits.offlineMax)
@@ -142,7 +176,12 @@ export class LogFeed<M> implements ReplayRider {
     this.live.fill(false)
     this.missedCount += this.queuedCount
     this.missedAway = 0
-    this.queue = []
+    this.emptyQueue()
+  }
+
+  private emptyQueue(): void {
+    this.reader.waitingChanged?.(-this.queuedCount)
+    this.queue = none
     this.head = 0
     this.addBytes(-this.queuedBytes)
   }
@@ -151,10 +190,8 @@ export class LogFeed<M> implements ReplayRider {
   clear(): number {
     const count = this.waitingCount
     this.stopReplay()
-    this.queue = []
-    this.head = 0
-    this.addBytes(-this.queuedBytes)
-    this.marks = []
+    this.emptyQueue()
+    this.marks = none
     this.missedAway = 0
     this.missedCount = 0
     this.skip = 0
@@ -171,7 +208,7 @@ export class LogFeed<M> implements ReplayRider {
   offer(entry: LogEntry, match: M): void {
     const { source, offset } = entry
     if (this.log.isCounting) {
-      if (!this.wasAttached && offset >= (this.positions[source] as number)) this.missedCount++
+      if (!this.wasAttached && offset >= (this.positions[source] as number)) this.count(entry)
     } else if (this.log.isReplaying) {
       // A piece of another source may begin behind what this feed has not read there.
       const isForIt = this.isAboard && source === this.replaying
@@ -190,15 +227,22 @@ export class LogFeed<M> implements ReplayRider {
     }
   }
 
+  private count({ offset, source }: LogEntry): void {
+    const ranges = (this.countedRanges ??= new Array(2 * this.positions.length))
+    ranges[2 * source] ??= offset
+    ranges[2 * source + 1] = offset + 1
+    this.missedCount++
+  }
+
   /** One more entry is missed while the reader is away: past the offline limit the oldest go. */
   private dropOldest({ offset, source }: LogEntry): void {
-    const { marks } = this
     const { offlineMax } = this.limits
     if (this.missedAway % Math.ceil(offlineMax / marksMax) === 0) {
       // All that was dispatched before this entry has been counted.
       const positions = this.positions.map((_, other) => (other === source ? offset : this.log.dispatched(other)))
-      marks.push({ missed: this.missedAway, positions })
+      this.marks = this.marks.concat({ missed: this.missedAway, positions })
     }
+    const { marks } = this
     this.missedAway++
     while (marks.length > 1 && this.missedAway - (marks[1] as Mark).missed >= offlineMax) {
       marks.shift()
@@ -247,10 +291,11 @@ export class LogFeed<M> implements ReplayRider {
     while (this.head < this.queue.length && this.attached && this.reader.capacity > 0) {
       const { entry, match } = this.queue[this.head++] as Queued<M>
       this.addBytes(-entry.message.sizeBytes)
+      this.reader.waitingChanged?.(-1)
       this.reader.accept(entry, match)
     }
     if (this.head === this.queue.length && this.head > 0) {
-      this.queue = []
+      this.queue = none
       this.head = 0
     } else if (this.head > 1024) {
       this.queue = this.queue.slice(this.head)
@@ -279,7 +324,9 @@ export class LogFeed<M> implements ReplayRider {
   /** The entry waits, without what its message came in. */
   private enqueue({ message, source, offset }: LogEntry, match: M): void {
     const kept = message.compact()
+    if (this.queue === none) this.queue = []
     this.queue.push({ entry: { message: kept, source, offset }, match })
+    this.reader.waitingChanged?.(1)
     this.addBytes(kept.sizeBytes)
   }
 

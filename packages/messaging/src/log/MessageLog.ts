@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { SessionHolds } from "../internal/SessionHolds.js"
 import { Arrivals } from "./Arrivals.js"
 import type { Message } from "../Message.js"
 import { LogReplay } from "./LogReplay.js"
@@ -65,6 +66,8 @@ const retryMs = 1000
 export class MessageLog {
   private readonly sources: ReadonlyArray<LogSource>
   private readonly holders = new Set<LogHolder>()
+  private readonly sessionHolds: Array<SessionHolds> = []
+  private lastEnds: ReadonlyArray<number> = []
   /** Messages with an origin that are in the log, while other things of them are not stored yet. */
   private open: Array<PendingPublish> = []
   private readonly replays: ReadonlyArray<LogReplay>
@@ -75,6 +78,8 @@ export class MessageLog {
   isReplaying = false
   /** What is given out is only to be counted. */
   isCounting = false
+  /** By source, how far the count of the backlog has come, and where it ends. */
+  readonly counts: Array<{ readonly reached: number; readonly until: number } | undefined> = []
 
   constructor(
     private readonly shards: ReadonlyArray<Shard>,
@@ -140,7 +145,10 @@ export class MessageLog {
   /** One past the newest message by source, those not yet committed included: where a new subscription begins. */
   ends(): ReadonlyArray<number> {
     for (const source of this.sources) source.flush()
-    return this.shards.map((shard) => shard.endOffset())
+    // Subscriptions keep the array, and those of the same moment share one.
+    if (this.shards.some((shard, source) => shard.endOffset() !== this.lastEnds[source]))
+      this.lastEnds = this.shards.map((shard) => shard.endOffset())
+    return this.lastEnds
   }
 
   /** Where feeds that are behind get what they missed. */
@@ -248,6 +256,11 @@ export class MessageLog {
     this.holders.add(holder)
   }
 
+  /** Holds the log for all sessions of a registry. A session that has ended must hold nothing. */
+  holdSessions(sessions: () => Iterable<LogHolder>): void {
+    this.sessionHolds.push(new SessionHolds(sessions))
+  }
+
   release(holder: LogHolder): void {
     this.holders.delete(holder)
   }
@@ -257,16 +270,25 @@ export class MessageLog {
     return Effect.forEach(
       this.shards,
       (shard, source) =>
-        Effect.suspend(() => {
-          let lowest = this.dispatched(source)
+        Effect.gen(this, function* () {
           const start = shard.startOffset()
-          for (const holder of this.holders) {
-            const held = holder.lowestHeld(source)
-            if (held < start) this.recorder?.overtaken(holder)
-            lowest = Math.min(lowest, held)
+          const overtaken = (holder: LogHolder) => this.recorder?.overtaken(holder)
+          let lowest = this.dispatched(source)
+          const askHolders = () => {
+            for (const holder of this.holders) {
+              const held = holder.lowestHeld(source)
+              if (held < start) overtaken(holder)
+              lowest = Math.min(lowest, held)
+            }
+          }
+          askHolders()
+          for (const holds of this.sessionHolds) {
+            lowest = yield* holds.lowestHeld(source, { start, limit: lowest }, overtaken)
+            // Holders may have come during the scan.
+            askHolders()
           }
           lowest = Math.min(lowest, this.recorder?.released(source, Math.max(lowest, start)) ?? lowest)
-          return lowest > start ? shard.trim(lowest) : Effect.void
+          if (lowest > shard.startOffset()) yield* shard.trim(lowest)
         }),
       { discard: true }
     )

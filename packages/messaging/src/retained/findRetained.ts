@@ -5,6 +5,8 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { Message } from "../Message.js"
 import type { TenantSpace } from "../TenantSpace.js"
 
+const stepsPerTurn = 10_000
+
 /** Calls back with at most `countMax` messages that the filter matches. `isWanted` is asked while an owner does not answer, and can give up. */
 export const findRetained = (
   space: TenantSpace,
@@ -13,13 +15,14 @@ export const findRetained = (
   done: (messages: ReadonlyArray<Message>) => void,
   isWanted: () => boolean = () => true
 ): void => {
-  const cursor = space.peers?.retained?.find(filter)
-  if (cursor === undefined) return done(space.retained.match(filter, countMax).map(({ message }) => message))
+  const remote = space.peers?.retained?.find(filter)
+  const cursor = remote ?? space.retained.find(filter)
   const found: Array<Message> = []
   const goOn = (): void => {
     if (!isWanted()) return
-    while (!cursor.done && found.length < countMax) {
-      if (cursor.wait(goOn)) return
+    for (let steps = 0; !cursor.done && found.length < countMax; steps++) {
+      if (remote?.wait(goOn) === true) return
+      if (steps === stepsPerTurn) return space.time.afterTick(goOn)
       const entry = cursor.next(1)
       if (entry !== undefined) found.push(entry.message)
     }

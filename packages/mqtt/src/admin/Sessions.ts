@@ -60,6 +60,8 @@ export interface SessionFacts {
 export interface TenantSessions {
   /** Those that outlive their connections. */
   readonly persistentCount: number
+  /** The sum of their `queuedCount`. If it is absent, the sessions are asked one by one. */
+  readonly queuedCount?: number | undefined
   get(clientId: string): SessionFacts | undefined
   values(): IterableIterator<SessionFacts>
   /** Ends the connection; answers whether there was one. */
@@ -68,6 +70,8 @@ export interface TenantSessions {
   clear?(clientId: string): number | undefined
   /** Ends the session and its connection; answers whether there was one. */
   delete(clientId: string): boolean
+  /** Ends all sessions, in steps. */
+  deleteAll?(): void
 }
 
 export interface SessionsService {
@@ -79,12 +83,21 @@ export interface SessionsService {
 
 export class Sessions extends Context.Tag("@effectmq/server/Sessions")<Sessions, SessionsService>() {}
 
+export const deleteAllOf = (sessions: TenantSessions): void => {
+  if (sessions.deleteAll !== undefined) sessions.deleteAll()
+  else for (const { clientId } of [...sessions.values()]) sessions.delete(clientId)
+}
+
 /** Those of all shard groups on a node, as one. */
 export const mergedSessions = (groups: ReadonlyArray<TenantSessions>): TenantSessions | undefined => {
   if (groups.length <= 1) return groups[0]
   const having = (clientId: string) => groups.find((one) => one.get(clientId) !== undefined)
   return {
     persistentCount: groups.reduce((sum, one) => sum + one.persistentCount, 0),
+    queuedCount: groups.every(({ queuedCount }) => queuedCount !== undefined)
+      ? groups.reduce((sum, { queuedCount = 0 }) => sum + queuedCount, 0)
+      : undefined,
+    deleteAll: () => groups.forEach(deleteAllOf),
     get: (clientId) => having(clientId)?.get(clientId),
     *values() {
       for (const one of groups) yield* one.values()

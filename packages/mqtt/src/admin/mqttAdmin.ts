@@ -10,7 +10,7 @@ import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import * as Sessions from "@effectmq/schemas/admin/Sessions"
 import * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
 import * as Effect from "effect/Effect"
-import { type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
+import { deleteAllOf, type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
 import { router } from "./SessionsResource.js"
 import { shutOutSessions } from "./shutOutSessions.js"
 
@@ -68,15 +68,16 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
       Effect.gen(function* () {
         let waiting = 0
         for (const tenant of tenants) {
-          yield* queued(tenant, (_, messages) => {
-            waiting += messages
-          })
+          const total = sessions.ofTenant(tenant)?.queuedCount
+          if (total !== undefined) waiting += total
+          else yield* queued(tenant, (_, messages) => void (waiting += messages))
         }
         return waiting
       }),
     persistentSessions: (tenant) => sessions.ofTenant(tenant)?.persistentCount ?? 0,
     clearTenant: (tenant) => {
-      for (const { clientId } of [...all(tenant)]) sessions.ofTenant(tenant)?.delete(clientId)
+      const own = sessions.ofTenant(tenant)
+      if (own !== undefined) deleteAllOf(own)
     }
   }
 }

@@ -180,9 +180,17 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         compare(groupId)
       })
     }
-    const compareWith = (target: NodeTarget, tenant: string, sessions: ReadonlyArray<readonly [string, number]>): void =>
+    const compareWith = (
+      target: NodeTarget,
+      tenant: string,
+      sessions: ReadonlyArray<readonly [string, number]>,
+      next?: (isAnswered: boolean) => void
+    ): void =>
       ask(target, { is: "compare", tenant, sessions }, (answer) => {
-        if (answer === undefined) return compareLater(groupIdOf(target))
+        if (answer === undefined) {
+          next?.(false)
+          return compareLater(groupIdOf(target))
+        }
         const older = new Set((answer as Compared).older)
         const registry = parts.registry(tenant)
         for (const [clientId, seenAtMs] of sessions) {
@@ -191,20 +199,40 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           if (registry?.seenAtMs(clientId) === seenAtMs) registry.leave(clientId, true)
           else compareLater(groupIdOf(target))
         }
+        next?.(true)
       })
     const compareOne = (tenant: string, clientId: string): void => {
       const seenAtMs = parts.registry(tenant)?.seenAtMs(clientId) ?? 0
       if (seenAtMs === 0) return
       for (const target of groups.alive()) if (groupIdOf(target) !== own) compareWith(target, tenant, [[clientId, seenAtMs]])
     }
+    /** The tenants and groups whose comparison has more questions to ask. */
+    const comparing = new Set<string>()
+    /** One question at a time, because there may be a million sessions. */
+    const compareTenant = (target: NodeTarget, tenant: string, registry: SessionRegistry): void => {
+      const key = keyOf(tenant, String(groupIdOf(target)))
+      if (comparing.has(key)) return compareLater(groupIdOf(target))
+      const sessions = registry.values()
+      const askNext = (isAnswered: boolean): void => {
+        comparing.delete(key)
+        if (!isAnswered || isOver) return
+        const some: Array<readonly [string, number]> = []
+        while (some.length < comparedMax) {
+          const { done, value } = sessions.next()
+          if (done === true) break
+          some.push([value.clientId, registry.seenAtMs(value.clientId)])
+        }
+        const hasMore = some.length === comparedMax
+        if (hasMore) comparing.add(key)
+        if (some.length > 0) compareWith(target, tenant, some, hasMore ? askNext : undefined)
+      }
+      askNext(true)
+    }
     /** Until the group has answered, or is fenced. */
     const compare = (groupId: number): void => {
       const target = targetOf(groupId)
       if (isOver || target === undefined || groupId === own) return
-      for (const [tenant, registry] of parts.registries()) {
-        const all = registry.seen()
-        for (let at = 0; at < all.length; at += comparedMax) compareWith(target, tenant, all.slice(at, at + comparedMax))
-      }
+      for (const [tenant, registry] of parts.registries()) compareTenant(target, tenant, registry)
     }
     let known = new Set(groups.alive().map(groupIdOf))
     const stop = groups.onChange((wasOffline) => {

@@ -4,13 +4,16 @@
 import type { Delivery } from "./Delivery.js"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { allowedBytes } from "./Inflight.js"
-import type { AllWaiting, SessionOptions } from "./SessionPorts.js"
+import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
 
 export class DeliveryQueue {
   private deliveries = new Fifo<Delivery>()
   private sizeBytes = 0
 
-  constructor(private readonly all: AllWaiting) {}
+  constructor(
+    private readonly all: AllWaiting,
+    private readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
+  ) {}
 
   get size(): number {
     return this.deliveries.size
@@ -25,11 +28,13 @@ export class DeliveryQueue {
     delivery.compact()
     this.add(delivery.sizeBytes)
     this.deliveries.push(delivery)
+    this.totals.queued++
   }
 
   shift(): Delivery {
     const delivery = this.deliveries.shift() as Delivery
     this.add(-delivery.sizeBytes)
+    this.totals.queued--
     return delivery
   }
 
@@ -44,6 +49,7 @@ export class DeliveryQueue {
     const { deliveries } = this
     this.deliveries = new Fifo()
     this.add(-this.sizeBytes)
+    this.totals.queued -= deliveries.size
     for (const delivery of deliveries.values()) {
       if (leaves(delivery)) taken.push(delivery)
       else this.push(delivery)

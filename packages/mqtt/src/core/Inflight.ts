@@ -5,7 +5,7 @@
  */
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
-import type { AllWaiting, SessionOptions } from "./SessionPorts.js"
+import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
 const crowdedBytes = 64 * 1024
@@ -19,7 +19,8 @@ export class Inflight extends PacketTable<Delivery> {
 
   constructor(
     private readonly all: AllWaiting,
-    private isConnected: boolean
+    private isConnected: boolean,
+    private readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
   ) {
     super()
   }
@@ -30,11 +31,13 @@ export class Inflight extends PacketTable<Delivery> {
 
   override allocate(delivery: Delivery): number {
     this.add(delivery.sizeBytes)
+    this.totals.inflight++
     return super.allocate(delivery)
   }
 
   override restore(delivery: Delivery): void {
     super.restore(delivery)
+    this.totals.inflight++
     this.add(delivery.sizeBytes)
   }
 
@@ -45,7 +48,9 @@ export class Inflight extends PacketTable<Delivery> {
   }
 
   land(delivery: Delivery): void {
-    if (this.delete(delivery.packetId)) this.add(-delivery.sizeBytes)
+    if (!this.delete(delivery.packetId)) return
+    this.totals.inflight--
+    this.add(-delivery.sizeBytes)
   }
 
   /** Its client has come or gone. */

@@ -110,7 +110,7 @@ export class Outbound implements SlicedWork {
   }
 
   private enqueue(delivery: Delivery): void {
-    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting))
+    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context.counters.totals))
     const { options } = this.context
     while (queue.isFull(options)) {
       const dropped = options.queueDrop === "newest" ? delivery : queue.shift()
@@ -217,7 +217,7 @@ export class Outbound implements SlicedWork {
       this.settle(delivery)
       return
     }
-    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined)
+    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context.counters.totals)
     this.inflight.allocate(delivery)
     delivery.sequence = ++this.sequence
     if (delivery.qos === 2) this.begin(delivery)
@@ -383,8 +383,7 @@ export class Outbound implements SlicedWork {
     this.inflight?.connected(true)
     this.window = window
     this.counted = 0
-    const inflight = this.inOrder()
-    for (const delivery of inflight) {
+    for (const delivery of this.inOrder()) {
       delivery.counted = false
       if (delivery.state === "released") {
         output.pubrel(delivery.packetId)
@@ -401,7 +400,7 @@ export class Outbound implements SlicedWork {
       }
     }
     this.pump()
-    this.feed?.attach()
+    this.feed?.attachCounted()
   }
 
   /** The client has gone. What it holds of shared groups at QoS 1, and what it was not yet sent, goes to other members. */
@@ -435,12 +434,14 @@ export class Outbound implements SlicedWork {
   end(): void {
     if (this.output !== undefined) this.detach()
     for (const delivery of this.inOrder()) {
+      this.inflight?.land(delivery)
       if (wasSent(delivery)) this.settle(delivery)
       else release(delivery)
     }
     this.inflight = undefined
     this.takeFromQueue(() => true)
     this.replays = undefined
+    this.feed?.clear()
     this.feed = undefined
   }
 
@@ -475,7 +476,7 @@ export class Outbound implements SlicedWork {
   /** Puts back what was in flight before a restart, in order. */
   restore(deliveries: ReadonlyArray<Delivery>): void {
     if (deliveries.length === 0) return
-    this.inflight = new Inflight(this.context.waiting, false)
+    this.inflight = new Inflight(this.context.waiting, false, this.context.counters.totals)
     for (const delivery of deliveries) {
       delivery.sequence = ++this.sequence
       this.inflight.restore(delivery)

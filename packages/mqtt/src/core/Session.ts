@@ -26,6 +26,7 @@ import type { SessionContext, SessionCounters, SessionOutput } from "./SessionPo
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
 import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./SubscribeTarget.js"
+import { type SmallMap, withEntry } from "./SmallMap.js"
 import type { Timed } from "./TimerHeap.js"
 
 export type { Gate } from "./Delivery.js"
@@ -65,6 +66,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   connection = 0
   /** Wall-clock ms at which the will is due; 0: it is not pending. */
   willDueMs = 0
+  /** The sum of the clock's corrections that its times already follow. */
+  clockShiftMs = 0
   deadlineMs = 0
   heapIndex = -1
   /** The connection that owns the session, also while its CONNACK waits; `outbound.output` once messages may flow. */
@@ -77,9 +80,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** Number of the next message that a shared group gives it at QoS 2. */
   nextHandOut = 1
   readonly outbound: Outbound
-  private keptByFilter: Map<string, Kept> | undefined
+  private keptByFilter: SmallMap<Kept> | undefined
   private inboundUses: InboundQos2 | undefined
-  private gates: Array<Gate> = []
+  private gates: Array<Gate> | undefined
   private moved = false
   /** Shared groups it is a member of. */
   private groups: Set<SharedGroup> | undefined
@@ -125,6 +128,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.outbound.accept(entry, match)
   }
 
+  waitingChanged(by: number): void {
+    this.context.counters.totals.queued += by
+  }
+
   get readsAgain(): boolean {
     return this.outbound.feed?.isAboard === true
   }
@@ -134,7 +141,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   /** Messages that were for the client will not reach it, for other reasons than their expiry. */
-  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent">, count = 1): void {
+  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">, count = 1): void {
     this.context.counters[counter] += count
     this.droppedCount += count
     this.context.dropping?.add(this)
@@ -188,7 +195,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   get subscriptions(): ReadonlyMap<string, Readonly<Kept>> {
-    return this.keptByFilter ?? new Map()
+    return this.keptByFilter instanceof Map ? this.keptByFilter : new Map(this.keptByFilter ?? [])
   }
 
   isSubscribed(text: string): boolean {
@@ -259,8 +266,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   private keep(target: SubscribeTarget, subscription: Subscription, retainHandling: 0 | 1 | 2): Kept {
     const group = target.group === undefined ? undefined : this.context.space.group(target.filter, target.group)
     const kept: Kept = { subscription, group, retainHandling, replay: false, isResting: false, left: undefined }
-    this.keptByFilter ??= new Map()
-    this.keptByFilter.set(target.text, kept)
+    this.keptByFilter = withEntry(this.keptByFilter, target.text, kept)
     if (isExclusive(target.text)) this.context.exclusiveByFilter.set(target.filter, this)
     if (target.text !== (target.group === undefined ? target.filter : `$share/${target.group}/${target.filter}`)) {
       this.hasAliases = true
@@ -273,11 +279,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   private makeFeed(positions: ReadonlyArray<number>): void {
-    const { space } = this.context
-    const feed = space.createFeed(this, positions)
-    this.outbound.feed = feed
-    space.log.hold(this)
-    if (this.online) feed.attach()
+    this.outbound.feed = this.context.space.createFeed(this, positions)
+    if (this.online) this.outbound.feed.attach()
   }
 
   /** `kept` is no longer in the table. Answers whether another text stands for the same subscription and takes its place. */
@@ -367,13 +370,13 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   /** The delivery goes on, or the function is called, once everything marked until now is durable. */
   whenDurable(gate: Gate): void {
-    this.gates.push(gate)
+    ;(this.gates ??= []).push(gate)
     this.context.journal.progressChanged(this)
   }
 
   /** The same where header or subscriptions have been marked already. */
   afterWrite(gate: () => void): void {
-    this.gates.push(gate)
+    ;(this.gates ??= []).push(gate)
   }
 
   progressMoved(): void {
@@ -384,16 +387,14 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   /** The journal takes the session's newest state now: what waits for this write. */
   takeGates(): ReadonlyArray<Gate> {
-    const { gates } = this
-    // What is given away must not grow any more.
-    if (gates.length === 0) return noGates
-    this.gates = []
+    const { gates = noGates } = this
+    this.gates = undefined
     return gates
   }
 
   /** The write that they waited for has failed: the next holds what it held. */
   putBackGates(gates: ReadonlyArray<Gate>): void {
-    this.gates = [...gates, ...this.gates]
+    this.gates = [...gates, ...(this.gates ?? noGates)]
   }
 
   openGates(gates: ReadonlyArray<Gate>): void {
@@ -417,10 +418,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.ended = true
     this.outbound.end()
     if (this.durable) this.context.journal.ended(this, [...(this.keptByFilter?.keys() ?? [])])
-    this.gates = []
+    this.gates = undefined
     this.inboundUses?.end()
     this.leaveAll()
-    this.context.space.log.release(this)
   }
 
   /** Groups and exclusive filters, which others may want, at once; the rest may take its time, because nothing is delivered. */

@@ -68,6 +68,13 @@ export class SessionCounters {
   droppedOffline = 0
   /** Messages sent again on a new connection. */
   resent = 0
+  /** The sums of `inflightCount` and `queuedCount` over all sessions. */
+  readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
+}
+
+export interface DeliveryTotals {
+  inflight: number
+  queued: number
 }
 
 export type QueueDrop = "oldest" | "newest"

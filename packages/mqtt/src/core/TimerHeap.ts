@@ -51,11 +51,16 @@ export class TimerHeap {
 
   /** Calls every entry whose deadline is not after `nowMs`, earliest first. */
   advance(nowMs: number): void {
-    while (this.heap.length > 0 && (this.heap[0] as Timed).deadlineMs <= nowMs) {
-      const entry = this.heap[0] as Timed
-      this.clear(entry)
-      entry.onDeadline(nowMs)
-    }
+    while (this.advanceOne(nowMs));
+  }
+
+  /** The same for the earliest entry only. Returns whether one was due. */
+  advanceOne(nowMs: number): boolean {
+    const entry = this.heap[0]
+    if (entry === undefined || entry.deadlineMs > nowMs) return false
+    this.clear(entry)
+    entry.onDeadline(nowMs)
+    return true
   }
 
   private put(entry: Timed, index: number): void {

@@ -3,21 +3,10 @@
  */
 import { Message, type MessageProperties, type QoS } from "../../Message.js"
 import type { RetainedEntry } from "../../retained/RetainedEntry.js"
+import { keptBufferBytes, keptPayloadOf, keptPropertiesBytes, keptPropertiesOf } from "../keptPayload.js"
 
-/** A payload up to this size is kept as Latin-1 text, which has less overhead than a buffer. Larger ones stay outside of the heap. */
-const textBytesMax = 256
-/** Measured on Node 20: this object with its time and the headers of its strings, a buffer of its own, and an object of properties. */
+/** Measured on Node 20: this object with its time and the headers of its strings. */
 const entryBytes = 176
-const bufferBytes = 256
-const propertiesBytes = 96
-
-/** The copy shares no memory, so it keeps neither the received chunk nor a block of Node's pool alive. */
-const payloadOf = ({ bytes, payloadEnd, payloadStart }: Message): string | Buffer => {
-  if (payloadEnd - payloadStart <= textBytesMax) return bytes.toString("latin1", payloadStart, payloadEnd)
-  const copy = Buffer.allocUnsafeSlow(payloadEnd - payloadStart)
-  bytes.copy(copy, 0, payloadStart, payloadEnd)
-  return copy
-}
 
 export class KeptMessage implements RetainedEntry {
   readonly topic: string
@@ -41,9 +30,9 @@ export class KeptMessage implements RetainedEntry {
     this.expiresAtMs = message.expiresAtMs
     this.publisher = message.publisher
     this.sizeBytes = message.sizeBytes
-    this.payload = payloadOf(message)
+    this.payload = keptPayloadOf(message)
     this.qos = message.qos
-    this.properties = message.properties
+    this.properties = keptPropertiesOf(message)
   }
 
   /** A new object each time. */
@@ -56,7 +45,9 @@ export class KeptMessage implements RetainedEntry {
   /** An estimate of the memory that it takes beyond `sizeBytes`. */
   get overheadBytes(): number {
     const { payload, properties, publisher } = this
-    return entryBytes + publisher.length + (typeof payload === "string" ? 0 : bufferBytes) + (properties ? propertiesBytes : 0)
+    return (
+      entryBytes + publisher.length + (typeof payload === "string" ? 0 : keptBufferBytes) + (properties ? keptPropertiesBytes : 0)
+    )
   }
 
   isExpired(nowMs: number): boolean {

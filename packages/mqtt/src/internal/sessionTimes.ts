@@ -1,0 +1,23 @@
+/**
+ * The times of a session that decide when it expires, and which of two sessions of a client stays.
+ */
+import { neverExpires, type Session } from "../core/Session.js"
+
+/** Not the time of its disconnect: a failover sets that, and would make a discarded session look newer than its successor. */
+export const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Math.max(connectedAtMs, createdAtMs)
+
+export const expiresAtMs = (session: Session): number =>
+  session.expirySeconds === neverExpires ? Number.POSITIVE_INFINITY : session.disconnectedAtMs + session.expirySeconds * 1000
+
+/** The clock was set by `byMs`. A session without a client, and its will, keep as much time as they had left. */
+export const shiftTimes = (
+  session: Session,
+  byMs: number,
+  clock: { readonly nowMs: number; readonly begunAtMs: number }
+): void => {
+  // A restored session was not stamped by this clock, which may have been wrong since the start. It must not lose time.
+  const isRestored = session.disconnectedAtMs < clock.begunAtMs
+  const shiftMs = isRestored ? Math.max(byMs, Math.min(0, clock.nowMs - session.disconnectedAtMs)) : byMs
+  session.disconnectedAtMs += shiftMs
+  if (session.willDueMs !== 0) session.willDueMs += shiftMs
+}

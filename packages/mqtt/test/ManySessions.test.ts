@@ -1,0 +1,128 @@
+/** Work that must not visit all sessions in one turn, or at all. */
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { Session } from "../src/core/Session.js"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const
+const count = 2500
+
+const withOfflineSessions = async () => {
+  const world = await MqttWorld.make()
+  const { registry } = world.tenant
+  const client = { accepted: false, saturated: false, publish: () => true, pubrel() {}, followRate() {}, end() {} }
+  const request = { version: 5, cleanStart: false, expirySeconds: 1000, will: undefined, user: undefined, address: "" } as const
+  const open = (at: number) => registry.open({ ...request, clientId: `device-${at}` }, client)
+  for (let at = 0; at < count; at++) registry.closed(open(at).session, client, "kicked", false)
+  world.settle()
+  return { open, registry, world }
+}
+
+it("sessions that expire together end in several turns", async () => {
+  const { registry, world } = await withOfflineSessions()
+  world.advance(1_001_000)
+  expect(registry.size).toBeGreaterThan(0)
+  world.settle()
+  expect([registry.size, registry.sessionsExpired]).toEqual([0, count])
+})
+
+it("a session that waits for its deletion cannot be resumed, and its successor stays", async () => {
+  const { open, registry, world } = await withOfflineSessions()
+  registry.deleteAll()
+  expect(registry.get(`device-${count - 1}`)).toBeDefined()
+  expect(open(count - 1).present).toBe(false)
+  world.settle()
+  expect(registry.size).toBe(1)
+})
+
+it("a session follows a correction of the clock before its turn has come", async () => {
+  const { open, registry, world } = await withOfflineSessions()
+  world.time.setClock(5_000_000)
+  world.advance(0)
+  expect(open(count - 1).present).toBe(true)
+  world.settle()
+  world.advance(999_000)
+  world.settle()
+  expect(registry.size).toBe(count)
+  world.advance(2000)
+  world.settle()
+  expect(registry.size).toBe(1)
+})
+
+it("the totals are the sums over the sessions", async () => {
+  const world = await MqttWorld.make()
+  const { counters, registry } = world.tenant
+  const expectTotals = (inflight: number, queued: number) => {
+    const sum = (of: (session: Session) => number) => [...registry.values()].reduce((total, one) => total + of(one), 0)
+    expect([sum(({ outbound }) => outbound.inflightCount), sum(({ outbound }) => outbound.queuedCount)]).toEqual([
+      inflight,
+      queued
+    ])
+    expect(counters.totals).toEqual({ inflight, queued })
+  }
+  const stored = world.connect("stored", { clean: false, properties: { sessionExpiryInterval: 1000, receiveMaximum: 1 } })
+  const live = world.connect("live", { properties: { receiveMaximum: 1 } })
+  for (const client of [stored, live]) client.subscribe("a", { qos: 1 })
+  const publisher = world.connect("publisher")
+  for (const messageId of [1, 2, 3]) publisher.publish("a", "x", { qos: 1, messageId })
+  expectTotals(2, 4)
+  for (const client of [stored, live]) client.cut()
+  expectTotals(1, 2)
+  world.connect("stored", persistent)
+  expectTotals(3, 0)
+  registry.kick("stored")
+  publisher.publish("a", "x", { qos: 1, messageId: 4 })
+  expectTotals(3, 1)
+  registry.delete("stored")
+  expectTotals(0, 0)
+})
+
+it("a trim asks all sessions only if the log can be trimmed further", async () => {
+  const world = await MqttWorld.make({ sources: 1 })
+  const { space } = world.tenant
+  for (const name of ["a", "b", "c"]) {
+    const client = world.connect(name, persistent)
+    client.subscribe(name, { qos: 1 })
+    client.cut()
+  }
+  const asked = vi.spyOn(Session.prototype, "lowestHeld")
+  onTestFinished(() => asked.mockRestore())
+  const trim = async () => {
+    asked.mockClear()
+    await Effect.runPromise(space.maintain)
+    world.save()
+    world.settle()
+    return asked.mock.calls.length
+  }
+  expect([await trim(), await trim()]).toEqual([3, 0])
+  world.connect("publisher").publish("b", "x", { qos: 1, messageId: 1 })
+  // The checkpoint holds the log until it has been saved.
+  expect([await trim(), await trim(), await trim(), space.log.start(0)]).toEqual([0, 4, 1, 0])
+  world.tenant.registry.delete("b")
+  expect([await trim(), await trim(), space.log.start(0)]).toEqual([4, 0, 1])
+})
+
+it("after a restart, a returning client reads only the part of the log that the count has found for it", async () => {
+  const before = await MqttWorld.make({ sources: 1 })
+  for (const name of ["few", "none", "many"]) {
+    const client = before.connect(name, persistent)
+    client.subscribe(name, { qos: 1 })
+    client.cut()
+  }
+  const publisher = before.connect("publisher")
+  for (const [at, topic] of ["many", "many", "few", "many", "few", "many"].entries())
+    publisher.publish(topic, `${at}`, { qos: 1, messageId: 1 })
+  const world = await before.crash()
+  await expect
+    .poll(() => {
+      world.advance(10)
+      world.settle()
+      return world.tenant.registry.queuedCount
+    })
+    .toBe(6)
+  const reads = vi.spyOn(world.tenant.space.log, "readOnce")
+  onTestFinished(() => reads.mockRestore())
+  expect([world.connect("none", persistent).take(), reads.mock.calls]).toEqual([[], []])
+  expect(world.connect("few", persistent).take()).toMatchObject(["2", "4"].map((text) => ({ payload: Buffer.from(text) })))
+  expect(reads.mock.calls[0]?.[1]).toBe(2)
+})
