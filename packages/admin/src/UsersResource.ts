@@ -9,12 +9,13 @@ import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
 import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { configsKey, type Image, isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
-import { parsePasswordFile } from "@effectmq/security/core/MosquittoHash"
+import { parsePasswordFileInSteps } from "@effectmq/security/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
 import { passwordsOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -191,7 +192,7 @@ const importedAtOnceMax = 64
 const importUsers = Effect.gen(function* () {
   const tenantId = yield* tenant
   const { mosquitto } = yield* body(ImportUsersBody, { bytesMax: importBytesMax })
-  const { skipped: unreadable, users } = parsePasswordFile(mosquitto)
+  const { skipped: unreadable, users } = yield* inSteps(() => parsePasswordFileInSteps(mosquitto))
   const skipped = [...unreadable]
   const { submit } = yield* Controller
   let added = 0

@@ -126,3 +126,14 @@ it("after a restart, a returning client reads only the part of the log that the 
   expect(world.connect("few", persistent).take()).toMatchObject(["2", "4"].map((text) => ({ payload: Buffer.from(text) })))
   expect(reads.mock.calls[0]?.[1]).toBe(2)
 })
+
+it.each([
+  [false, 200],
+  [true, 136]
+])("the limit of unacknowledged bytes counts the memory of small messages: %s", async (countsOverhead, inflight) => {
+  const world = await MqttWorld.make({ mqtt: { countsOverhead, inflightMax: 1000, waitingBytesMax: 10_000 } })
+  world.connect("reader", { properties: { receiveMaximum: 1000 } }).subscribe("a", { qos: 1 })
+  const publisher = world.connect("publisher")
+  for (let at = 0; at < 200; at++) publisher.publish("a", "x", { qos: 1, messageId: 1 })
+  expect(world.tenant.counters.totals.inflight).toBe(inflight)
+})

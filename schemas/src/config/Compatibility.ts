@@ -79,7 +79,7 @@ const changesByName = {
   "memory-overhead": {
     level: 4,
     description:
-      "The limits of retained and delayed messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher.",
+      "The limits of retained, delayed and unacknowledged messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher.",
     defaultsBefore: { "mqtt.countMemoryOverhead": false, "mqtt.delayed.bytesMax": 256 * 1024 * 1024 }
   },
   "timestamps-as-text": {

@@ -47,7 +47,7 @@ export const mqttLogKeys = {
   }),
   "mqtt.countMemoryOverhead": flag({
     fallback: true,
-    doc: "Whether `mqtt.retained.bytesMax` and `mqtt.delayed.bytesMax` count all the memory of a message, which is 300 to 800 bytes more than its payload, topic and properties."
+    doc: "Whether `mqtt.retained.bytesMax`, `mqtt.delayed.bytesMax` and `mqtt.unacknowledged.bytesMax` count all the memory of a message, which is 300 to 800 bytes more than its payload, topic and properties."
   }),
   "mqtt.retained.payloadBytesMax": integer({
     fallback: 1024 * 1024,

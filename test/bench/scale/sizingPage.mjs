@@ -6,9 +6,6 @@ import { deviceMemory } from "./mqttWorkloads.mjs"
 
 export const sizingPage = new URL("../../../docs/how-to/sizing.md", import.meta.url)
 
-const devices = 1_000_000
-const gibibyte = 2 ** 30
-
 /** One row for each entry of `cells` and one column for each size. A cell is a function of the size. */
 const bySize = (sizes, cells) =>
   table(
@@ -21,7 +18,7 @@ const bySize = (sizes, cells) =>
 /** The cases whose results a table needs. */
 const casesBySection = {
   idle: ["idle"],
-  devices: ["idle", "fleet", "state", "sessions"],
+  devices: ["fleet", "state"],
   capacity: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
 }
 
@@ -52,22 +49,9 @@ const sizingTables = ({ costs, notes, sizes }) => {
       }),
     devices: () =>
       bySize(sizes, {
-        "measured: live memory on the fullest node, for each device in the cluster": shown(deviceBytes, "bytes"),
-        "measured: live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
-        "measured: live memory of 50,000 retained messages on that node": shown(
-          noted("memory of 50,000 retained messages"),
-          "MiB"
-        ),
-        "*extrapolated:* connections of a node": (size) => number(Math.ceil(devices / size)),
-        "*extrapolated:* live memory of a node": shown((size) => (devices * deviceBytes(size)) / gibibyte, "GiB"),
-        "*extrapolated:* memory to give a node": shown(
-          (size) => Math.ceil(emptyMebibytes(size) / 1024 + (3 * devices * deviceBytes(size)) / gibibyte),
-          "GiB"
-        ),
-        "*extrapolated:* time for all devices to reconnect": shown(
-          (size) => (devices * micros("persistent reconnect, any node", size)) / 1e6,
-          "s"
-        )
+        "live memory on the fullest node, for each device in the cluster": shown(deviceBytes, "bytes"),
+        "live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
+        "live memory of 50,000 retained messages on that node": shown(noted("memory of 50,000 retained messages"), "MiB")
       }),
     capacity,
     "capacity-per-node": capacity,

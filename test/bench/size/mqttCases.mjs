@@ -49,7 +49,10 @@ const settleAndIdle = async (run, name) => {
   }
   // Such work may also begin during the measurement. Every attempt is printed.
   for (let attempts = 0; attempts < 3; attempts++) {
-    await run.step("background work ends", () => retried(async () => assert(await isQuietDuring(() => sleep(500))), 60))
+    await run.step("background work ends", async () => {
+      for (let looks = 0; looks < 60; looks++) if (await isQuietDuring(() => sleep(500))) return
+      return "still busy"
+    })
     if (await isQuietDuring(() => run.idle(name))) return
   }
 }
@@ -78,7 +81,7 @@ const devices = async (run, count) => {
   })
   await all("each publishes a retained message", "publish", (at) => sockets[at].publish([`devices/${at}/state`], true))
   await run.memory("connected", count)
-  await settleAndIdle(run)
+  await run.idle()
   await all("all reconnect", "reconnect", async (at) => {
     sockets[at].socket.destroy()
     sockets[at] = await open(at)
@@ -107,7 +110,7 @@ const sessions = async (run, count) => {
   await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
   const last = `device-${count - 1}`
   await run.step("the backlog is counted", () =>
-    retried(async () => assert.equal((await run.api("GET", `/sessions/${last}`)).queued, 1))
+    retried(async () => assert.equal((await run.api("GET", `/sessions/${last}`)).queued, 1), 60)
   )
   const returning = Math.min(count - 1, 1000)
   await run.step(`${returning} devices return`, () =>

@@ -34,11 +34,14 @@ export interface FeedReader<M> {
 /** What the queues of all feeds of a node hold together. */
 export class FeedQueues {
   bytes = 0
+  overheadBytes = 0
 
   constructor(readonly bytesMax = 128 * 1024 * 1024) {}
 }
 
 const crowdedBytes = 64 * 1024
+/** An estimate of the memory of a queued entry beyond its `sizeBytes`. It counts towards the limit of the node. */
+const entryBytes = 480
 
 export interface FeedLimits {
   readonly queueMax: number
@@ -180,7 +183,7 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   private emptyQueue(): void {
-    this.reader.waitingChanged?.(-this.queuedCount)
+    this.addEntries(-this.queuedCount)
     this.queue = none
     this.head = 0
     this.addBytes(-this.queuedBytes)
@@ -291,7 +294,7 @@ export class LogFeed<M> implements ReplayRider {
     while (this.head < this.queue.length && this.attached && this.reader.capacity > 0) {
       const { entry, match } = this.queue[this.head++] as Queued<M>
       this.addBytes(-entry.message.sizeBytes)
-      this.reader.waitingChanged?.(-1)
+      this.addEntries(-1)
       this.reader.accept(entry, match)
     }
     if (this.head === this.queue.length && this.head > 0) {
@@ -326,8 +329,13 @@ export class LogFeed<M> implements ReplayRider {
     const kept = message.compact()
     if (this.queue === none) this.queue = []
     this.queue.push({ entry: { message: kept, source, offset }, match })
-    this.reader.waitingChanged?.(1)
+    this.addEntries(1)
     this.addBytes(kept.sizeBytes)
+  }
+
+  private addEntries(count: number): void {
+    this.reader.waitingChanged?.(count)
+    if (this.limits.queues !== undefined) this.limits.queues.overheadBytes += count * entryBytes
   }
 
   private addBytes(bytes: number): void {
@@ -337,7 +345,9 @@ export class LogFeed<M> implements ReplayRider {
 
   private get bytesMax(): number {
     const { queueBytesMax, queues } = this.limits
-    return queues === undefined || queues.bytes < queues.bytesMax ? queueBytesMax : Math.min(queueBytesMax, crowdedBytes)
+    return queues === undefined || queues.bytes + queues.overheadBytes < queues.bytesMax
+      ? queueBytesMax
+      : Math.min(queueBytesMax, crowdedBytes)
   }
 
   // --- what was missed

@@ -3,17 +3,22 @@
  */
 import type { Delivery } from "./Delivery.js"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
-import { allowedBytes } from "./Inflight.js"
+import { allowedBytes, type DeliveryOwner, overheadBytesOf } from "./Inflight.js"
 import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
 
 export class DeliveryQueue {
   private deliveries = new Fifo<Delivery>()
   private sizeBytes = 0
+  private readonly overheadBytes: number
+  private readonly totals: DeliveryTotals
 
   constructor(
     private readonly all: AllWaiting,
-    private readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
-  ) {}
+    owner?: DeliveryOwner
+  ) {
+    this.overheadBytes = overheadBytesOf(owner)
+    this.totals = owner?.counters.totals ?? { inflight: 0, queued: 0 }
+  }
 
   get size(): number {
     return this.deliveries.size
@@ -26,14 +31,14 @@ export class DeliveryQueue {
 
   push(delivery: Delivery): void {
     delivery.compact()
-    this.add(delivery.sizeBytes)
+    this.add(delivery.sizeBytes + this.overheadBytes)
     this.deliveries.push(delivery)
     this.totals.queued++
   }
 
   shift(): Delivery {
     const delivery = this.deliveries.shift() as Delivery
-    this.add(-delivery.sizeBytes)
+    this.add(-delivery.sizeBytes - this.overheadBytes)
     this.totals.queued--
     return delivery
   }

@@ -5,7 +5,7 @@
  */
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
-import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
+import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
 const crowdedBytes = 64 * 1024
@@ -14,15 +14,28 @@ const crowdedBytes = 64 * 1024
 export const allowedBytes = (bytesMax: number, all: AllWaiting, { waitingBytesMax }: SessionOptions): number =>
   waitingBytesMax === undefined || all.bytes < waitingBytesMax ? bytesMax : Math.min(bytesMax, crowdedBytes)
 
+/** An estimate of the memory of a delivery and of a message with its own buffer, beyond `sizeBytes`. */
+const deliveryBytes = 480
+
+export type DeliveryOwner = Pick<DeliveryContext, "counters" | "options">
+
+/** A table or a queue keeps the figure with which it began, so that it takes off what it has added. */
+export const overheadBytesOf = (owner: DeliveryOwner | undefined): number =>
+  owner?.options.countsOverhead === true ? deliveryBytes : 0
+
 export class Inflight extends PacketTable<Delivery> {
   private bytes = 0
+  private readonly overheadBytes: number
+  private readonly totals: DeliveryTotals
 
   constructor(
     private readonly all: AllWaiting,
     private isConnected: boolean,
-    private readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
+    owner?: DeliveryOwner
   ) {
     super()
+    this.overheadBytes = overheadBytesOf(owner)
+    this.totals = owner?.counters.totals ?? { inflight: 0, queued: 0 }
   }
 
   isFull(options: SessionOptions): boolean {
@@ -30,7 +43,7 @@ export class Inflight extends PacketTable<Delivery> {
   }
 
   override allocate(delivery: Delivery): number {
-    this.add(delivery.sizeBytes)
+    this.add(delivery.sizeBytes + this.overheadBytes)
     this.totals.inflight++
     return super.allocate(delivery)
   }
@@ -38,7 +51,7 @@ export class Inflight extends PacketTable<Delivery> {
   override restore(delivery: Delivery): void {
     super.restore(delivery)
     this.totals.inflight++
-    this.add(delivery.sizeBytes)
+    this.add(delivery.sizeBytes + this.overheadBytes)
   }
 
   replaceMessage(delivery: Delivery, message: Delivery["message"]): void {
@@ -50,7 +63,7 @@ export class Inflight extends PacketTable<Delivery> {
   land(delivery: Delivery): void {
     if (!this.delete(delivery.packetId)) return
     this.totals.inflight--
-    this.add(-delivery.sizeBytes)
+    this.add(-delivery.sizeBytes - this.overheadBytes)
   }
 
   /** Its client has come or gone. */

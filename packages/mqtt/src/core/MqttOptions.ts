@@ -49,6 +49,8 @@ export interface MqttOptions {
   readonly inflightBytesMax: number
   /** Bytes that all connected clients together may leave unacknowledged before each is held to 64 KiB. */
   readonly waitingBytesMax: number
+  /** Whether the limits in bytes of unacknowledged messages also count the memory that it takes to keep each. Default false. */
+  readonly countsOverhead?: boolean | undefined
   readonly queueMax: number
   /** Payload bytes that wait in memory for one session. */
   readonly queueBytesMax: number

@@ -110,7 +110,7 @@ export class Outbound implements SlicedWork {
   }
 
   private enqueue(delivery: Delivery): void {
-    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context.counters.totals))
+    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context))
     const { options } = this.context
     while (queue.isFull(options)) {
       const dropped = options.queueDrop === "newest" ? delivery : queue.shift()
@@ -217,7 +217,7 @@ export class Outbound implements SlicedWork {
       this.settle(delivery)
       return
     }
-    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context.counters.totals)
+    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context)
     this.inflight.allocate(delivery)
     delivery.sequence = ++this.sequence
     if (delivery.qos === 2) this.begin(delivery)
@@ -476,7 +476,7 @@ export class Outbound implements SlicedWork {
   /** Puts back what was in flight before a restart, in order. */
   restore(deliveries: ReadonlyArray<Delivery>): void {
     if (deliveries.length === 0) return
-    this.inflight = new Inflight(this.context.waiting, false, this.context.counters.totals)
+    this.inflight = new Inflight(this.context.waiting, false, this.context)
     for (const delivery of deliveries) {
       delivery.sequence = ++this.sequence
       this.inflight.restore(delivery)

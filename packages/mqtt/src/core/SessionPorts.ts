@@ -90,6 +90,8 @@ export interface SessionOptions {
   readonly queueBytesMax: number
   /** Bytes that all connected clients may leave unacknowledged before each is held to little; absent: any. */
   readonly waitingBytesMax?: number | undefined
+  /** Whether the limits in bytes also count the memory that it takes to keep each message. Default false. */
+  readonly countsOverhead?: boolean | undefined
   /** Which message goes when the queue is full. */
   readonly queueDrop: QueueDrop
 }

@@ -33,6 +33,7 @@ export const mqttOptions = (settings: Settings): MqttOptions => ({
   keepAliveSecondsMax: settings["mqtt.keepAliveSecondsMax"],
   inflightMax: settings["mqtt.session.inflightMax"],
   waitingBytesMax: settings["mqtt.unacknowledged.bytesMax"],
+  countsOverhead: settings["mqtt.countMemoryOverhead"],
   queueMax: settings["mqtt.session.queueMax"],
   queueDrop: settings["mqtt.session.queueDrop"],
   topicLevelsMax: settings["mqtt.topicLevelsMax"],

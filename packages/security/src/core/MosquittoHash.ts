@@ -41,9 +41,19 @@ export interface PasswordFile {
 }
 
 export const parsePasswordFile = (text: string): PasswordFile => {
+  const steps = parsePasswordFileInSteps(text)
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}
+
+/** It yields where the caller may pause. */
+export function* parsePasswordFileInSteps(text: string): Generator<undefined, PasswordFile> {
   const hashByName = new Map<string, string>()
   const skipped: Array<string> = []
   for (const [index, line] of text.split(/\r?\n/).entries()) {
+    yield undefined
     if (line.trim() === "" || line.startsWith("#")) continue
     const colon = line.indexOf(":")
     const name = line.slice(0, colon)
