@@ -177,6 +177,19 @@ export const raftStoreSuite = (name: string, modelRuns: number, makePlace: () =>
       expect(await stored()).toMatchObject({ snapshot: { index: 100 }, entries: [{ index: 101 }] })
     })
 
+    it("forgets large entries, and keeps those after them", async () => {
+      const chunks = chunksOf("state")
+      const data = Buffer.alloc(1_100_000)
+      await place.use((store) =>
+        Effect.gen(function* () {
+          for (let index = 1; index <= 4; index++) yield* store.persist({ entries: [{ kind: "command", index, term: 1, data }] })
+          yield* saveSnapshot(store, snapshotOf(3, 1, chunks), chunks, "keep")
+          yield* store.compact(3)
+        })
+      )
+      expect(indexesOf(await stored())).toEqual([4])
+    })
+
     it("forgets only what the snapshot holds", async () => {
       const chunks = chunksOf("state")
       await place.use((store) =>

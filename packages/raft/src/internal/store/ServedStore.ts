@@ -27,6 +27,8 @@ const pageBytes = 4096
 /** Rows of the log, and chunks, that are deleted by one statement. */
 const writesPerDelete = 256
 const chunksPerDelete = 4
+/** SQLite visits every page of a row that it deletes, so large rows are deleted fewer at a time. */
+const bytesPerDelete = 2 * 1024 * 1024
 /** A buffer that grew over this is given back. */
 const bufferBytesKept = 1 << 20
 
@@ -149,7 +151,11 @@ export const serve = (options: ServedStoreOptions, { database, content, wal, wit
   /** Deletes what the newest row no longer names; what cannot be deleted for want of space stays until the next time. */
   const collectGarbage = Effect.gen(function* () {
     while (lowestSlot < head.firstSlot) {
-      const below = Math.min(head.firstSlot, lowestSlot + writesPerDelete)
+      const end = Math.min(head.firstSlot, lowestSlot + writesPerDelete)
+      const sizes = "SELECT slot, length(content) AS bytes FROM writes WHERE slot < ? ORDER BY slot"
+      const rows = yield* change("deleting from", database.rows<{ readonly slot: number; readonly bytes: number }>(sizes, end))
+      let total = 0
+      const below = rows.find(({ bytes }, at) => (total += bytes) > bytesPerDelete && at > 0)?.slot ?? end
       yield* change("deleting from", insert("DELETE FROM writes WHERE slot < ?", [below], pageBytes))
       lowestSlot = below
       yield* turn
