@@ -2,7 +2,7 @@ import type { User } from "@effectmq/schemas/metadata/User"
 import { expect, it } from "vitest"
 import { ScramIterations } from "../src/internal/ScramIterations.js"
 
-const userWith = (iterations?: number) => ({ scram: iterations && { iterations } }) as User
+const userWith = (iterations?: number) => ({ scram: iterations && { iterations } }) as unknown as User
 
 it("names only iterations that users have, as often as they have them", () => {
   const counts = new ScramIterations()

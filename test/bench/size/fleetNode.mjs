@@ -79,11 +79,25 @@ function onChange() {
   else waiter.resolve(this.take())
 }
 
-const connectOf = (at) => packets.connect(`device-${at}`, { clean: false, keepAliveSeconds: 3600 })
+/** Builds the packet once for each number of digits, and then only writes a device's number into a copy. */
+const prepared = (packetOf) => {
+  const templates = []
+  return (at) => {
+    const digits = String(at)
+    const mark = "~".repeat(digits.length)
+    const parts = (templates[digits.length] ??= packetOf(mark).toString("latin1").split(mark))
+    return Buffer.from(parts.join(digits), "latin1")
+  }
+}
+
+const connect = (at) => packets.connect(`device-${at}`, { clean: false, keepAliveSeconds: 3600 })
+const connectOf = prepared(connect)
+const joinOf = prepared((at) => Buffer.concat([connect(at), packets.subscribe(`devices/${at}/commands`, 1)]))
+const stateOf = prepared((at) => packets.retained(`devices/${at}/state`, payload, 1))
 
 const join = async (at) => {
   const client = memory.connect(port, { onChange })
-  const answer = await send(client, Buffer.concat([connectOf(at), packets.subscribe(`devices/${at}/commands`, 1)]), 9)
+  const answer = await send(client, joinOf(at), 9)
   assert(answer[3] === 0 && answer[8] === 1)
   return client
 }
@@ -93,7 +107,7 @@ const actions = {
   connect: async (at, slot) => {
     clients[slot] = await join(at)
   },
-  publish: (at, slot) => send(clients[slot], packets.retained(`devices/${at}/state`, payload, 1), 4),
+  publish: (at, slot) => send(clients[slot], stateOf(at), 4),
   reconnect: async (at, slot) => {
     clients[slot] = memory.connect(port, { onChange })
     assert.equal((await send(clients[slot], connectOf(at), 4))[2], 1, "the session is present")

@@ -106,7 +106,9 @@ const aclsByArrays = new WeakMap<Image["aclRulesByTenant"], Table<TenantAcl>>()
 
 /** By tenant, for those that have rules. If the table of arrays was built by other code than `withAcl`, it is indexed now. */
 export const aclsOf = ({ aclRulesByTenant }: Image): Table<TenantAcl> => {
-  let acls = (aclRulesByTenant as { readonly [indexed]?: Table<TenantAcl> })[indexed] ?? aclsByArrays.get(aclRulesByTenant)
+  let acls =
+    (aclRulesByTenant as Image["aclRulesByTenant"] & { readonly [indexed]?: Table<TenantAcl> })[indexed] ??
+    aclsByArrays.get(aclRulesByTenant)
   if (acls === undefined) {
     acls = aclRulesByTenant.lazyMap((rules) => rules.reduce((acl, rule) => acl.put(rule), TenantAcl.empty))
     aclsByArrays.set(aclRulesByTenant, acls)
