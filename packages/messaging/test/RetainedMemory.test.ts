@@ -3,6 +3,7 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Message } from "../src/Message.js"
+import { findRetained } from "../src/retained/findRetained.js"
 import { Retained } from "../src/retained/Retained.js"
 
 const message = (topic: string, payload: Buffer) =>
@@ -53,4 +54,19 @@ it("keeps nothing of the buffer in which correlation data came", () => {
     undefined
   )
   expect(retained.get("a")?.message.properties?.correlationData?.buffer.byteLength).toBe(2)
+})
+
+it("a search finds a topic whose message is replaced during a pause", () => {
+  const retained = open(false)
+  retained.limits = { ...retained.limits, bytesMax: 1e6 }
+  for (let at = 0; at < 12_000; at++) retained.publish(message(`d/${at}/other`, Buffer.from("x")), undefined)
+  retained.publish(message("d/last/state", Buffer.from("old")), undefined)
+  const paused: Array<() => void> = []
+  const found: Array<string> = []
+  const space = { retained, time: { afterTick: (task: () => void) => paused.push(task) } }
+  findRetained(space as never, "d/+/state", 10, (messages) => found.push(...messages.map(({ payload }) => String(payload))))
+  expect(paused).toHaveLength(1)
+  retained.publish(message("d/last/state", Buffer.from("new")), undefined)
+  for (const task of paused) task()
+  expect(found).toEqual(["new"])
 })

@@ -21,15 +21,16 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       subscriber.deliverLogged(entry, match)
     }
   }
-  const countFrom = (source: number, from: number, until: number): void => {
+  const countFrom = (source: number, from: number, until: number, isGapless = true): void => {
     if (from >= until) return
     const isWaitedFor = (topic: string) => routes.route(topic).logged.some(({ subscriber }) => !subscriber.online)
     log.read(source, from, pieceBytesMax, isWaitedFor, (entries, nextOffset) => {
       log.isCounting = true
       for (const entry of entries) if (entry.offset < until) count(entry)
       log.isCounting = false
-      log.counts[source] = { reached: Math.min(until, nextOffset), until }
-      const goOn = () => countFrom(source, Math.max(from + 1, nextOffset), until)
+      // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
+      if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
+      const goOn = () => countFrom(source, Math.max(from + 1, nextOffset), until, isGapless && nextOffset > from)
       if (log.arrivals.isFleet) log.arrivals.rest(goOn)
       else time.after(restMs, goOn)
     })

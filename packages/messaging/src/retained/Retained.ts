@@ -296,10 +296,9 @@ export class Retained {
     )
   }
 
-  /** Finds the entries whose topics the filter matches and which have not expired: those there are now. */
-  find(filter: string): RetainedCursor {
+  /** Finds the entries whose topics the filter matches and which have not expired: by default, only those stored until now. */
+  find(filter: string, upTo = this.lastSequence): RetainedCursor {
     const cursor = this.entries.find(filter)
-    const upTo = this.lastSequence
     return {
       get done() {
         return cursor.done

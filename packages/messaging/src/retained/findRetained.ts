@@ -16,17 +16,18 @@ export const findRetained = (
   isWanted: () => boolean = () => true
 ): void => {
   const remote = space.peers?.retained?.find(filter)
-  const cursor = remote ?? space.retained.find(filter)
-  const found: Array<Message> = []
+  // A topic whose message is replaced during a pause must still be found, and only once.
+  const cursor = remote ?? space.retained.find(filter, Number.POSITIVE_INFINITY)
+  const foundByTopic = new Map<string, Message>()
   const goOn = (): void => {
     if (!isWanted()) return
-    for (let steps = 0; !cursor.done && found.length < countMax; steps++) {
+    for (let steps = 0; !cursor.done && foundByTopic.size < countMax; steps++) {
       if (remote?.wait(goOn) === true) return
       if (steps === stepsPerTurn) return space.time.afterTick(goOn)
-      const entry = cursor.next(1)
-      if (entry !== undefined) found.push(entry.message)
+      const message = cursor.next(1)?.message
+      if (message !== undefined) foundByTopic.set(message.topic, message)
     }
-    done(found)
+    done([...foundByTopic.values()])
   }
   goOn()
 }

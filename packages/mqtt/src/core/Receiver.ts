@@ -11,7 +11,7 @@ export interface Receiver {
   readonly durable: boolean
   nextHandOut: number
   /** Messages that will not reach the client. */
-  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent">, count?: number): void
+  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">, count?: number): void
   observeLatency(topic: string, latencyMs: number): void
   /** It goes on when its progress is durable. */
   whenDurable(delivery: Delivery): void

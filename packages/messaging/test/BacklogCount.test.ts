@@ -1,0 +1,22 @@
+import { expect, it } from "vitest"
+import { countBacklog } from "../src/log/BacklogCount.js"
+import type { MessageLog, ReadCallback } from "../src/log/MessageLog.js"
+
+it.each([
+  [[2, 4, 6], 6],
+  [[2, 2, 6], 2]
+])("feeds may pass over the log only up to the first read that made no progress: %j", (nextOffsets, reached) => {
+  const left = [...nextOffsets]
+  const counts: MessageLog["counts"] = []
+  const log = {
+    counts,
+    sourceCount: 1,
+    arrivals: { isFleet: true, rest: (task: () => void) => task() },
+    start: () => 0,
+    dispatched: () => 6,
+    read: (_source: number, _from: number, _bytesMax: number, _wants: unknown, done: ReadCallback) =>
+      done([], left.shift() ?? 6, 0)
+  }
+  countBacklog({} as never, log as never, {} as never)
+  expect(counts).toEqual([{ reached, until: 6 }])
+})
