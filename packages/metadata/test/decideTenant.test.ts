@@ -1,10 +1,11 @@
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Either from "effect/Either"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
 import { deltaOf } from "../src/core/Delta.js"
 import type { Image } from "../src/core/Image.js"
+import { Table } from "../src/core/Table.js"
 import { touchedKeys } from "../src/core/touchedKeys.js"
 import { command } from "./commands.js"
 import { begun } from "./deciding.js"
@@ -33,4 +34,24 @@ it("a tenant is deleted with one event if its contents would not fit into a comm
   expect([acls, amqp, bans].map(({ removed }) => removed.size)).toEqual([1, 1, 1])
   const nodesById = large.nodesById.set("1", { version: "0.7.1" } as never).set("2", { version: "0.7.0" } as never)
   expect(eventsOf({ ...large, nodesById })).toHaveLength(1005)
+})
+
+it("the deletion of a tenant sorts only its own AMQP objects, and none if they are too many to list", () => {
+  const created = apply(begun, { _tag: "TenantCreated", tenant: "acme", quota: {}, createdAtMs: 1 }, begun.version + 1)
+  const outcome = (keys: ReadonlyArray<string>) => {
+    const amqpByKey = keys.reduce((table, key) => table.set(key, {} as never), created.amqpByKey)
+    return decide({ ...created, amqpByKey }, command("DeleteTenant", { tenant: "acme" }))
+  }
+  const [sorts, reads] = [vi.spyOn(Table.prototype, "inOrder"), vi.spyOn(Table.prototype, "get")]
+  onTestFinished(() => {
+    sorts.mockRestore()
+    reads.mockRestore()
+  })
+  const few = Either.getOrThrow(outcome(["acme/exchange/b", "acme2/queue/q", "acme/exchange/a"])).events
+  expect(few.slice(0, 3)).toMatchObject([{ key: "exchange/a" }, { key: "exchange/b" }, { _tag: "TenantDeleted" }])
+  expect(sorts).not.toHaveBeenCalled()
+  const many = Array.from({ length: 5000 }, (_, at) => `acme/exchange/many-${at}`)
+  expect(Either.getOrThrow(outcome(many)).events[0]).toEqual({ _tag: "TenantDeleted", tenant: "acme", withContents: true })
+  expect(reads.mock.calls.filter(([key]) => key.includes("many-"))).toEqual([])
+  expect(Either.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ right: { reason: "it has queues" } })
 })

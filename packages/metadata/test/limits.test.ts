@@ -65,6 +65,17 @@ it("the configured limit of users holds for every command that creates one", () 
     expect(Either.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
 })
 
+it("a tenant has at most 100,000 users while a node runs an earlier release", () => {
+  const usersByName = Object.create(emptyImage.usersByName, { size: { value: 100_000 }, sizeOf: { value: () => 100_000 } })
+  const beside = (version: string) => {
+    const nodesById = Table.empty<never>()
+      .set("1", { version: "0.7.1" } as never)
+      .set("2", { version } as never)
+    return outcome({ ...begun, nodesById, usersByName }, command("PutUser", { tenant, name: "ann", superuser: false }))
+  }
+  expect([beside("0.7.0"), beside("0.7.1")]).toMatchObject([{ max: 100_000 }, "taken"])
+})
+
 describe("the image holds so many and no more:", () => {
   const cases: ReadonlyArray<readonly [string, number, (size: number) => Image, MetadataCommand]> = [
     ["nodes", limits.nodesMax, (size) => ({ ...begun, nodesById: filled(size) }), node(1)],

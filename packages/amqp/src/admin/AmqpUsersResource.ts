@@ -7,7 +7,8 @@
  * - A user is created together with the rules that limit it or after them, and is deleted together with them or before them.
  * - Only the password of the account in `default` is copied to other tenants. A tenant's administrator may have chosen any other.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -105,7 +106,8 @@ const listUsers = Effect.gen(function* () {
   })
   const rightsOf = yield* rightsReader
   if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(byName.size))
-  return yield* okList([...byName.keys()].sort(), (name) => summaryOf(now, byName.get(name) ?? [], rightsOf, withHashes))
+  const names = yield* inSteps(() => sortInSteps([...byName.keys()], (left, right) => (left < right ? -1 : 1)))
+  return yield* okList(names, (name) => summaryOf(now, byName.get(name) ?? [], rightsOf, withHashes))
 })
 
 const named = Effect.gen(function* () {

@@ -42,19 +42,19 @@ export const describeUserScramCredentials = apiWith(table, Administration, ({ us
   const named = users?.map(({ name }) => name) ?? []
   const isRepeated = repeatsIn(named, (name) => name)
   return Effect.flatMap(admin.freshImage, (image) => {
-    const all = () => [...image.usersByName.values()].flatMap((user) => (user.tenant === tenant ? [user.name] : []))
-    const each = (user: string) => {
+    // A user of another tenant is an item without an answer, so that the list can pause there too.
+    const all = function* () {
+      for (const user of image.usersByName.values()) yield user.tenant === tenant ? user.name : undefined
+    }
+    const items: Iterable<string | undefined> = named.length > 0 ? new Set(named) : all()
+    const each = (user: string | undefined) => {
+      if (user === undefined) return undefined
       const refused = (code: number, message: string) => ({ user, ...failed(code, message), credentialInfos: [] })
       if (isRepeated(user)) return refused(ErrorCode.duplicateResource, "duplicate user in the request")
       const credentialInfos = credentialsOf(userOf(image, tenant, user))
       if (credentialInfos.length > 0) return { user, ...succeeded, credentialInfos }
       return named.length === 0 ? undefined : refused(ErrorCode.resourceNotFound, "the user has no SCRAM credentials")
     }
-    return answerList(call, table, {
-      field: "results",
-      rest: succeeded,
-      items: named.length > 0 ? new Set(named) : all(),
-      each
-    })
+    return answerList(call, table, { field: "results", rest: succeeded, items, each })
   })
 })

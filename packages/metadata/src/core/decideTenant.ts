@@ -34,41 +34,54 @@ export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, q
   return done(defined({ _tag: "TenantConfigured", tenant, quota: defined(quota), defaultQueueType }))
 }
 
-const holdsAny = <V>(table: Table<V>, tenant: string): boolean => {
+/** The tenant's keys in a table that `perTenant` began, in no order. The search ends with the last of them. */
+function* keysOf(table: Table<unknown>, tenant: string): Generator<string> {
   const prefix = nameKey(tenant, "")
-  for (const key of table.keys()) if (key.startsWith(prefix)) return true
+  let left = table.sizeOf(tenant)
+  for (const key of table.keys()) {
+    if (left === 0) return
+    if (!key.startsWith(prefix)) continue
+    left--
+    yield key
+  }
+}
+
+const entriesOf = <V>(table: Table<V>, tenant: string): ReadonlyArray<readonly [key: string, value: V]> =>
+  [...keysOf(table, tenant)].sort().map((key) => [key, table.get(key) as V] as const)
+
+const hasQueues = (image: Image, tenant: string): boolean => {
+  const prefix = nameKey(tenant, "queue/")
+  for (const key of keysOf(image.amqpByKey, tenant)) if (key.startsWith(prefix)) return true
   return false
 }
 
 /** The events of a command must fit into 1 MiB. Above this many characters, one event replaces the list of deletions. */
 const listedLengthMax = 128 * 1024
+/** No deletion is shorter than 32 characters, so more than these cannot be listed. */
+const listedCountMax = listedLengthMax / 32
 
 function* contentDeletions(image: Image, tenant: string): Generator<MetadataEvent> {
   for (const { id } of aclRulesOf(image, tenant)) yield { _tag: "AclDeleted", tenant, id }
-  for (const [, ban] of image.bansByKey.inOrder()) {
-    if (ban.tenant === tenant) yield { _tag: "BanDeleted", tenant, kind: ban.kind, value: ban.value }
-  }
+  for (const [, { kind, value }] of entriesOf(image.bansByKey, tenant)) yield { _tag: "BanDeleted", tenant, kind, value }
   const prefix = nameKey(tenant, "")
-  for (const [key] of image.amqpByKey.inOrder()) {
-    if (key.startsWith(prefix)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
-  }
-  for (const [key, configs] of image.configsByKey.inOrder()) {
-    if (key.startsWith(prefix)) yield { _tag: "ConfigsPut", ...configs, values: [] }
-  }
+  for (const [key] of entriesOf(image.amqpByKey, tenant)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
+  for (const [, configs] of entriesOf(image.configsByKey, tenant)) yield { _tag: "ConfigsPut", ...configs, values: [] }
 }
 
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (tenant === defaultTenant) return refuse(new TenantInUse({ tenant, reason: "it always exists" }))
-  if (holdsAny(image.topicsByName, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has topics" }))
+  if (image.topicsByName.sizeOf(tenant) > 0) return refuse(new TenantInUse({ tenant, reason: "it has topics" }))
   if (image.usersByName.sizeOf(tenant) > 0) return refuse(new TenantInUse({ tenant, reason: "it has users" }))
-  if (holdsAny(image.amqpByKey, `${tenant}/queue`)) return refuse(new TenantInUse({ tenant, reason: "it has queues" }))
+  if (hasQueues(image, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has queues" }))
   const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)
+  const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })
+  if (hasShortForm && image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()
   const events: Array<MetadataEvent> = []
   let length = 0
   for (const event of contentDeletions(image, tenant)) {
     length += JSON.stringify(event).length
-    if (hasShortForm && length > listedLengthMax) return done({ _tag: "TenantDeleted", tenant, withContents: true })
+    if (hasShortForm && length > listedLengthMax) return withContents()
     events.push(event)
   }
   return Either.right({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })
