@@ -3,6 +3,7 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Message } from "../src/Message.js"
+import { findRetained } from "../src/retained/findRetained.js"
 import { Retained } from "../src/retained/Retained.js"
 
 const message = (topic: string, payload: Buffer) =>
@@ -43,4 +44,29 @@ it("far over the limit, a topic still takes a message that is no larger than its
   expect(retained.refuses(message("d/1", Buffer.alloc(65)))).toBe(true)
   retained.publish(message("d/1", Buffer.alloc(64, 1)), undefined)
   expect(retained.get("d/1")?.message.payload).toEqual(Buffer.alloc(64, 1))
+})
+
+it("keeps nothing of the buffer in which correlation data came", () => {
+  const retained = open(true)
+  const chunk = Buffer.alloc(65_536, 7)
+  retained.publish(
+    new Message("a", chunk, 0, 1, 1, true, { correlationData: chunk.subarray(1, 3) }, 1, 0, "", undefined),
+    undefined
+  )
+  expect(retained.get("a")?.message.properties?.correlationData?.buffer.byteLength).toBe(2)
+})
+
+it("a search finds a topic whose message is replaced during a pause", () => {
+  const retained = open(false)
+  retained.limits = { ...retained.limits, bytesMax: 1e6 }
+  for (let at = 0; at < 12_000; at++) retained.publish(message(`d/${at}/other`, Buffer.from("x")), undefined)
+  retained.publish(message("d/last/state", Buffer.from("old")), undefined)
+  const paused: Array<() => void> = []
+  const found: Array<string> = []
+  const space = { retained, time: { afterTick: (task: () => void) => paused.push(task) } }
+  findRetained(space as never, "d/+/state", 10, (messages) => found.push(...messages.map(({ payload }) => String(payload))))
+  expect(paused).toHaveLength(1)
+  retained.publish(message("d/last/state", Buffer.from("new")), undefined)
+  for (const task of paused) task()
+  expect(found).toEqual(["new"])
 })
