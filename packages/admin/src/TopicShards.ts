@@ -7,6 +7,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { shardOf } from "@effectmq/topics/TopicReader"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
@@ -42,17 +43,21 @@ const unpacked = (batch: Uint8Array) =>
   })
 
 export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicPartition>, AdminError, ShardEngines> =>
-  Effect.forEach(
-    Array.from({ length: topic.partitions }, (_, partition) => partition),
-    (partition) =>
-      Effect.map(shardOf(topic, partition), (shard) => ({
-        partition,
-        startOffset: shard?.startOffset() ?? 0,
-        endOffset: shard?.committedOffset() ?? 0,
-        sizeBytes: shard?.sizeBytes() ?? 0,
-        ...((shard?.tieredEndOffset?.() ?? 0) === 0 ? {} : { localStartOffset: shard?.localStartOffset?.() })
-      }))
-  ).pipe(Effect.mapError(refused))
+  Effect.gen(function* () {
+    const found: Array<TopicPartition> = []
+    yield* forEachInSteps(Array.from({ length: topic.partitions }).keys(), (partition) =>
+      Effect.map(shardOf(topic, partition), (shard) =>
+        found.push({
+          partition,
+          startOffset: shard?.startOffset() ?? 0,
+          endOffset: shard?.committedOffset() ?? 0,
+          sizeBytes: shard?.sizeBytes() ?? 0,
+          ...((shard?.tieredEndOffset?.() ?? 0) === 0 ? {} : { localStartOffset: shard?.localStartOffset?.() })
+        })
+      )
+    )
+    return found
+  }).pipe(Effect.mapError(refused))
 
 /** The first offset whose record is not older. */
 export const offsetAt = (topic: Topic, partition: number, timeMs: number): Effect.Effect<number, AdminError, ShardEngines> =>

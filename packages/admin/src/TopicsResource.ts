@@ -26,6 +26,7 @@ import {
   notFound,
   ofMetadata,
   ok,
+  okList,
   okWithTag,
   pathPart,
   query,
@@ -53,7 +54,7 @@ const listTopics = Effect.gen(function* () {
   const tenantId = yield* knownTenant(wished.tenant)
   const topics = (yield* Metadata).image().topicsByName.values()
   const isWanted = (topic: Topic) => topic.tenant === tenantId && !isInternalTopic(topic.name)
-  return ok(yield* namesOf(topics, (topic) => topic.name, wished, isWanted))
+  return yield* okList(yield* namesOf(topics, (topic) => topic.name, wished, isWanted))
 })
 
 const showTopic = Effect.gen(function* () {

@@ -44,12 +44,23 @@ export const stateOf = (image: Image, group: ShardGroup): GroupStatus["state"] =
   return inSync.filter((nodeId) => isAlive(image, nodeId)).length < copies ? "degraded" : "online"
 }
 
-export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = []): ReadonlyArray<GroupStatus> => {
-  const layout = new Layout(image)
+/** Dashboards ask for the status every few seconds, and topics seldom change. */
+const countsByTopics = new WeakMap<Image["topicsByName"], ReadonlyMap<number, number>>()
+
+const partitionCountsOf = ({ topicsByName }: Image): ReadonlyMap<number, number> => {
+  const known = countsByTopics.get(topicsByName)
+  if (known !== undefined) return known
   const counts = new Map<number, number>()
-  for (const { name, owners = [] } of image.topicsByName.values()) {
+  for (const { name, owners = [] } of topicsByName.values()) {
     if (!isInternalTopic(name)) for (const groupId of owners) counts.set(groupId, (counts.get(groupId) ?? 0) + 1)
   }
+  countsByTopics.set(topicsByName, counts)
+  return counts
+}
+
+export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = []): ReadonlyArray<GroupStatus> => {
+  const layout = new Layout(image)
+  const counts = partitionCountsOf(image)
   return groupsOf(image).map((group) => {
     const { copies, epoch, groupId, isDedicated, owner, primary, replicas, target } = group
     return {

@@ -13,6 +13,7 @@ import type { EngineName } from "@effectmq/schemas/Ids"
 import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -64,25 +65,25 @@ const look = ({ definitions, engine }: Keeping, image: Image): Effect.Effect<Kno
 const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     const clusterId = image.cluster?.clusterId ?? ""
-    // What the broker keeps for itself is of no use elsewhere.
-    const wanted = [...image.topicsByName.values()]
-      .filter((topic) => topic.engine === engine && !isReservedTopic(topic.name))
-      .map(
-        ({ owners: _, leaderEpochs: __, copies, epochOffsets, ...topic }) =>
-          [nameKey(topic.tenant, storedName(topic)), topic] as const
-      )
+    const names = new Set<string>()
+    const changed: Array<readonly [name: string, text: string, definition: Kept]> = []
+    yield* visitInSteps(image.topicsByName.values(), (whole) => {
+      // What the broker keeps for itself is of no use elsewhere.
+      if (whole.engine !== engine || isReservedTopic(whole.name)) return
+      const { owners: _, leaderEpochs: __, copies, epochOffsets, ...topic } = whole
+      const name = nameKey(topic.tenant, storedName(topic))
+      const text = JSON.stringify({ clusterId, topic })
+      names.add(name)
+      if (known.get(name) !== text) changed.push([name, text, { clusterId, topic }])
+    })
     yield* Effect.forEach(
-      wanted,
-      ([name, topic]) => {
-        const definition: Kept = { clusterId, topic }
-        const text = JSON.stringify(definition)
-        if (known.get(name) === text) return Effect.void
-        const stored = definitions.put({ tenant: topic.tenant, topic: storedName(topic), definition })
+      changed,
+      ([name, text, definition]) => {
+        const stored = definitions.put({ tenant: definition.topic.tenant, topic: storedName(definition.topic), definition })
         return Effect.map(stored, () => void known.set(name, text))
       },
       { concurrency: putsAtOnce, discard: true }
     )
-    const names = new Set(wanted.map(([name]) => name))
     for (const name of [...known.keys()]) {
       if (names.has(name)) continue
       const [tenant, topic] = name.split("/") as [string, string]

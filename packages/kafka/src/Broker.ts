@@ -52,6 +52,12 @@ export interface PartitionLeader {
   readonly preferredLeaderId?: number | undefined
 }
 
+interface KnownLeaders {
+  /** The brokers that are alive. */
+  readonly reached: ReadonlyArray<number>
+  readonly leaderByGroup: Map<number | undefined, PartitionLeader>
+}
+
 const nobody = -1
 const none: ReadonlyArray<number> = []
 
@@ -107,6 +113,17 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         }
         return found.sort((left, right) => left.nodeId - right.nodeId)
       }
+      /** A Metadata request asks for the leaders of one topic after the other. They depend on the connection's transport alone. */
+      const leadersByImage = new WeakMap<Image, Map<string, KnownLeaders>>()
+      const leadersFor = (image: Image, connection: Connection): KnownLeaders => {
+        const byTransport = leadersByImage.get(image) ?? new Map<string, KnownLeaders>()
+        const known = byTransport.get(connection.transport)
+        if (known !== undefined) return known
+        const reached = brokers(connection).flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId]))
+        const leaders: KnownLeaders = { reached, leaderByGroup: new Map() }
+        leadersByImage.set(image, byTransport.set(connection.transport, leaders))
+        return leaders
+      }
       return {
         options,
         nodeId,
@@ -116,8 +133,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         leaders: (topic, connection) => {
           const image = metadata.image()
           if (!sharesPartitions(image)) return Array.from({ length: topic.partitions }, () => own)
-          const reached = brokers(connection).flatMap(({ isFenced, nodeId }) => (isFenced ? [] : [nodeId]))
-          const leaderByGroup = new Map<number | undefined, PartitionLeader>()
+          const { leaderByGroup, reached } = leadersFor(image, connection)
           return Array.from({ length: topic.partitions }, (_, partition) => {
             const groupId = ownerOf(image, topic, partition)
             const leader = leaderByGroup.get(groupId) ?? leaderOfGroup(image, groupOf(image, groupId), reached)

@@ -74,7 +74,7 @@ it("every request that waits for a write is answered once when the shard group l
 
 it("a shard group that has lost its data does not give its former producer ids again", async () => {
   const firstIdIn = (epoch: number) =>
-    activatePartitions({ groupId: 2, epoch } as ActiveGroup, "memory", liveOf(defaultProducerLimits)).pipe(
+    activatePartitions({ groupId: 2, epoch, isLost: () => false } as ActiveGroup, "memory", liveOf(defaultProducerLimits)).pipe(
       Effect.flatMap((group) => group.producers("default")),
       Effect.flatMap((store) => store.giveProducerId),
       Effect.scoped,

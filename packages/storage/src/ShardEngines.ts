@@ -22,6 +22,8 @@ export interface ShardEnginesService {
   readonly all: ReadonlyArray<ShardEngineService>
   /** Removes the shards of deleted topics of that name, and none of a topic that has the name now. Absent where the two cannot be told apart. */
   removeDeleted?(tenant: string, name: string): Effect.Effect<void, StorageError>
+  /** The partitions of a topic that an engine has, without a listing of all its shards. undefined if only a listing can tell. */
+  partitionsOf?(engine: EngineName, tenant: string, topic: string): Effect.Effect<ReadonlyArray<number>, StorageError> | undefined
   /** The history of a partition that was opened through these engines. Absent where no histories are recorded. */
   historyOf?(topicId: number, partition: number): PartitionHistory | undefined
 }
@@ -56,6 +58,7 @@ export const make = (
   const engineByName = new Map(all.map((engine) => [engine.name, engine]))
   return {
     all,
+    partitionsOf: (engine, tenant, topic) => moves.partitionsOf(engine, tenant, topic),
     engine: (name) => {
       const engine = engineByName.get(name)
       return engine === undefined ? Effect.fail(noEngine(name, [...engineByName.keys()])) : Effect.succeed(engine)

@@ -68,16 +68,22 @@ export const shardOptionsOf = (topic: TopicConfig & Partial<Pick<Topic, "formerE
 export const isCompactionPaused = ({ cleanup, copies }: Topic, partition: number): boolean =>
   compacts(cleanup) && copies?.some((copy) => copy.partition === partition && copy.from !== undefined) === true
 
+/** Engines keep the options of each shard, so the partitions of a topic share one object. */
+const optionsByTopic = new WeakMap<Topic, TopicShardOptions>()
+
+const partitionOptionsOf = (topic: Topic, partition: number): TopicShardOptions => {
+  const options = optionsByTopic.get(topic) ?? shardOptionsOf(topic)
+  optionsByTopic.set(topic, options)
+  return isCompactionPaused(topic, partition) ? { ...options, ...withoutCompaction } : options
+}
+
 /** Opens a partition in the given engine. If it is open already, it gets the topic's current options. */
 export const openPartitionIn = (
   engine: ShardEngineService,
   topic: Topic,
   partition: number
 ): Effect.Effect<Shard, StorageError> =>
-  engine.open(
-    { tenant: topic.tenant, topic: topic.name, partition },
-    { ...shardOptionsOf(topic), ...(isCompactionPaused(topic, partition) ? withoutCompaction : {}) }
-  )
+  engine.open({ tenant: topic.tenant, topic: topic.name, partition }, partitionOptionsOf(topic, partition))
 
 /** Opens a partition in the topic's own engine. */
 export const openPartition = (

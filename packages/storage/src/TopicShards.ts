@@ -2,7 +2,7 @@
  * The shards of a topic: in its engine, and in those that it is being moved from.
  */
 import { forEachInSteps } from "@effectmq/schemas/Ticks"
-import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ShardEngineService } from "./ShardEngine.js"
 import type { ShardEnginesService } from "./ShardEngines.js"
@@ -15,36 +15,34 @@ export interface StoredTopic {
   readonly formerEngines?: ReadonlyArray<string> | undefined
 }
 
-interface StoredShard {
-  readonly engine: ShardEngineService
-  readonly id: ShardId
-}
+/** The partitions that one of the engines has under the name of a topic. */
+export const partitionsIn = (
+  engines: ShardEnginesService,
+  engine: ShardEngineService,
+  { name, tenant }: Pick<StoredTopic, "name" | "tenant">
+): Effect.Effect<ReadonlyArray<number>, StorageError> =>
+  engines.partitionsOf?.(engine.name, tenant, name) ??
+  Effect.map(engine.list, (ids) => ids.filter((id) => id.tenant === tenant && id.topic === name).map((id) => id.partition))
 
-const found = (
-  engines: ReadonlyArray<ShardEngineService>,
-  topic: StoredTopic
-): Effect.Effect<ReadonlyArray<StoredShard>, StorageError> => {
-  const names = [topic.engine, ...(topic.formerEngines ?? [])]
-  return Effect.map(
-    Effect.forEach(
-      engines.filter(({ name }) => names.includes(name)),
-      (engine) => Effect.map(engine.list, (ids) => ids.map((id) => ({ engine, id })))
-    ),
-    (lists) => lists.flat().filter(({ id }) => id.tenant === topic.tenant && id.topic === topic.name)
-  )
-}
+const enginesOf = ({ all }: ShardEnginesService, { engine, formerEngines = [] }: StoredTopic) =>
+  all.filter(({ name }) => name === engine || formerEngines.includes(name))
+
+const idOf = ({ name, tenant }: StoredTopic, partition: number): ShardId => ({ tenant, topic: name, partition })
 
 /** Those that something was stored in, or that are open; asking makes none. */
 export const list = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<ReadonlyArray<ShardId>, StorageError> =>
-  Effect.map(found(engines.all, topic), (shards) => [...new Map(shards.map(({ id }) => [shardIdToString(id), id])).values()])
+  Effect.map(
+    Effect.forEach(enginesOf(engines, topic), (engine) => partitionsIn(engines, engine, topic)),
+    (lists) => Array.from(new Set(lists.flat()), (partition) => idOf(topic, partition))
+  )
 
 /** Removes the shards of a topic that was deleted. Shared engines do that themselves. */
 export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<void, StorageError> =>
   engines.removeDeleted?.(topic.tenant, topic.name) ??
-  Effect.flatMap(
-    found(
-      engines.all.filter(({ isShared }) => isShared !== true),
-      topic
-    ),
-    (shards) => forEachInSteps(shards, ({ engine, id }) => engine.remove(id))
+  forEachInSteps(
+    enginesOf(engines, topic).filter(({ isShared }) => isShared !== true),
+    (engine) =>
+      Effect.flatMap(partitionsIn(engines, engine, topic), (partitions) =>
+        forEachInSteps(partitions, (partition) => engine.remove(idOf(topic, partition)))
+      )
   )

@@ -35,8 +35,8 @@ const addByProducer = (rangesByProducer: Map<number, Array<AbortedRange>>, range
 }
 
 export class TransactionIndex {
-  /** In the order of their offsets. */
-  readonly firstOffsetsByProducer = new Map<number, number>()
+  /** Created when it is first needed, because most partitions never have a transaction. */
+  private open: Map<number, number> | undefined
   /** In the order of their markers. */
   readonly aborted: Array<AbortedRange> = []
   private longestSpan = 0
@@ -45,9 +45,14 @@ export class TransactionIndex {
 
   constructor(public startOffset: number) {}
 
+  /** In the order of their offsets. */
+  get firstOffsetsByProducer(): Map<number, number> {
+    return (this.open ??= new Map())
+  }
+
   /** The first offset of the oldest open transaction; Infinity where there is none. */
   get firstOpenOffset(): number {
-    for (const offset of this.firstOffsetsByProducer.values()) return offset
+    if (this.open !== undefined) for (const offset of this.open.values()) return offset
     return Number.POSITIVE_INFINITY
   }
 

@@ -8,10 +8,11 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { type Append, type Ends, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
+import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
-import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
@@ -27,6 +28,11 @@ const refusalOf = (error: StorageError | OffsetOutOfRange): PartitionRefused =>
     : new PartitionRefused({ reason: "trimmed", message: `offset ${error.offset} is out of range` })
 
 const unconfirmed = ({ message }: StorageError) => new PartitionRefused({ reason: "elsewhere", message })
+
+const notHere = (name: string, partition: number): string => `the node does not have partition ${partition} of ${name}`
+
+const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
+  all.some((engine) => engine.name === topic.engine && engine.isShared === true)
 
 const readsAtOnceMax = 64
 
@@ -49,8 +55,9 @@ const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Ef
 export const localPartitions = Effect.gen(function* () {
   const metadata = yield* Metadata
   const groups = yield* register(({ groupId, ownership }) =>
-    Effect.map(ShardEngines, (engines) => ({ engines, groupId, ownership }))
+    Effect.map(ShardEngines, (engines) => ({ engines, groupId, ownership, shardsByTopic: new WeakMap<Topic, Array<Shard>>() }))
   )
+  type Group = NonNullable<ReturnType<typeof groups.get>>
   const appends = new ForwardedAppends()
   const readersByShard = new WeakMap<Shard, CommittedReader>()
   const inTurn = inTurns(readsAtOnceMax)
@@ -80,11 +87,9 @@ export const localPartitions = Effect.gen(function* () {
       const topic = topicWithId(image, tenant, name, topicId)
       const group = topic && ofPartition(groups, image, topic, partition)
       if (topic === undefined || group === undefined || partition >= topic.partitions) {
-        return Effect.fail(
-          new PartitionRefused({ reason: "elsewhere", message: `the node does not have partition ${partition} of ${name}` })
-        )
+        return Effect.fail(new PartitionRefused({ reason: "elsewhere", message: notHere(name, partition) }))
       }
-      const isShared = group.engines.all.some((engine) => engine.name === topic.engine && engine.isShared === true)
+      const isShared = isInSharedStore(group.engines, topic)
       return Effect.gen(function* () {
         const shard = yield* Effect.mapError(openPartition(group.engines, topic, partition), refusalOf)
         const needed = typeof consistency === "function" ? consistency(shard) : consistency
@@ -93,6 +98,64 @@ export const localPartitions = Effect.gen(function* () {
         return yield* Effect.mapError(use(shard, topic, group.groupId), refusalOf)
       })
     })
+
+  /** Returns the reason if the ownership cannot be confirmed. */
+  const confirm = ({ ownership }: Group, isShared: boolean): Effect.Effect<string | undefined> =>
+    needsProof(ownership, "confirmed")
+      ? Effect.match(requireOwnership(ownership, "confirmed", { isShared }), {
+          onSuccess: () => undefined,
+          onFailure: ({ message }) => message
+        })
+      : Effect.succeed(undefined)
+
+  /** A shard in a local engine stays the same for as long as its topic is unchanged, so the group remembers it. */
+  const openOrReason = (group: Group, topic: Topic, partition: number): Effect.Effect<Shard | string> =>
+    Effect.match(openPartition(group.engines, topic, partition), {
+      onFailure: ({ message }) => message,
+      onSuccess: (shard) => {
+        if (isInSharedStore(group.engines, topic)) return shard
+        const shards = group.shardsByTopic.get(topic) ?? new Array<Shard>(topic.partitions)
+        group.shardsByTopic.set(topic, shards)
+        shards[partition] = shard
+        return shard
+      }
+    })
+
+  const endsOfMany = ({ topics }: typeof EndsOfMany.payloadSchema.Type): Effect.Effect<typeof EndsOfMany.successSchema.Type> =>
+    Effect.gen(function* () {
+      const startOffsets: Array<number> = []
+      const committedOffsets: Array<number> = []
+      const refusals: Array<{ readonly index: number; readonly message: string }> = []
+      const doubtsByGroup = new Map<Group, Map<boolean, string | undefined>>()
+      const pause = makePause()
+      for (const { partitions, tenant, topic: name, topicId } of topics) {
+        let image = metadata.image()
+        let topic = topicWithId(image, tenant, name, topicId)
+        for (const partition of partitions) {
+          if (image !== metadata.image()) {
+            image = metadata.image()
+            topic = topicWithId(image, tenant, name, topicId)
+          }
+          const exists = topic !== undefined && Number.isInteger(partition) && partition >= 0 && partition < topic.partitions
+          const group = topic !== undefined && exists ? ofPartition(groups, image, topic, partition) : undefined
+          let found: Shard | string = notHere(name, partition)
+          if (topic !== undefined && group !== undefined) {
+            const known = group.shardsByTopic.get(topic)?.[partition]
+            found = known ?? (yield* Effect.zipLeft(openOrReason(group, topic, partition), pause))
+            const isShared = known === undefined && isInSharedStore(group.engines, topic)
+            const doubts = doubtsByGroup.get(group) ?? new Map<boolean, string | undefined>()
+            doubtsByGroup.set(group, doubts)
+            if (!doubts.has(isShared)) doubts.set(isShared, yield* confirm(group, isShared))
+            found = doubts.get(isShared) ?? found
+          }
+          if (typeof found === "string") refusals.push({ index: startOffsets.length, message: found })
+          startOffsets.push(typeof found === "string" ? 0 : found.startOffset())
+          committedOffsets.push(typeof found === "string" ? 0 : found.committedOffset())
+        }
+      }
+      return { startOffsets, committedOffsets, refusals }
+    })
+
   return {
     // An append reads nothing that could be outdated, and waiting for a proof could change the order of appends.
     Append: (call: typeof Append.payloadSchema.Type, deduplicateByGroup?: ReadonlyMap<number, Deduplicate>) =>
@@ -113,6 +176,7 @@ export const localPartitions = Effect.gen(function* () {
           tieredEndOffset: shard.tieredEndOffset?.()
         })
       ),
+    EndsOfMany: endsOfMany,
     Read: (call: PartitionId & ReadOptions & { readonly fromOffset: number }) =>
       using(call, "outdated", (shard) => shard.read(call.fromOffset, call)),
     // A consumer whose offset is not in the partition resets its position to one of the ends in the answer.

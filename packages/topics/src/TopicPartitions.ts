@@ -15,8 +15,15 @@ import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
-import { fetchSince, partitionChannel, type PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
+import {
+  endsOfManySince,
+  fetchSince,
+  partitionChannel,
+  type PartitionRefused,
+  PartitionRpcs
+} from "@effectmq/schemas/rpc/PartitionRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { keep } from "@effectmq/storage/LentBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -28,9 +35,12 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
+import { endsByCall, endsByGroup, type PartitionEnds, type TopicPartition } from "./internal/endsInBatches.js"
 import { activateSources, type Deduplicate } from "./internal/PartitionSources.js"
 import { localPartitions } from "./LocalPartitions.js"
 import { type RemoteCalls, RemoteShard } from "./RemoteShard.js"
+
+export type { PartitionEnds, TopicPartition }
 
 type Local = Effect.Effect.Success<typeof localPartitions>
 
@@ -55,6 +65,8 @@ export interface TopicPartitionsService {
   deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
   look(topic: Topic, partition: number): Effect.Effect<Shard, StorageError>
+  /** The offsets of up to a few thousand partitions, in their order, with one call for each shard group. */
+  endsOf?(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>>
   /** Reads for consumers from the owner of a shard group. undefined while the owner is offline or a node runs 0.6.0. */
   readsAt?(shardGroupId: number | undefined): ConsumerReads | undefined
 }
@@ -110,6 +122,29 @@ export const allLocal: TopicPartitionsService = {
   look: () => Effect.fail(definiteError({ reason: "not-owner", message: "the partition is not on this node" }))
 }
 
+const looksAtOnceMax = 16
+
+/** `endsOf` with one `look` for each partition. */
+export const endsByLooks = (
+  wanted: ReadonlyArray<TopicPartition>,
+  look: (topic: Topic, partition: number) => Effect.Effect<Shard, { readonly message: string }>
+): Effect.Effect<ReadonlyArray<PartitionEnds>> =>
+  Effect.gen(function* () {
+    const endsOfOne = ([topic, partition]: TopicPartition) =>
+      Effect.match(look(topic, partition), {
+        onFailure: ({ message }): PartitionEnds => message,
+        onSuccess: (shard) => ({ startOffset: shard.startOffset(), endOffset: shard.committedOffset() })
+      })
+    const ends: Array<PartitionEnds> = []
+    const pause = makePause()
+    while (ends.length < wanted.length) {
+      if (ends.length > 0) yield* pause
+      const some = wanted.slice(ends.length, ends.length + looksAtOnceMax)
+      ends.push(...(yield* Effect.forEach(some, endsOfOne, { concurrency: "unbounded" })))
+    }
+    return ends
+  })
+
 /** The service that the composition provides, or else `allLocal`. */
 export const topicPartitions = Effect.map(
   Effect.serviceOption(TopicPartitions),
@@ -143,6 +178,7 @@ const make = Effect.gen(function* () {
   const handlers = PartitionRpcs.toLayer({
     "partitions1.Append": (call) => local.Append(call),
     "partitions1.Ends": local.Ends,
+    "partitions1.EndsOfMany": local.EndsOfMany,
     "partitions1.Read": local.Read,
     "partitions1.Fetch": local.Fetch,
     "partitions1.OffsetForTimestamp": local.OffsetForTimestamp
@@ -152,6 +188,9 @@ const make = Effect.gen(function* () {
   )
   const callsAt = yield* shardGroupCalls({ local, serve, peers: connect() })
   const readsAt = yield* shardGroupCalls({ local, serve: Effect.void, peers: connect(fetchLimits) })
+
+  const offline = (shardGroupId: number | undefined, name: string, partition: number): string =>
+    `node ${ownerNodeOf(metadata.image(), shardGroupId)?.nodeId ?? "none"}, the owner of partition ${partition} of ${name}, is offline`
 
   const call = <A>(
     { partition, tenant, topic: name, topicId }: PartitionId,
@@ -164,8 +203,7 @@ const make = Effect.gen(function* () {
       const shardGroupId = ownerOf(image, topic, partition)
       const calls = callsAt(shardGroupId)
       if (calls !== undefined) return Effect.mapError(use(calls), failureOf)
-      const owner = ownerNodeOf(image, shardGroupId)?.nodeId ?? "none"
-      return Effect.fail(unavailable(`node ${owner}, the owner of partition ${partition} of ${name}, is offline`))
+      return Effect.fail(unavailable(offline(shardGroupId, name, partition)))
     })
 
   /** The sender's side of `ForwardedAppends`. */
@@ -229,8 +267,23 @@ const make = Effect.gen(function* () {
   })
   const idOf = ({ name, tenant, topicId }: Topic, partition: number): PartitionId => ({ tenant, topic: name, topicId, partition })
 
+  const endsInGroup = (
+    groupId: number | undefined,
+    wanted: ReadonlyArray<TopicPartition>
+  ): Effect.Effect<ReadonlyArray<PartitionEnds>> => {
+    const calls = callsAt(groupId)
+    if (calls === undefined) return Effect.succeed(wanted.map(([{ name }, partition]) => offline(groupId, name, partition)))
+    if (!isEveryNodeAtLeast(metadata.image(), endsOfManySince)) return endsByLooks(wanted, service.look)
+    return Effect.catchAll(
+      endsByCall(wanted, (request) => calls.EndsOfMany(request)),
+      ({ message, reason }) =>
+        reason === "refused" ? endsByLooks(wanted, service.look) : Effect.succeed(wanted.map(() => message))
+    )
+  }
+
   const service: TopicPartitionsService = {
     has: () => false,
+    endsOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), endsInGroup),
     readsAt: (shardGroupId) => (isEveryNodeAtLeast(metadata.image(), fetchSince) ? readsAt(shardGroupId) : undefined),
     appender: (topic, partition, needsOutcome) => {
       const id = idOf(topic, partition)

@@ -143,3 +143,29 @@ it.live("a record with a source id is stored once, and the records beside it get
     expect([answers[1], answers[3]]).toEqual([1, 3])
   }).pipe(Effect.scoped, Effect.provide(services))
 )
+
+it.live("the ends of many partitions come in their order, with a reason for each that is missing", () =>
+  Effect.gen(function* () {
+    const create = { tenant: "default", name: "t", engine: "memory", partitions: 2 }
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...create })
+    const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+    const writers = yield* makePartitionWriters
+    const partitions = yield* TopicPartitions.TopicPartitions
+    const deleted = { ...topic, topicId: topic.topicId - 1 }
+    const wanted: ReadonlyArray<TopicPartitions.TopicPartition> = [
+      [topic, 1],
+      [deleted, 1],
+      [topic, 2],
+      [topic, 0]
+    ]
+    for (const endOffset of [1, 2]) {
+      yield* writers.appendOne(topic, 1, { timestampMs: 1, key: undefined, value: Buffer.from("v"), headers: [] })
+      expect(yield* partitions.endsOf?.(wanted) ?? Effect.succeed([])).toEqual([
+        { startOffset: 0, endOffset },
+        "the node does not have partition 1 of t",
+        "the node does not have partition 2 of t",
+        { startOffset: 0, endOffset: 0 }
+      ])
+    }
+  }).pipe(Effect.scoped, Effect.provide(services))
+)

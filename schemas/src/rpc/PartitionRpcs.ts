@@ -50,6 +50,23 @@ export const Ends = Rpc.make("Ends", {
   error: PartitionRefused
 })
 
+/** The first release that answers `EndsOfMany`. */
+export const endsOfManySince = "0.7.1"
+
+/** The offsets are in the order of the partitions in the request. A partition that is among `refusals` has the offsets 0. */
+export const EndsOfMany = Rpc.make("EndsOfMany", {
+  payload: {
+    topics: Schema.Array(
+      Schema.Struct({ tenant: Schema.String, topic: Schema.String, topicId: Schema.Int, partitions: Schema.Array(Schema.Number) })
+    )
+  },
+  success: Schema.Struct({
+    startOffsets: Schema.Array(Schema.Number),
+    committedOffsets: Schema.Array(Schema.Number),
+    refusals: Schema.Array(Schema.Struct({ index: Schema.Int, message: Schema.String }))
+  })
+})
+
 export const Read = Rpc.make("Read", {
   payload: {
     ...place,
@@ -89,4 +106,6 @@ export const Fetch = Rpc.make("Fetch", {
 
 export const partitionChannel = "partitions/1"
 
-export class PartitionRpcs extends RpcGroup.make(Append, Ends, Read, OffsetForTimestamp, Fetch).prefix("partitions1.") {}
+export class PartitionRpcs extends RpcGroup.make(Append, Ends, EndsOfMany, Read, OffsetForTimestamp, Fetch).prefix(
+  "partitions1."
+) {}

@@ -4,7 +4,7 @@ import type { GroupCoordinator } from "@effectmq/kafka/groups/GroupCoordinator"
 import { tellLag } from "@effectmq/kafka/groups/GroupLag"
 import { GroupOperations } from "@effectmq/kafka/groups/GroupOperations"
 import type { TenantTopics } from "@effectmq/kafka/topics/TenantTopics"
-import { StorageError } from "@effectmq/storage/StorageError"
+import type { TopicPartition } from "@effectmq/topics/TopicPartitions"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -19,10 +19,8 @@ const coordinator = { group: () => group, groups: () => [group] } as unknown as 
 const topics = {
   nodeId: 1,
   get: () => ({ partitions: 3 }),
-  look: (_: unknown, partition: number) =>
-    partition === 1
-      ? Effect.fail(new StorageError({ reason: "io", message: "node 2 is not there" }))
-      : Effect.succeed({ startOffset: () => 0, committedOffset: () => 10 })
+  endsOf: (wanted: ReadonlyArray<TopicPartition>) =>
+    Effect.succeed(wanted.map(([, partition]) => (partition === 1 ? "node 2 is not there" : { startOffset: 0, endOffset: 10 })))
 } as unknown as TenantTopics
 const groups = Layer.succeed(ConsumerGroups, { groups: () => Effect.succeed(new GroupOperations(coordinator, topics)) })
 
@@ -64,7 +62,10 @@ it.scopedLive("of many groups looks at each partition once, and lets the event l
         groupsInTurnMax = Math.max(groupsInTurnMax, groupsInTurn)
         return { topicId: 1, partitions: 50 }
       },
-      look: () => Effect.sync(() => looks++).pipe(Effect.as({ startOffset: () => 0, committedOffset: () => 1000 }))
+      endsOf: (wanted: ReadonlyArray<TopicPartition>) => {
+        looks += wanted.length
+        return Effect.succeed(wanted.map(() => ({ startOffset: 0, endOffset: 1000 })))
+      }
     } as unknown as TenantTopics
     let read = (): ReadonlyArray<{ readonly value: number }> => []
     const gauges = (_name: string, _help: string, given: typeof read) => {

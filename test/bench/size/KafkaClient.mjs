@@ -11,6 +11,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 /** None of these versions is a flexible one. */
 const versions = {
   CreateTopics: 4,
+  DeleteTopics: 3,
   DescribeGroups: 0,
   Fetch: 4,
   FindCoordinator: 0,
@@ -19,8 +20,16 @@ const versions = {
   ListOffsets: 1,
   Metadata: 1,
   OffsetCommit: 2,
+  OffsetFetch: 3,
   Produce: 7
 }
+
+/** With their topics, this many stay within the broker's limits for the elements of a request and for the bytes of a commit. */
+const partitionsPerRequestMax = 90_000
+const partitionsPerCommitMax = 25_000
+
+const chunks = (items, length) =>
+  Array.from({ length: Math.ceil(items.length / length) }, (_, at) => items.slice(at * length, (at + 1) * length))
 
 const builder = new RecordBatchBuilder()
 
@@ -45,7 +54,8 @@ const checked = (rows) => {
 
 class Link {
   #waiting = []
-  #held = Buffer.alloc(0)
+  #chunks = []
+  #missingBytes = 0
 
   constructor(port) {
     this.socket = createConnection({ port, host: "127.0.0.1", noDelay: true })
@@ -54,11 +64,15 @@ class Link {
       for (const { reject } of this.#waiting.splice(0)) reject(new Error("the broker closed a Kafka connection"))
     })
     this.socket.on("data", (chunk) => {
-      let held = Buffer.concat([this.#held, chunk])
+      this.#chunks.push(chunk)
+      this.#missingBytes -= chunk.length
+      if (this.#missingBytes > 0) return
+      let held = Buffer.concat(this.#chunks)
       for (; held.length >= 4 && held.length >= 4 + held.readInt32BE(0); held = held.subarray(4 + held.readInt32BE(0))) {
         this.#waiting.shift().resolve(held.subarray(8, 4 + held.readInt32BE(0)))
       }
-      this.#held = held
+      this.#chunks = [held]
+      this.#missingBytes = held.length < 4 ? 0 : 4 + held.readInt32BE(0) - held.length
     })
   }
 
@@ -118,7 +132,9 @@ export class KafkaClient {
   }
 
   async #atLeaders(partitions, ask) {
-    const answers = grouped(partitions, ({ leaderId }) => leaderId).map(async ([leaderId, own]) => ask(own, leaderId))
+    const answers = grouped(partitions, ({ leaderId }) => leaderId).flatMap(([leaderId, own]) =>
+      chunks(own, partitionsPerRequestMax).map(async (some) => ask(some, leaderId))
+    )
     return checked((await Promise.all(answers)).flat())
   }
 
@@ -156,10 +172,22 @@ export class KafkaClient {
   async commit(groupId, partitions, committedOffset) {
     const [{ nodeId }] = checked([await this.call("FindCoordinator", { key: groupId })])
     const entryOf = ({ index }) => ({ partitionIndex: index, committedOffset, committedMetadata: "" })
-    const topics = byTopic(partitions, (name, some) => ({ name, partitions: some.map(entryOf) }))
-    checked(
-      (await this.call("OffsetCommit", { groupId, memberId: "", topics }, nodeId)).topics.flatMap((topic) => topic.partitions)
-    )
+    for (const chunk of chunks(partitions, partitionsPerCommitMax)) {
+      const topics = byTopic(chunk, (name, some) => ({ name, partitions: some.map(entryOf) }))
+      const answer = await this.call("OffsetCommit", { groupId, memberId: "", topics }, nodeId)
+      checked(answer.topics.flatMap((topic) => topic.partitions))
+    }
+  }
+
+  /** The number of offsets that the group has committed. */
+  async committedCount(groupId) {
+    const [{ nodeId }] = checked([await this.call("FindCoordinator", { key: groupId })])
+    const [{ topics }] = checked([await this.call("OffsetFetch", { groupId, topics: null }, nodeId)])
+    return topics.reduce((count, { partitions }) => count + partitions.length, 0)
+  }
+
+  async delete(topicNames) {
+    checked((await this.call("DeleteTopics", { topicNames, timeoutMs: 120_000 })).responses)
   }
 
   async newProducerId() {

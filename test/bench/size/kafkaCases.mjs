@@ -3,13 +3,14 @@
  */
 import assert from "node:assert/strict"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { sleep } from "../processes.mjs"
 import { pooled, range } from "../scale/tasks.mjs"
 import { batchOf, KafkaClient } from "./KafkaClient.mjs"
 import { retried, slices } from "./Run.mjs"
 
 const partitions = async (run, count) => {
   const kafka = new KafkaClient(run)
-  const names = slices(Math.ceil(count / 10), 10).map((slice) => slice.map((at) => `topic-${at}`))
+  const names = slices(Math.ceil(count / 10), 100).map((slice) => slice.map((at) => `topic-${at}`))
   await run.step("create topics of 10 partitions", () => pooled(names.length, 1, (at) => kafka.create(names[at], 10)))
   let all = await kafka.partitions()
   const records = batchOf(range(5), 40)
@@ -26,10 +27,18 @@ const partitions = async (run, count) => {
   await run.step("fetch from all", () => kafka.fetch(all, 0))
   await run.step("empty fetch from all", () => kafka.fetch(all, 10, 100))
   await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))
-  await run.read("/metrics", "/topics", "/groups", "/groups/group", "/backlog", "/status")
+  await run.step("committed offsets of all", async () => assert.equal(await kafka.committedCount("group"), all.length))
+  await run.read("/metrics", "/topics", "/topics/topic-0/partitions", "/groups", "/groups/group", "/backlog", "/status")
+  await run.idle("idle, with a group on all")
+  const check = async (names) => assert((await kafka.offsets(await kafka.partitions(names))).every(({ offset }) => offset === 10))
+  let killedMs = performance.now()
   await run.crash(async () => {
-    all = await kafka.partitions()
-    assert((await kafka.offsets(all)).every(({ offset }) => offset === 10))
+    // These 100 partitions are spread over all shard groups.
+    await check(names[0].slice(0, 10))
+    const seconds = (performance.now() - killedMs) / 1000
+    await retried(check)
+    killedMs = performance.now()
+    return `100 partitions answer after ${seconds.toFixed(1)} s, and then all`
   })
   await run.step("write to each after the restart", () =>
     retried(async () => {
@@ -38,6 +47,7 @@ const partitions = async (run, count) => {
     })
   )
   await run.step("create one more topic, 10 times", () => pooled(10, 1, (at) => kafka.create([`more-${at}`], 1)))
+  await run.step("delete a topic, 10 times", () => pooled(10, 1, (at) => kafka.delete([names[0][at]])))
 }
 
 /** Every partition gets 80 KB in batches of 4 KB. At the full size, the write-ahead log is checkpointed several times. */
@@ -64,8 +74,9 @@ const groups = async (run, count) => {
   await run.idle()
   await run.step("ListGroups", () => kafka.call("ListGroups"))
   await run.step("DescribeGroups of all", () => kafka.call("DescribeGroups", { groups: range(count).map((at) => `group-${at}`) }))
-  await run.read("/metrics", "/groups?limit=50")
+  await run.read("/metrics", "/groups?limit=50", "/groups", "/backlog")
   await run.crash(() => pooled(Math.min(count, 20), 1, commit))
+  await run.step("delete their topic", () => retried(() => kafka.delete(["orders"]), 30).then(() => sleep(1000)))
 }
 
 const producers = async (run, count) => {

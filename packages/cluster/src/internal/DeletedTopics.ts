@@ -9,6 +9,8 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
@@ -18,6 +20,8 @@ import { TopicGuard } from "./TopicGuard.js"
 
 /** Protocols remove the shards of a deleted topic at once. The sweep removes what they have left, and repeats what has failed. */
 const sweepInterval = "30 seconds"
+
+const namesPerStep = 64
 
 const retriedLater = Effect.catchAll(({ message }: StorageError) =>
   Effect.logWarning(`the data of deleted topics or tenants cannot be removed now: ${message}`)
@@ -42,10 +46,12 @@ const follow = (groupId: number, owners: NameOwners) =>
         fork(retriedLater(recordTenants((isNewCluster ? after.tenantsById : tenants.added).keys())))
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    guard.record(metadata.image().topicsByName.keys())
+    yield* forEachInSteps(Arr.chunksOf(metadata.image().topicsByName.keys(), namesPerStep), (keys) =>
+      Effect.sync(() => guard.record(keys))
+    )
     fork(retriedLater(recordTenants(metadata.image().tenantsById.keys())))
 
-    const removeTopics = Effect.suspend(() => retriedLater(guard.settle(guard.staleKeys())))
+    const removeTopics = Effect.flatMap(guard.staleKeys, (keys) => retriedLater(guard.settle(keys)))
     yield* removeTopics
     const sweep = Effect.zipRight(removeTopics, retriedLater(recordTenants(undefined)))
     yield* sweep.pipe(Effect.delay(sweepInterval), Effect.forever, Effect.forkScoped)

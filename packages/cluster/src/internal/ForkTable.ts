@@ -24,13 +24,14 @@ export class ForkTable {
 
   /** Must succeed before the rows are read. */
   load(): Effect.Effect<void, StorageError> {
+    if (this.isLoaded) return Effect.void
     const loadOnce = Effect.gen(this, function* () {
       if (this.isLoaded) return
       const ids = yield* this.engine.list
       if (ids.some(({ tenant, topic }) => topic === forksId.topic && tenant === forksId.tenant)) yield* this.open()
       this.isLoaded = true
     })
-    return this.isLoaded ? Effect.void : this.oneAtATime(loadOnce)
+    return this.oneAtATime(loadOnce)
   }
 
   get(key: string): PartitionForks | undefined {
@@ -50,6 +51,11 @@ export class ForkTable {
 
   isEmpty(): boolean {
     return (this.opened?.byKey.size ?? 0) === 0
+  }
+
+  /** Removes a row in the background. */
+  remove(key: string): void {
+    if (this.get(key) !== undefined) this.opened?.table.set(key, undefined)
   }
 
   /** Removes rows in the background. */

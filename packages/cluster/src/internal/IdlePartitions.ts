@@ -2,18 +2,22 @@
  * Retention, compaction and the tier also act on partitions that no client uses.
  *
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
+ * The pass at the start runs slowly in the background. Clients open the partitions that they use themselves, and never wait for it.
  */
-import { forEachInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, makePause, visitInSteps } from "@effectmq/schemas/Ticks"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import { isCompactionPaused, openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
+import { partitionsIn } from "@effectmq/storage/TopicShards"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import * as Iter from "effect/Iterable"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 
@@ -22,62 +26,113 @@ const retryMs = 10_000
 /** After a restore, each opening stores a fork. Partitions that are opened together share one sync. */
 const partitionsAtOnce = 32
 
+/** The pass at the start opens this many partitions at full speed, and rests between its later steps. */
+const promptPartitions = 1024
+const restMs = 10
+
 const haveOptionsChanged = (before: Topic, after: Topic): boolean =>
   shardOptionsKey(after) !== shardOptionsKey(before) ||
   before.copies?.some(({ partition }) => isCompactionPaused(before, partition) && !isCompactionPaused(after, partition)) === true
 
-/** Waits for a store that is away. */
-const openStored = (engine: ShardEngineService, groupId: number, names: ReadonlySet<string>, metadata: MetadataService) =>
-  Effect.gen(function* () {
-    // A retention may have been raised while this node was down.
-    yield* metadata.sync
-    const open = (id: ShardId) => {
-      // As it is by now: it may have been changed or deleted since.
-      const topic = metadata.image().topicsByName.get(nameKey(id.tenant, id.topic))
-      if (topic?.engine !== engine.name || !has(metadata.image(), groupId, topic, id.partition)) return Effect.void
+class IdlePartitions {
+  constructor(
+    private readonly engines: ShardEnginesService,
+    private readonly engine: ShardEngineService,
+    private readonly groupId: number,
+    private readonly metadata: MetadataService
+  ) {}
+
+  isStoredHere(topic: Topic | undefined): topic is Topic {
+    return topic?.engine === this.engine.name && !isInternalTopic(topic.name)
+  }
+
+  openAll(): Effect.Effect<void> {
+    return this.insist(
+      Effect.gen(this, function* () {
+        const ids: Array<ShardId> = []
+        yield* visitInSteps(yield* this.engine.list, (id) => this.topicOf(id) !== undefined && ids.push(id))
+        yield* this.open(ids.slice(0, promptPartitions))
+        for (let at = promptPartitions; at < ids.length; at += partitionsAtOnce) {
+          yield* Effect.sleep(restMs)
+          yield* this.open(ids.slice(at, at + partitionsAtOnce))
+        }
+      })
+    )
+  }
+
+  openTopics(topics: ReadonlyArray<Topic>): Effect.Effect<void> {
+    const openTopic = ({ name, tenant }: Topic) =>
+      Effect.flatMap(partitionsIn(this.engines, this.engine, { name, tenant }), (partitions) =>
+        this.open(partitions.map((partition) => ({ tenant, topic: name, partition })))
+      )
+    return this.insist(forEachInSteps(topics, openTopic))
+  }
+
+  /** The topic as it is by now, if this group has the partition: it may have been changed or deleted. */
+  private topicOf(id: ShardId): Topic | undefined {
+    const image = this.metadata.image()
+    const topic = image.topicsByName.get(nameKey(id.tenant, id.topic))
+    return this.isStoredHere(topic) && has(image, this.groupId, topic, id.partition) ? topic : undefined
+  }
+
+  private open(ids: ReadonlyArray<ShardId>): Effect.Effect<void, StorageError> {
+    const openOne = (id: ShardId) => {
+      const topic = this.topicOf(id)
+      if (topic === undefined) return Effect.void
       return Effect.catchIf(
-        openPartitionIn(engine, topic, id.partition),
+        openPartitionIn(this.engine, topic, id.partition),
         ({ reason }) => reason !== "io",
         ({ message }) => Effect.annotateLogs(Effect.logWarning(`a partition cannot be opened: ${message}`), { ...id })
       )
     }
-    const ids = (yield* engine.list).filter(({ tenant, topic }) => names.has(nameKey(tenant, topic)))
+    const pause = makePause()
     // A failure does not interrupt the other openings.
-    yield* forEachInSteps(Arr.chunksOf(ids, partitionsAtOnce), (some) =>
-      Effect.mapError(Effect.validateAll(some, open, { concurrency: "unbounded", discard: true }), ([first]) => first)
+    const openSome = (some: ReadonlyArray<ShardId>, step: number) =>
+      Effect.mapError(
+        Effect.zipRight(
+          step === 0 ? Effect.void : pause,
+          Effect.suspend(() => Effect.validateAll(some, openOne, { concurrency: "unbounded", discard: true }))
+        ),
+        ([first]) => first
+      )
+    return Effect.forEach(Arr.chunksOf(ids, partitionsAtOnce), openSome, { discard: true })
+  }
+
+  /** Waits for a store that is down. A retention may have been raised while this node was down, so the metadata are synced first. */
+  private insist(work: Effect.Effect<void, StorageError>): Effect.Effect<void> {
+    return Effect.zipRight(this.metadata.sync, work).pipe(
+      Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
+      Effect.retry(Schedule.spaced(retryMs)),
+      Effect.orDie
     )
-  }).pipe(
-    Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
-    Effect.retry(Schedule.spaced(retryMs))
-  )
+  }
+}
 
 export const layer = (groupId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
   Layer.scopedDiscard(
     Effect.gen(function* () {
       const metadata = yield* Metadata
-      for (const engine of (yield* ShardEngines).all) {
-        const due = new Set<string>()
+      const engines = yield* ShardEngines
+      for (const engine of engines.all) {
+        const idle = new IdlePartitions(engines, engine, groupId, metadata)
+        const dueByName = new Map<string, Topic>()
         const isDue = Effect.unsafeMakeLatch(false)
-        const add = (topic: Topic): void => {
-          if (topic.engine !== engine.name || isInternalTopic(topic.name)) return
-          due.add(nameKey(topic.tenant, topic.name))
-          isDue.unsafeOpen()
-        }
-        yield* Effect.acquireRelease(
-          Effect.sync(() => {
-            for (const topic of metadata.image().topicsByName.values()) add(topic)
-            return metadata.onChange(({ topics }) => {
-              for (const { after, before } of topics.changed.values()) if (haveOptionsChanged(before, after)) add(after)
-            })
-          }),
-          (stop) => Effect.sync(stop)
-        )
-        const openDue = Effect.suspend(() => {
-          const names = new Set(due)
-          due.clear()
-          isDue.unsafeClose()
-          return openStored(engine, groupId, names, metadata)
+        const stop = metadata.onChange(({ topics }) => {
+          for (const [key, { after, before }] of topics.changed) {
+            if (!idle.isStoredHere(after) || !haveOptionsChanged(before, after)) continue
+            dueByName.set(key, after)
+            isDue.unsafeOpen()
+          }
         })
+        yield* Effect.addFinalizer(() => Effect.sync(stop))
+        const openDue = Effect.suspend(() => {
+          const due = [...dueByName.values()]
+          dueByName.clear()
+          isDue.unsafeClose()
+          return idle.openTopics(due)
+        })
+        if (Iter.some(metadata.image().topicsByName.values(), (topic) => idle.isStoredHere(topic)))
+          yield* Effect.forkScoped(idle.openAll())
         yield* Effect.forkScoped(Effect.forever(isDue.whenOpen(openDue)))
       }
     })

@@ -42,6 +42,12 @@ export const isRecoveredSince = (image: Image, groupId: number, owner: NameOwner
   isRestoredSince(image, groupId, owner, version) &&
   !isRestoredSince(image, groupId, owner, version + versionsSkipped / 2)
 
+const isSameOwner = (one: NameOwner | undefined, other: NameOwner | undefined): boolean =>
+  one?.history === other?.history &&
+  one?.topicId === other?.topicId &&
+  one?.createdAtMs === other?.createdAtMs &&
+  one?.version === other?.version
+
 export class NameOwners {
   private constructor(
     private readonly table: StateTable<NameOwner>,
@@ -58,7 +64,7 @@ export class NameOwners {
 
   /** For changes whose loss can only keep data that could have been removed. They take effect at once. */
   set(changes: ReadonlyArray<OwnerChange>): void {
-    const news = changes.filter(([key, owner]) => JSON.stringify(this.byKey.get(key)) !== JSON.stringify(owner))
+    const news = changes.filter(([key, owner]) => !isSameOwner(this.byKey.get(key), owner))
     for (const [key, owner] of news) this.table.set(key, owner)
     this.table.flush()
   }

@@ -42,11 +42,18 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
       const topicIds = new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId))
       table.removeWhere((key) => Number.parseInt(key, 10) <= version && !topicIds.has(Number.parseInt(key, 10)))
     }
+    /** The first deletion also removes the rows of topics that were deleted while the group was not served. */
+    let isSwept = false
     const stop = metadata.onChange(({ topics }) => {
       for (const { partitions, topicId } of topics.removed.values()) {
-        for (let partition = 0; partition < partitions; partition++) historiesByKey.delete(keyOf(topicId, partition))
+        for (let partition = 0; partition < partitions; partition++) {
+          historiesByKey.delete(keyOf(topicId, partition))
+          table.remove(keyOf(topicId, partition))
+        }
       }
-      if (topics.removed.size > 0 && !table.isEmpty()) forgetDeleted()
+      if (topics.removed.size === 0 || table.isEmpty() || isSwept) return
+      isSwept = true
+      forgetDeleted()
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 

@@ -1,12 +1,13 @@
 /**
  * Runs on every node and acts on the metadata leader: applies `reconcile`, and gives partitions without a group to one. Its commands end with its term.
  */
-import { msUntilTick } from "@effectmq/schemas/Ticks"
+import { msUntilTick, visitInSteps } from "@effectmq/schemas/Ticks"
 import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
-import { groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
+import { type GroupTables, groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
 import { identityOf, type Image } from "@effectmq/metadata/core/Image"
 import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { reconcile } from "../core/reconcile.js"
 import type { SharedEngine } from "../SharedEngine.js"
@@ -62,6 +63,8 @@ export const reconcileGroups = (rebuildAfterMs: number) => {
 /** A loop of its own, since it may wait for an object store and failover must not. */
 export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf = (_: Image): number => claimMsMax) => {
   let settled: Image | undefined
+  /** The topics whose partitions all have a group, as long as the groups and nodes are these. */
+  let placed: (GroupTables & { readonly topics: WeakSet<Topic> }) | undefined
   let nodes = { names: "", sinceMs: 0 }
   const haveAllClaimed = ({ memberIds, term }: Leadership, image: Image): boolean => {
     const names = String([term, ...Array.from(image.nodesById.values(), ({ nodeId, version }) => `${nodeId}@${version}`)])
@@ -76,7 +79,16 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
       const mayPlace = haveAllClaimed(leader, image)
       const isAnyOffline = groupsOf(image).some((group) => isOffline(image, group))
       let isWaiting = false
-      for (const topic of image.topicsByName.values()) {
+      const { groupsById, nodesById } = image
+      if (placed?.groupsById !== groupsById || placed.nodesById !== nodesById)
+        placed = { groupsById, nodesById, topics: new WeakSet() }
+      const { topics } = placed
+      const due: Array<Topic> = []
+      yield* visitInSteps(image.topicsByName.values(), (topic) => {
+        if (!topics.has(topic) && !isUndecided(image, topic)) topics.add(topic)
+        if (!topics.has(topic) || (isAnyOffline && shared.some(({ service }) => service.name === topic.engine))) due.push(topic)
+      })
+      for (const topic of due) {
         const place = { _tag: "PlaceTopic", ...identityOf(topic) } as const
         if (isUndecided(image, topic)) {
           if (mayPlace) yield* leader.submit({ ...place, ...(yield* stamp) })

@@ -90,7 +90,7 @@ export class StoredHistory implements PartitionHistory {
     this.openedAt = isShared ? Number.POSITIVE_INFINITY : Math.min(this.openedAt, end)
     // The readers of a log in memory find out by themselves that it was emptied, without a sync for each batch.
     this.unsynced = isShared || topic.durability === "fsync" || topic.engine === "memory" ? undefined : shard
-    return this.store()
+    return this.row === unforked && this.durableRow === unforked ? Effect.void : this.store()
   }
 
   expose(until: number): Effect.Effect<void, StorageError> {

@@ -7,18 +7,20 @@
  * - Shards are removed only if the metadata prove that their topic was deleted. Shards without a record, or with one of other metadata, go to the
  *   topic that has their name.
  */
-import { forEachInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { TopicShardOptions } from "@effectmq/storage/TopicShard"
+import { partitionsIn } from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { isRecoveredSince, isRestoredSince, isTenantKey, type NameOwner, type NameOwners } from "./NameOwners.js"
@@ -37,6 +39,10 @@ export class TopicGuard {
   private readonly oneAtATime = inTurns(1)
   /** Openings and removals that have begun. */
   private readonly callsByKey = new Map<string, number>()
+  /** The partitions of a topic share their options below this guard too. */
+  private readonly plainOptions = new WeakMap<TopicShardOptions, ShardOptions>()
+  /** The topics at the last search that found no stale name. Only a change of topics makes a name stale. */
+  private cleanTopics: Image["topicsByName"] | undefined
 
   constructor(
     private readonly groupId: number,
@@ -50,14 +56,20 @@ export class TopicGuard {
     this.service = {
       all: [...guardedByEngine.values()],
       engine: (name) => Effect.map(engines.engine(name), (engine) => guardedByEngine.get(engine) ?? this.guard(engine)),
+      partitionsOf: (...topic) => engines.partitionsOf?.(...topic),
       removeDeleted: (tenant, name) => this.settle([nameKey(tenant, name)])
     }
   }
 
   /** The names whose shards belong to a topic that the metadata do not have. */
-  staleKeys(): ReadonlyArray<string> {
-    return [...this.owners.byKey.keys()].filter((key) => !isTenantKey(key) && this.isStale(key))
-  }
+  readonly staleKeys: Effect.Effect<ReadonlyArray<string>> = Effect.gen(this, function* () {
+    const { topicsByName } = this.metadata.image()
+    const stale: Array<string> = []
+    if (topicsByName === this.cleanTopics) return stale
+    yield* visitInSteps([...this.owners.byKey.keys()], (key) => !isTenantKey(key) && this.isStale(key) && stale.push(key))
+    if (stale.length === 0) this.cleanTopics = topicsByName
+    return stale
+  })
 
   /** Records the topics whose names have no other owner. */
   record(keys: Iterable<string>): void {
@@ -74,6 +86,8 @@ export class TopicGuard {
       const stale = keys.filter((key) => this.isStale(key) && !this.callsByKey.has(key))
       yield* this.remove(new Set(stale.filter((key) => this.wasDeleted(image, key))))
       yield* this.owners.store(stale.map((key) => [key, this.ownerOf(image, key)]))
+      // The new owners were chosen by an image that may be older than the last search.
+      this.cleanTopics = undefined
       // A topic may have been created while its name was being released.
       this.record(stale)
     }).pipe(this.oneAtATime)
@@ -90,11 +104,18 @@ export class TopicGuard {
       ...engine,
       open: (id, given: TopicShardOptions) => {
         if (given.topicId === undefined) return this.forTopic(id, undefined, engine.open(id, given))
-        const { topicId, ...options } = given
-        return this.forTopic(id, topicId, engine.open(id, options))
+        return this.forTopic(id, given.topicId, engine.open(id, this.withoutTopicId(given)))
       },
       remove: (id) => this.counted(nameKey(id.tenant, id.topic), engine.remove(id))
     }
+  }
+
+  private withoutTopicId(given: TopicShardOptions): ShardOptions {
+    const known = this.plainOptions.get(given)
+    if (known !== undefined) return known
+    const { topicId: _, ...options } = given
+    this.plainOptions.set(given, options)
+    return options
   }
 
   private forTopic<A>(id: ShardId, topicId: number | undefined, open: Effect.Effect<A, StorageError>) {
@@ -151,17 +172,18 @@ export class TopicGuard {
 
   /** A shared store has the topic's time of creation in its names, and removes deleted topics by itself. */
   private remove(keys: ReadonlySet<string>): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
-      for (const engine of keys.size === 0 ? [] : this.engines.all) {
-        const ids = engine.isShared === true ? [] : yield* engine.list
-        const deleted = ids.filter(({ tenant, topic }) => keys.has(nameKey(tenant, topic)))
-        yield* forEachInSteps(deleted, (id) =>
-          Effect.zipRight(
-            engine.remove(id),
-            Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { ...id })
-          )
+    const removeFrom = (engine: ShardEngineService, key: string) => {
+      const [tenant, topic] = [key.slice(0, key.indexOf("/")), key.slice(key.indexOf("/") + 1)]
+      const removeOne = (partition: number) =>
+        Effect.zipRight(
+          engine.remove({ tenant, topic, partition }),
+          Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { tenant, topic, partition })
         )
-      }
-    })
+      return Effect.flatMap(partitionsIn(this.engines, engine, { tenant, name: topic }), (all) => forEachInSteps(all, removeOne))
+    }
+    return forEachInSteps(
+      this.engines.all.filter(({ isShared }) => isShared !== true),
+      (engine) => forEachInSteps(keys, (key) => removeFrom(engine, key))
+    )
   }
 }

@@ -22,6 +22,7 @@ import { headerName } from "@effectmq/schemas/record/Headers"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { cursorsTopic, delayedExchangeTopic, heldTopic, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -96,13 +97,19 @@ export const claimStored = (nodeId: number, hasData = true) =>
     const held = new Map<Topic, Set<number>>()
     for (const engine of (yield* ShardEngines).all) {
       // A store that is down must not hold up a node that has nothing to claim.
-      for (const id of engine.isShared === true && !isAnyUndecided ? [] : yield* engine.list) {
+      const ids = engine.isShared === true && !isAnyUndecided ? [] : yield* engine.list
+      const unclaimed: Array<readonly [ShardId, Topic]> = []
+      yield* visitInSteps(ids, (id) => {
         const topic = image.topicsByName.get(topicKeyOf(id))
-        if (topic === undefined) continue
-        if (isInternalTopic(topic.name) ? !isUndecided(image, topic) : ownerOf(image, topic, id.partition) === nodeId) continue
-        for (const partition of yield* heldBy(engine, id, topic))
-          held.set(topic, (held.get(topic) ?? new Set<number>()).add(partition))
-      }
+        if (topic === undefined) return
+        if (isInternalTopic(topic.name) ? isUndecided(image, topic) : ownerOf(image, topic, id.partition) !== nodeId)
+          unclaimed.push([id, topic])
+      })
+      yield* forEachInSteps(unclaimed, ([id, topic]) =>
+        Effect.map(heldBy(engine, id, topic), (partitions) => {
+          for (const partition of partitions) held.set(topic, (held.get(topic) ?? new Set<number>()).add(partition))
+        })
+      )
     }
     const strays: Array<string> = []
     for (const [{ name, tenant, topicId }, partitions] of held) {

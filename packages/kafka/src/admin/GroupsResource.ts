@@ -14,7 +14,8 @@ import {
   body,
   done,
   knownTenant,
-  ok,
+  okList,
+  okWithLists,
   pathPart,
   query,
   tenant
@@ -68,7 +69,14 @@ const viewOf = (tenantId: string, operations: GroupOperations, group: Group, pro
       address: clientHost.replace(/^\//, ""),
       assignment: assignments.get(memberId)
     })),
-    partitions: progress.partitions.map(({ committedMs, ...rest }) => ({ ...rest, committedAtMs: committedMs }))
+    partitions: progress.partitions.map(({ committedMs, endOffset, lag, offset, partition, topic }) => ({
+      topic,
+      partition,
+      offset,
+      endOffset,
+      lag,
+      committedAtMs: committedMs
+    }))
   }
 }
 
@@ -77,20 +85,16 @@ const listGroups = Effect.gen(function* () {
   const tenantId = yield* knownTenant(wished.tenant)
   const operations = yield* groupsOf(tenantId)
   const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
-  const reader = operations.lagReader()
-  const summaries = yield* Effect.forEach(groups, (group) =>
-    Effect.map(reader.lagsOf(group), (progress) => summaryOf(tenantId, group, progress))
-  )
-  return ok(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
+  const summaries: Array<GroupSummary> = []
+  yield* operations.lagReader().forEach(groups, (group, lags) => summaries.push(summaryOf(tenantId, group, lags)))
+  return yield* okList(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
 })
 
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
-  operations.find(groupId).pipe(
-    Effect.flatMap((group) =>
-      Effect.map(operations.reachableProgress(group), (progress) => ok(viewOf(tenantId, operations, group, progress)))
-    ),
-    Effect.mapError(refused)
-  )
+  Effect.gen(function* () {
+    const group = yield* Effect.mapError(operations.find(groupId), refused)
+    return yield* okWithLists(viewOf(tenantId, operations, group, yield* operations.reachableProgress(group)))
+  })
 
 const showGroup = Effect.gen(function* () {
   const tenantId = yield* tenant

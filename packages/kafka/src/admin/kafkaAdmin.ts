@@ -30,10 +30,8 @@ export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   backlog: (tenant, add) =>
     Effect.gen(function* () {
       const operations = yield* server.groups(tenant)
-      const reader = operations.lagReader()
-      for (const group of [...operations.coordinator.groups()]) {
-        add("group", group.classic.groupId, (yield* reader.lagsOf(group)).lag)
-      }
+      const groups = [...operations.coordinator.groups()]
+      yield* operations.lagReader().forEach(groups, ({ classic }, { lag }) => add("group", classic.groupId, lag))
       // What cannot be read now is reported by `/groups`.
     }).pipe(Effect.ignore),
   meters: { messagesIn: "effectmq_kafka_records_in_total", messagesOut: "effectmq_kafka_records_out_total" },

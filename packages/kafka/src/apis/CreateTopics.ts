@@ -10,6 +10,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string, tagged, uuid, zeroUuid } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
+import { forEachInTurns } from "../internal/turns.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { isRefusedByName, mayCreate } from "../topics/rights.js"
 import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
@@ -68,6 +69,9 @@ type TopicAnswer = ResponseOf<typeof table>["topics"][number]
 
 /** As every broker has it [KIP-464]: as many as the broker's default. */
 const byDefault = -1
+
+/** Topics of one request that are submitted together, so that they share a commit of the metadata. */
+const topicsAtOnce = 16
 
 const refused = (name: string, errorCode: number, errorMessage: string): TopicAnswer => ({
   name,
@@ -185,8 +189,19 @@ export const createTopics = api(
       const isRepeated = repeatsIn(topics, ({ name }) => name)
       const namesKnownTopic = topics.some(({ name }) => call.client.topics.get(name) !== undefined)
       return afterCatchUp(maker, namesKnownTopic, (behind) => {
-        const each = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call, behind)
-        return answerList(call, table, { field: "topics", rest: {}, items: distinct(topics, ({ name }) => name), each })
+        const items = distinct(topics, ({ name }) => name)
+        const createOne = (wanted: Wanted) => create(wanted, validateOnly, isRepeated(wanted), call, behind)
+        let ready: Array<TopicAnswer> = []
+        let begunCount = 0
+        const createNext = Effect.suspend(() => {
+          const next = items.slice(begunCount, begunCount + topicsAtOnce)
+          begunCount += next.length
+          return Effect.map(forEachInTurns(call, next, createOne, topicsAtOnce), (answers) => {
+            ready = answers
+            return ready.shift() as TopicAnswer
+          })
+        })
+        return answerList(call, table, { field: "topics", rest: {}, items, each: () => ready.shift() ?? createNext })
       })
     }
     return handler

@@ -7,6 +7,7 @@ import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, string } from "../codec/Field.js"
 import { answerList } from "../internal/answerList.js"
+import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
 import { openLed } from "../internal/openLed.js"
 import { forEachInTurns } from "../internal/turns.js"
 import type { Partition } from "../topics/Partition.js"
@@ -43,25 +44,38 @@ const table = new ApiTable({
 
 type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][number]
 
-const producersOf = ({ producers: { sequences, transactions } }: Partition) =>
-  Array.from(sequences.states(), ({ batches, coordinatorEpoch = -1, epoch, producerId, seenMs }) => ({
-    producerId,
-    producerEpoch: epoch,
-    lastSequence: batches.at(-1)?.lastSequence ?? -1,
-    lastTimestamp: Math.round(seenMs),
-    coordinatorEpoch,
-    currentTxnStartOffset: transactions.firstOffsetsByProducer.get(producerId) ?? -1
-  }))
+/** A producer that writes during a pause moves to the end of the order, and must not be listed again. */
+function* producersOf({ producers: { sequences, transactions } }: Partition) {
+  const seen = new Set<number>()
+  let left = 2 * sequences.size
+  for (const { batches, coordinatorEpoch = -1, epoch, producerId, seenMs } of sequences.states()) {
+    if (left-- === 0) return
+    if (seen.size === seen.add(producerId).size) continue
+    yield {
+      producerId,
+      producerEpoch: epoch,
+      lastSequence: batches.at(-1)?.lastSequence ?? -1,
+      lastTimestamp: Math.round(seenMs),
+      coordinatorEpoch,
+      currentTxnStartOffset: transactions.firstOffsetsByProducer.get(producerId) ?? -1
+    }
+  }
+}
 
 const describe = (name: string, partitionIndex: number, call: Call): Effect.Effect<PartitionAnswer> => {
   const { client, session } = call
   const topic = client.topics.get(name)
   if (topic === undefined ? isRefusedByName(client, "read", name) : !mayRead(client, topic))
     return Effect.succeed({ partitionIndex, errorCode: ErrorCode.topicAuthorizationFailed })
-  return Effect.map(openLed(call, topic, partitionIndex), (partition) => {
-    if (typeof partition === "number") return { partitionIndex, errorCode: partition }
-    session.budget.charge(partition.producers.sequences.size)
-    return { partitionIndex, errorCode: ErrorCode.none, activeProducers: producersOf(partition) }
+  return Effect.flatMap(openLed(call, topic, partitionIndex), (partition): Effect.Effect<PartitionAnswer> => {
+    if (typeof partition === "number") return Effect.succeed({ partitionIndex, errorCode: partition })
+    const { size } = partition.producers.sequences
+    session.budget.charge(size)
+    const listed =
+      size > elementsAtOnceMax
+        ? encodeInSteps(call, table, ["topics", "partitions", "activeProducers"], producersOf(partition))
+        : Effect.succeed([...producersOf(partition)])
+    return Effect.map(listed, (activeProducers) => ({ partitionIndex, errorCode: ErrorCode.none, activeProducers }))
   })
 }
 

@@ -34,6 +34,7 @@ import {
 import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
 import type { EntryRead } from "../fetch/readEntry.js"
 import { type Collected, collectReads } from "../internal/collectReads.js"
+import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
 import { traceFetch } from "../internal/observeConsumer.js"
 import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
 import { charge, nextTurn } from "../internal/turns.js"
@@ -166,38 +167,61 @@ const wait = (set: FetchSet, waitMs: number): Effect.Effect<void> =>
     return Effect.sync(stop)
   })
 
-/** `isFull`: every partition is answered, not only those with something to tell. */
-const answer = (set: FetchSet, { readByEntry }: Collected, isFull: boolean): Response => {
-  const responses = new Map<string, { topic: string; topicId: string; partitions: Array<PartitionAnswer> }>()
-  const tell = (entry: FetchEntry, read: EntryRead) => {
-    const { topic, topicId } = entry
-    let one = responses.get(topic || topicId)
-    if (one === undefined) {
-      one = { topic, topicId, partitions: [] }
-      responses.set(topic || topicId, one)
-    }
-    one.partitions.push(answerOf(entry, read))
-    entry.toldEnd = read.endOffset
-    entry.toldStart = read.startOffset
-    entry.toldStable = read.stableOffset ?? read.endOffset
-  }
-  for (const [entry, read] of readByEntry) {
+/** The partitions of an answer, by topic. */
+class Answers {
+  private readonly byTopic = new Map<string, { topic: string; topicId: string; partitions: Array<PartitionAnswer> }>()
+
+  /** `isFull`: every partition is answered, not only those with something to tell. */
+  addRead(entry: FetchEntry, read: EntryRead, isFull: boolean): void {
     const { endOffset, errorCode, sizeBytes, stableOffset = endOffset, startOffset } = read
     const isNews = errorCode !== ErrorCode.none || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
-    if (isFull || sizeBytes > 0 || isNews || stableOffset !== entry.toldStable) tell(entry, read)
-  }
-  if (isFull) {
-    for (const entry of set.entries()) {
-      if (readByEntry.has(entry)) continue
-      const { partition } = entry
-      const endOffset = partition?.shard.committedOffset() ?? -1
-      const startOffset = partition?.shard.startOffset() ?? -1
-      const stableOffset = partition?.stableOffset() ?? -1
-      tell(entry, { errorCode: ErrorCode.none, startOffset, endOffset, stableOffset, batches: [], sizeBytes: 0 })
+    if (!isFull && sizeBytes === 0 && !isNews && stableOffset === entry.toldStable) return
+    const { topic, topicId } = entry
+    let one = this.byTopic.get(topic || topicId)
+    if (one === undefined) {
+      one = { topic, topicId, partitions: [] }
+      this.byTopic.set(topic || topicId, one)
     }
+    one.partitions.push(answerOf(entry, read))
+    entry.toldEnd = endOffset
+    entry.toldStart = startOffset
+    entry.toldStable = stableOffset
   }
-  return { errorCode: ErrorCode.none, sessionId: set.id, responses: [...responses.values()] }
+
+  addUnread(entry: FetchEntry): void {
+    const { partition } = entry
+    const endOffset = partition?.shard.committedOffset() ?? -1
+    const startOffset = partition?.shard.startOffset() ?? -1
+    const stableOffset = partition?.stableOffset() ?? -1
+    this.addRead(entry, { errorCode: ErrorCode.none, startOffset, endOffset, stableOffset, batches: [], sizeBytes: 0 }, true)
+  }
+
+  topics(): ReadonlyArray<TopicAnswer> {
+    return [...this.byTopic.values()]
+  }
 }
+
+const answer = (set: FetchSet, { readByEntry }: Collected, isFull: boolean): ReadonlyArray<TopicAnswer> => {
+  const answers = new Answers()
+  for (const [entry, read] of readByEntry) answers.addRead(entry, read, isFull)
+  if (isFull) for (const entry of set.entries()) if (!readByEntry.has(entry)) answers.addUnread(entry)
+  return answers.topics()
+}
+
+/** The same for many partitions. */
+const answerInSteps = Effect.fnUntraced(function* (set: FetchSet, { readByEntry }: Collected, isFull: boolean, call: Call) {
+  const { budget } = call.session
+  const answers = new Answers()
+  for (const [entry, read] of readByEntry) {
+    if (budget.charge(entryUnits)) yield* nextTurn(call)
+    answers.addRead(entry, read, isFull)
+  }
+  for (const entry of isFull ? set.entries() : []) {
+    if (budget.charge(entryUnits)) yield* nextTurn(call)
+    if (!readByEntry.has(entry)) answers.addUnread(entry)
+  }
+  return yield* encodeInSteps(call, table, ["responses"], answers.topics())
+})
 
 const recordsIn = ({ readByEntry }: Collected): number => {
   let count = 0
@@ -239,7 +263,10 @@ const poll = Effect.fnUntraced(function* (
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
       sent.value += recordsIn(collected)
       traceFetch(call, collected)
-      return { ...answer(set, collected, isFull), throttleTimeMs: throttleReading(call, collected.sizeBytes) }
+      const throttleTimeMs = throttleReading(call, collected.sizeBytes)
+      const isLong = (isFull ? set.size : collected.readByEntry.size) > elementsAtOnceMax
+      const responses = isLong ? yield* answerInSteps(set, collected, isFull, call) : answer(set, collected, isFull)
+      return { errorCode: ErrorCode.none, sessionId: set.id, responses, throttleTimeMs }
     }
     collected.readByEntry.clear()
     yield* set.hasChanged ? charge(call) : wait(set, leftMs)

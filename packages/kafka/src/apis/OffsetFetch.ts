@@ -1,6 +1,7 @@
 /**
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
+import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
@@ -21,6 +22,7 @@ import {
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
+import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
 import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
 import { isRefusedByName, maySeeOffsets, quietly } from "../topics/rights.js"
 
@@ -185,6 +187,13 @@ const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { cl
   return { ...answer, topics }
 }
 
+/** All offsets are read in one turn, and a long list of them is encoded in steps. */
+const encodedIfLong = (answer: GroupAnswer, call: Call): GroupAnswer | Effect.Effect<GroupAnswer> => {
+  if (answer.topics.reduce((count, { partitions }) => count + partitions.length, 0) <= elementsAtOnceMax) return answer
+  const path = call.version >= 8 ? ["groups", "topics"] : ["topics"]
+  return Effect.map(encodeInSteps(call, table, path, answer.topics), (topics) => ({ ...answer, topics }))
+}
+
 export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requireStable, topics }, call, transactions) => {
   const shown = (answer: GroupAnswer, wanted: ReadonlyArray<Wanted> | null): GroupAnswer => {
     if (!requireStable) return answer
@@ -196,13 +205,13 @@ export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requ
       field: "groups",
       rest: {},
       items: groups,
-      each: (one) => shown(fetchGroup(one.groupId, one.topics, call, one), one.topics)
+      each: (one) => encodedIfLong(shown(fetchGroup(one.groupId, one.topics, call, one), one.topics), call)
     })
   }
   const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
   const answer = shown(fetchGroup(groupId, wanted, call), wanted)
   const { errorCode } = answer
-  if (errorCode === undefined || call.version >= 2) return answer
+  if (errorCode === undefined || call.version >= 2) return encodedIfLong(answer, call)
   // Version 1 has no field for the error of a group.
   const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
   return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }

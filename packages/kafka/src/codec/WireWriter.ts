@@ -81,6 +81,20 @@ export class WireWriter extends ByteWriter {
     }
   }
 
+  /** Returns all that is written, in its order, and empties the writer. */
+  takePieces(keepBytesMax?: number): ReadonlyArray<Uint8Array> {
+    const written = this.copy()
+    const pieces: Array<Uint8Array> = []
+    let from = 0
+    for (const { at, bytes } of this.shared) {
+      pieces.push(written.subarray(from, at), bytes)
+      from = at
+    }
+    pieces.push(written.subarray(from))
+    this.reset(keepBytesMax)
+    return pieces
+  }
+
   override reset(keepBytesMax?: number): void {
     super.reset(keepBytesMax)
     if (this.sharedBytes === 0) return

@@ -4,8 +4,10 @@
  *
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
+import { systemTime } from "@effectmq/messaging/Time"
 import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
 import { elementBytes, limits } from "../internal/limits.js"
+import { runInSteps } from "../internal/runInSteps.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
 
 /** No topic has a name of more than 249 characters, and a longer one must not be copied for each partition. */
@@ -55,6 +57,16 @@ export class FetchEntry implements PartitionWatcher {
   drop(): void {
     this.partition?.unwatch(this)
     this.partition = undefined
+  }
+}
+
+/** The work of dropping one entry, for `runInSteps`. */
+const dropUnits = 10
+
+function* dropAll(entries: ReadonlyArray<FetchEntry>): Generator<number> {
+  for (const entry of entries) {
+    entry.drop()
+    yield dropUnits
   }
 }
 
@@ -130,7 +142,7 @@ export class FetchSet {
   }
 
   close(): void {
-    for (const entry of this.entriesByKey.values()) entry.drop()
+    runInSteps(systemTime, dropAll([...this.entriesByKey.values()]))
     this.entriesByKey.clear()
     this.ready.clear()
     this.memory.give(this.heldBytes)

@@ -8,6 +8,7 @@
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
 import type { Time } from "@effectmq/messaging/Time"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -25,13 +26,15 @@ import {
 import { ModernGroup } from "../internal/groups/core/ModernGroup.js"
 import { type GroupTopics, noTopics, partitionKey } from "../internal/groups/core/PartitionKey.js"
 import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
-import { GroupReplay } from "../internal/groups/GroupReplay.js"
+import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
+import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
+import { OffsetTombstones, tombstonesPerWrite, tombstoneUnits } from "../internal/groups/OffsetTombstones.js"
+import { runInSteps } from "../internal/runInSteps.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
   type GroupError,
-  type GroupLimits,
   type GroupOutput,
   type JoinRequest,
   type JoinResult,
@@ -44,28 +47,7 @@ import {
 import { GroupOffsets, type OffsetPlace } from "./core/GroupOffsets.js"
 import { type CommittedOffset, encodeGroup, encodeOffset, groupKey, isStorable, offsetKey } from "./core/GroupRecords.js"
 
-export interface GroupCoordinatorLimits extends GroupLimits {
-  /** What a member may ask for as its session timeout. */
-  readonly sessionTimeoutMsMin: number
-  readonly sessionTimeoutMsMax: number
-  readonly groupsMax: number
-  /** Memory for the members and offsets of all groups; 256 MiB. */
-  readonly bytesMax?: number | undefined
-  /** How long offsets are kept that no member stands for. */
-  readonly offsetRetentionMs: number
-  /** Of members of consumer groups (KIP-848) and share groups, unless their group says otherwise; 5 s and 45 s. */
-  readonly heartbeatIntervalMs?: number | undefined
-  readonly memberTimeoutMs?: number | undefined
-}
-
-export const defaultGroupLimits: GroupCoordinatorLimits = {
-  groupsMax: 100_000,
-  membersPerGroupMax: 10_000,
-  sessionTimeoutMsMin: 6000,
-  sessionTimeoutMsMax: 1_800_000,
-  initialRebalanceDelayMs: 3000,
-  offsetRetentionMs: 7 * 86_400_000
-}
+export { defaultGroupLimits, type GroupCoordinatorLimits }
 
 export interface OffsetCommit extends OffsetPlace {
   readonly committed: CommittedOffset
@@ -90,7 +72,8 @@ interface Kept extends ConvertibleGroup {
 type Done = (error: StorageError | undefined) => void
 
 const sweepIntervalMs = 60_000
-const removalsPerWrite = 256
+/** Of one group in one sweep. */
+const expiredOffsetsMax = 10_000
 
 export class GroupCoordinator {
   private readonly groupsById = new Map<string, Kept>()
@@ -98,6 +81,7 @@ export class GroupCoordinator {
   private readonly limits: GroupCoordinatorLimits
   private readonly memory: GroupMemory
   private readonly modern: ModernGroups<Kept>
+  private readonly tombstones: OffsetTombstones
   private sweptMs = 0
   private isClosed = false
 
@@ -110,6 +94,7 @@ export class GroupCoordinator {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
     this.log = new CoordinatorLog(shard, time)
+    this.tombstones = new OffsetTombstones(this.log, time)
     this.modern = new ModernGroups<Kept>({
       time,
       topics,
@@ -132,7 +117,8 @@ export class GroupCoordinator {
       const coordinator = new GroupCoordinator(shard, time, limits, topics)
       const replay = new GroupReplay()
       yield* coordinator.log.replay((record) => replay.take(record))
-      coordinator.restore(replay)
+      const restore = visitInSteps(replay.groupsById, ([groupId, group]) => coordinator.restore(groupId, group))
+      yield* Effect.onInterrupt(restore, () => Effect.sync(() => coordinator.close()))
       return coordinator
     })
   }
@@ -274,6 +260,7 @@ export class GroupCoordinator {
   /** Stores offsets that were checked before, also those of a transaction that has committed: nothing is refused any more. */
   storeOffsets(groupId: string, commits: ReadonlyArray<OffsetCommit>, done: Done): void {
     const group = this.groupsById.get(groupId) ?? this.begin(groupId)
+    this.tombstones.writeOf(groupId)
     const records = commits.map(
       ({ committed, partition, topic }) => [offsetKey(groupId, topic, partition), encodeOffset(committed)] as const
     )
@@ -322,8 +309,8 @@ export class GroupCoordinator {
     }
     // In pieces: all of them may be more than a batch holds.
     let failure: StorageError | undefined
-    for (let from = 0; from === 0 || from < records.length; from += removalsPerWrite) {
-      const to = from + removalsPerWrite
+    for (let from = 0; from === 0 || from < records.length; from += tombstonesPerWrite) {
+      const to = from + tombstonesPerWrite
       this.write(kept, records.slice(from, to), (error) => {
         failure ??= error
         if (error === undefined) for (const { partition, topic } of places.slice(from, to)) kept.offsets.delete(topic, partition)
@@ -334,8 +321,8 @@ export class GroupCoordinator {
   }
 
   /** The topic is gone: one that is made later under its name is another. */
-  forgetTopics(isGone: (topic: string, committed: CommittedOffset) => boolean): void {
-    for (const group of this.groupsById.values()) {
+  forgetTopics(isGone: (topic: string, committed: CommittedOffset) => boolean, groups: Iterable<Group> = this.groups()): void {
+    for (const group of groups) {
       const places = group.offsets.places(isGone)
       if (places.length > 0) this.removeOffsets(group, places, () => {})
       // Nobody is given them meanwhile. If the removal is lost, the next start does it again.
@@ -343,25 +330,44 @@ export class GroupCoordinator {
     }
   }
 
+  /** The same for all offsets of these topics, however many groups have some. */
+  forgetTopicsNamed(names: ReadonlySet<string>): void {
+    for (const group of this.groupsById.values()) {
+      for (const topic of group.offsets.topics().keys()) {
+        if (names.has(topic)) this.tombstones.add(group.classic.groupId, [topic, group.offsets.deleteTopic(topic)])
+      }
+      this.memory.countOffsets(group)
+    }
+    this.tombstones.start()
+  }
+
   /** Called every few seconds: offsets that are too old go, and groups of which nothing is left. */
   maintain(): void {
     const nowMs = this.time.nowMs()
     if (Math.abs(nowMs - this.sweptMs) < sweepIntervalMs) return
     this.sweptMs = nowMs
+    runInSteps(this.time, this.sweep())
+  }
+
+  private *sweep(): Generator<number> {
     for (const group of [...this.groupsById.values()]) {
-      if (group.writes > 0) continue
+      if (this.isClosed) return
+      if (group.writes > 0 || this.groupsById.get(group.classic.groupId) !== group) continue
       if (group.unstored !== undefined) this.settle(group)
-      const places = expiredOffsets(group, nowMs - postponedMs() - this.limits.offsetRetentionMs)
+      const oldestMs = this.time.nowMs() - postponedMs() - this.limits.offsetRetentionMs
+      const places = expiredOffsets(group, oldestMs).slice(0, expiredOffsetsMax)
       // A share group stays until it is deleted.
       const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
       if (isOver) this.dissolve(group)
       if (places.length > 0 || group.offsets.isEmpty) this.removeOffsets(group, places, () => this.endIfUnused(group))
+      yield (1 + places.length) * tombstoneUnits + ((group.memberBytes + group.offsetBytes) >> 7)
     }
   }
 
   /** Nobody is answered from now on; what has gathered is appended. The last thing before the engine closes. */
   close(): void {
     this.isClosed = true
+    this.tombstones.stop()
     for (const group of this.groupsById.values()) group.disarm?.()
     this.log.flush()
   }
@@ -462,20 +468,18 @@ export class GroupCoordinator {
     })
   }
 
-  private restore({ groupsById }: GroupReplay): void {
-    for (const [groupId, { classic, modern, modernSinceMs, offsets }] of groupsById) {
-      const group = this.begin(groupId, offsets)
-      group.isStored = classic !== undefined
-      if (modern?.epochs !== undefined) {
-        group.modern = new ModernGroup(groupId, modern, this.limits, this.topics, this.uptimeMs())
-        group.sinceMs = modernSinceMs
-      } else if (classic !== undefined) {
-        group.classic = ClassicGroup.restore(groupId, this.limits, classic, this.uptimeMs())
-        group.sinceMs = classic.sinceMs
-      }
-      this.settle(group)
-      this.memory.countOffsets(group)
-      this.endIfUnused(group)
+  private restore(groupId: string, { classic, modern, modernSinceMs, offsets }: ReplayedGroup): void {
+    const group = this.begin(groupId, offsets)
+    group.isStored = classic !== undefined
+    if (modern?.epochs !== undefined) {
+      group.modern = new ModernGroup(groupId, modern, this.limits, this.topics, this.uptimeMs())
+      group.sinceMs = modernSinceMs
+    } else if (classic !== undefined) {
+      group.classic = ClassicGroup.restore(groupId, this.limits, classic, this.uptimeMs())
+      group.sinceMs = classic.sinceMs
     }
+    this.settle(group)
+    this.memory.countOffsets(group)
+    this.endIfUnused(group)
   }
 }

@@ -4,12 +4,14 @@
  */
 import type { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type { GroupOperations } from "./GroupOperations.js"
 
 /** Pairs of group and topic. */
 const toldMax = 100
-const intervalMs = 10_000
+const intervalMsMin = 10_000
+const intervalMsMax = 60_000
+/** The interval grows with the work of a pass, so that an idle node with many offsets stays idle. See `LagReader.units`. */
+const unitsPerMs = 25
 
 interface Lag {
   readonly labels: { readonly tenant: string; readonly group: string; readonly topic: string }
@@ -18,19 +20,25 @@ interface Lag {
 
 const highest = (lags: Array<Lag>): Array<Lag> => lags.sort((a, b) => b.value - a.value).slice(0, toldMax)
 
-const highestLags = (tenants: Iterable<readonly [tenant: string, GroupOperations]>): Effect.Effect<ReadonlyArray<Lag>> =>
+const highestLags = (tenants: Iterable<readonly [tenant: string, GroupOperations]>) =>
   Effect.gen(function* () {
     let lags: Array<Lag> = []
+    let least = -1
+    let units = 0
     for (const [tenant, operations] of tenants) {
       const reader = operations.lagReader()
-      for (const group of [...operations.coordinator.groups()]) {
-        // A partition that cannot be read is reported by the requests that need it.
-        const { lagByTopic } = yield* reader.lagsOf(group)
-        for (const [topic, value] of lagByTopic) lags.push({ labels: { tenant, group: group.classic.groupId, topic }, value })
-        if (lags.length >= 10 * toldMax) lags = highest(lags)
-      }
+      // A partition that cannot be read is reported by the requests that need it.
+      yield* reader.forEach([...operations.coordinator.groups()], ({ classic }, { lagByTopic }) => {
+        for (const [topic, value] of lagByTopic) {
+          if (value > least) lags.push({ labels: { tenant, group: classic.groupId, topic }, value })
+          if (lags.length < 10 * toldMax) continue
+          lags = highest(lags)
+          least = lags[toldMax - 1].value
+        }
+      })
+      units += reader.units
     }
-    return highest(lags)
+    return { lags: highest(lags), units }
   })
 
 /** Runs until it is interrupted. */
@@ -45,9 +53,10 @@ export const tellLag = (
     () => told
   )
   return Effect.flatMap(groups, highestLags).pipe(
-    Effect.tap((lags) => {
+    Effect.flatMap(({ lags, units }) => {
       told = lags
+      return Effect.sleep(Math.min(Math.max(units / unitsPerMs, intervalMsMin), intervalMsMax))
     }),
-    Effect.repeat(Schedule.spaced(intervalMs))
+    Effect.forever
   )
 }

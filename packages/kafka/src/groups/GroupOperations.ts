@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import { readAssignedPartitions } from "../internal/groups/core/ConsumerProtocol.js"
 import { byTopic } from "../internal/groups/core/PartitionKey.js"
 import { removeGroup } from "../internal/removeGroup.js"
-import { askedAtOnceMax, LagReader, lagOfCommit } from "../internal/groups/LagReader.js"
+import { LagReader } from "../internal/groups/LagReader.js"
 import { fenceShares } from "../internal/shares/shareStore.js"
 import type { PendingOffsets } from "../internal/transactions/PendingOffsets.js"
 import { TimestampSearch } from "../topics/timestamps.js"
@@ -127,32 +127,7 @@ export class GroupOperations {
 
   /** By topic and partition, for every partition that it has committed something of. One on a lost node does not hide the others. */
   reachableProgress(group: Group): Effect.Effect<GroupProgress> {
-    return Effect.gen(this, function* () {
-      const commits = [...group.offsets.topics()]
-        .sort(([left], [right]) => (left < right ? -1 : 1))
-        .flatMap(([name, committedByPartition]) => {
-          const topic = this.topics.get(name)
-          if (topic === undefined) return []
-          return Array.from(committedByPartition, ([partition, committed]) => ({ name, topic, partition, committed }))
-            .filter(({ partition }) => partition < topic.partitions)
-            .sort((left, right) => left.partition - right.partition)
-        })
-      const [missing, partitions] = yield* Effect.partition(
-        commits,
-        ({ name, topic, partition, committed }) =>
-          Effect.mapBoth(this.topics.look(topic, partition), {
-            onFailure: ({ message }) => ({ topic: name, partition, reason: message }),
-            onSuccess: (shard) => {
-              const endOffset = shard.committedOffset()
-              const { committedMs, offset } = committed
-              const lag = lagOfCommit(group, committed, shard.startOffset(), endOffset)
-              return { topic: name, partition, offset, endOffset, lag, committedMs }
-            }
-          }),
-        { concurrency: askedAtOnceMax }
-      )
-      return { lag: partitions.reduce((sum, { lag }) => sum + lag, 0), partitions, unavailable: missing }
-    })
+    return Effect.suspend(() => this.lagReader().progressOf(group))
   }
 
   /** The same, but it fails unless every partition answers. */

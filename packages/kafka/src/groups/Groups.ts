@@ -4,10 +4,11 @@
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
-import { isOfDeletedTopic } from "../internal/isOfDeletedTopic.js"
+import { deletedTopicTest } from "../internal/isOfDeletedTopic.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -50,8 +51,13 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
     const groupsByTenant = new Map<string, HostedCoordinator>()
     const opening = inTurns(1)
 
-    const forgetTopics = (tenant: string, coordinator: GroupCoordinator) =>
-      coordinator.forgetTopics((name, committed) => isOfDeletedTopic(metadata.image(), tenant, name, committed))
+    /** Also those that do not serve yet. */
+    const coordinatorsByTenant = new Map<string, GroupCoordinator>()
+
+    const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
+      const isGone = deletedTopicTest(metadata, tenant)
+      return visitInSteps([...coordinator.groups()], (one) => coordinator.forgetTopics(isGone, [one]))
+    }
 
     const open = (tenant: string) =>
       Effect.gen(function* () {
@@ -59,25 +65,28 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
         const engine = yield* engines.engine(options.current.engine)
         const id = { tenant, topic: offsetsTopic, partition: 0 }
         const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
-        const coordinator = yield* GroupCoordinator.open(shard, systemTime, options.current.groups, yield* topics.of(tenant))
+        const coordinator =
+          coordinatorsByTenant.get(tenant) ??
+          (yield* GroupCoordinator.open(shard, systemTime, options.current.groups, yield* topics.of(tenant)))
+        coordinatorsByTenant.set(tenant, coordinator)
         // A topic may have been deleted, and made again, while nobody looked.
-        forgetTopics(tenant, coordinator)
+        yield* forgetTopics(tenant, coordinator)
         groupsByTenant.set(tenant, { coordinator, ownership: group.ownership, waiting: new Set() })
       }).pipe(opening)
 
     const stopFollowing = metadata.onChange((delta) => {
       const gone = new Map<string, Set<string>>()
       for (const { name, tenant } of delta.topics.removed.values()) gone.set(tenant, (gone.get(tenant) ?? new Set()).add(name))
-      for (const [tenant, topics] of gone) groupsByTenant.get(tenant)?.coordinator.forgetTopics((topic) => topics.has(topic))
+      for (const [tenant, topics] of gone) coordinatorsByTenant.get(tenant)?.forgetTopicsNamed(topics)
     })
     const stopListening = options.onChange(({ groups }) => {
-      for (const { coordinator } of groupsByTenant.values()) coordinator.configure(groups)
+      for (const coordinator of coordinatorsByTenant.values()) coordinator.configure(groups)
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopFollowing()
         stopListening()
-        for (const { coordinator } of groupsByTenant.values()) coordinator.close()
+        for (const coordinator of coordinatorsByTenant.values()) coordinator.close()
       })
     )
     yield* Effect.sync(() => {

@@ -35,7 +35,8 @@ export class CoordinatorLog {
       shard,
       time,
       (builder, { records }) => {
-        for (const [key, value] of records) builder.append(time.nowMs(), key, value)
+        const nowMs = time.nowMs()
+        for (const [key, value] of records) builder.append(nowMs, key, value)
       },
       (writes, _baseOffset, error) => {
         for (const { done } of writes) done(error)

@@ -8,6 +8,7 @@ import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -26,13 +27,20 @@ export interface PartitionGroup {
 /** Producer ids that one group can give: those of other groups lie beyond. */
 const producerIdsPerGroup = 2 ** 32
 
+/** Runs a job of a `ProducerStore`. A job of one step does not pause. */
+export const runSteps = (steps: Iterable<void>): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    const pause = makePause()
+    for (const _ of steps) yield* pause
+  })
+
 export const activatePartitions = (active: ActiveGroup, engineName: EngineName, limits: Live<ProducerLimits>) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const producersByTenant = new Map<string, ProducerStore>()
     const heap = yield* HeapWatch
     const opening = inTurns(1)
-    const producers = (tenant: string) =>
+    const open = (tenant: string) =>
       Effect.gen(function* () {
         const known = producersByTenant.get(tenant)
         if (known !== undefined) return known
@@ -52,13 +60,18 @@ export const activatePartitions = (active: ActiveGroup, engineName: EngineName, 
         producersByTenant.set(tenant, store)
         return store
       }).pipe(opening)
+    const producers: PartitionGroup["producers"] = (tenant) =>
+      Effect.suspend(() => {
+        const known = producersByTenant.get(tenant)
+        return known === undefined ? open(tenant) : Effect.succeed(known)
+      })
     const stopFollowing = limits.onChange((now) => {
       for (const store of producersByTenant.values()) store.configure(now)
     })
     yield* Effect.addFinalizer(() =>
-      Effect.sync(() => {
+      Effect.gen(function* () {
         stopFollowing()
-        for (const store of producersByTenant.values()) store.flush()
+        for (const store of producersByTenant.values()) if (!active.isLost()) yield* runSteps(store.flushInSteps())
       })
     )
     active.carry?.("producers", {

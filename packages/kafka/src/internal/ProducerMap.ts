@@ -4,6 +4,7 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { LazyMap } from "./LazyCollections.js"
 import { EncodedProducers, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"
 
 /** When twice as many are objects, the older half is packed. */
@@ -19,13 +20,21 @@ const pack = (producer: ProducerState): string => {
 
 const unpack = (text: string): ProducerState => readProducer(new ByteReader(Buffer.from(text, "latin1")))
 
+/** The last offset of a packed producer, or 0 if it has no batch. It is the last varlong of the text, which is read from its end. */
+const lastOffsetOf = (text: string): number => {
+  let at = text.length - 1
+  let zigzag = text.charCodeAt(at)
+  while (text.charCodeAt(--at) >= 0x80) zigzag = zigzag * 0x80 + (text.charCodeAt(at) & 0x7f)
+  return zigzag / 2
+}
+
 const before = (producer: ProducerState, offset: number): ProducerState => ({
   ...producer,
   batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
 })
 
 export class ProducerMap {
-  private readonly recentById = new Map<number, ProducerState>()
+  private readonly recentById = new LazyMap<number, ProducerState>()
   private packedById: Map<number, string> | undefined
   /** No batch of a packed producer is behind this offset. */
   private packedOffsetMax = -1
@@ -55,7 +64,8 @@ export class ProducerMap {
 
   /** The producer remains an object for now, so the caller may still change it. */
   setNewest(producer: ProducerState): void {
-    this.delete(producer.producerId)
+    // The only producer of a partition is the newest already.
+    if (this.recentById.size !== 1 || !this.recentById.has(producer.producerId)) this.delete(producer.producerId)
     this.set(producer)
   }
 
@@ -82,7 +92,8 @@ export class ProducerMap {
   /** The most recent producers that fit the limits, with their batches before `offset`. */
   encoded(offset: number, { bytesMax, countMax }: { readonly bytesMax: number; readonly countMax: number }): EncodedProducers {
     const packed = [...(this.packedById?.values() ?? [])]
-    const settled = this.packedOffsetMax < offset ? packed : packed.map((text) => pack(before(unpack(text), offset)))
+    const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
+    const settled = this.packedOffsetMax < offset ? packed : packed.map(settle)
     const texts = settled.concat(Array.from(this.recentById.values(), (producer) => pack(before(producer, offset))))
     let from = texts.length
     for (let bytes = 0; from > 0 && texts.length - from < countMax; from--) {

@@ -25,7 +25,7 @@ const encode = Effect.fnUntraced(function* <A>(
   each: (item: A) => unknown
 ) {
   const { budget } = call.session
-  const pieces: Array<Buffer> = []
+  const pieces: Array<Uint8Array> = []
   let count = 0
   let heldBytes = 0
   for (const item of items) {
@@ -37,11 +37,11 @@ const encode = Effect.fnUntraced(function* <A>(
       count++
     }
     const isTurnOver = budget.charge(stepUnits + ((writer.position - before) >> 3))
-    if (writer.position >= pieceBytes) {
-      heldBytes += writer.position
-      if (heldBytes > limits.answerBytesMax || !budget.memory.take(writer.position)) return undefined
-      pieces.push(writer.copy())
-      writer.reset(2 * pieceBytes)
+    const writtenBytes = writer.position + writer.sharedBytes
+    if (writtenBytes >= pieceBytes || writer.sharedBytes > 0) {
+      heldBytes += writtenBytes
+      if (heldBytes > limits.answerBytesMax || !budget.memory.take(writtenBytes)) return undefined
+      pieces.push(...writer.takePieces(2 * pieceBytes))
     }
     if (isTurnOver) yield* nextTurn(call)
   }

@@ -4,7 +4,7 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { ErrorCode } from "../codec/ErrorCode.js"
-import { commitStamp } from "../groups/core/GroupOffsets.js"
+import { commitTimeMs } from "../groups/core/GroupOffsets.js"
 import type { OffsetCommit } from "../groups/GroupCoordinator.js"
 import type { Client } from "../Session.js"
 import { mayRead, unknownTopicCode } from "../topics/rights.js"
@@ -29,8 +29,7 @@ const metadataCharactersMax = 4096
 const reachesGroup = ({ errorCode }: { readonly errorCode: number }): boolean =>
   errorCode === ErrorCode.none || errorCode === ErrorCode.offsetMetadataTooLarge
 
-const problemOf = (topic: Topic, wanted: WantedOffset, client: Client): number => {
-  if (!mayRead(client, topic)) return ErrorCode.topicAuthorizationFailed
+const problemOf = (topic: Topic, wanted: WantedOffset): number => {
   if (wanted.partitionIndex < 0 || wanted.partitionIndex >= topic.partitions) return ErrorCode.unknownTopicOrPartition
   const isLong = (wanted.committedMetadata?.length ?? 0) > metadataCharactersMax
   return isLong ? ErrorCode.offsetMetadataTooLarge : ErrorCode.none
@@ -47,15 +46,21 @@ export const checkOffsets = (
   const missingCode = (name: string) => (isById ? ErrorCode.unknownTopicId : unknownTopicCode(client, "read", name))
   const checked = topics.map(({ name, partitions, topicId = "" }) => {
     const topic = isById ? client.topics.byUuid(topicId) : client.topics.get(name)
+    let topicCode = refusal
+    if (topicCode === undefined && partitions.length > 0) {
+      if (topic === undefined) topicCode = missingCode(name)
+      else if (!mayRead(client, topic)) topicCode = ErrorCode.topicAuthorizationFailed
+    }
     const told = partitions.map((wanted) => {
       const { committedLeaderEpoch, committedMetadata, committedOffset, partitionIndex } = wanted
-      const errorCode = refusal ?? (topic === undefined ? missingCode(name) : problemOf(topic, wanted, client))
+      const errorCode = topicCode ?? problemOf(topic as Topic, wanted)
       if (errorCode === ErrorCode.none && topic !== undefined) {
         const committed = {
           offset: committedOffset,
           leaderEpoch: committedLeaderEpoch,
           metadata: committedMetadata ?? "",
-          ...commitStamp(topic, nowMs)
+          committedMs: commitTimeMs(topic, nowMs),
+          topicId: topic.topicId
         }
         commits.push({ topic: topic.name, partition: partitionIndex, committed })
       }

@@ -84,11 +84,15 @@ export const atTransactionCoordinator = <R>(api: Api<R>): DeclaredApi<R> => ({
 
 /** Returns the partition once it may be read with the consistency that the call's API has declared, and otherwise an error code. */
 export const admitRead = (partition: Partition, call: PartitionCall): Effect.Effect<Partition | number> =>
-  Effect.gen(function* () {
+  Effect.suspend((): Effect.Effect<Partition | number> => {
     const { isShared, ownership } = partition
-    if (call.proofs === undefined || !needsProof(ownership, call.proofs.consistency)) return partition
+    if (call.proofs === undefined || !needsProof(ownership, call.proofs.consistency)) return Effect.succeed(partition)
     const outcomes = isShared ? call.proofs.shared : call.proofs.local
+    const verdict = () => (outcomes.get(ownership) === true && !partition.isClosed ? partition : ErrorCode.notLeaderOrFollower)
+    if (outcomes.has(ownership)) return Effect.succeed(verdict())
     const prove = (done: Confirmed) => (isShared ? ownership.confirmByMetadata(done) : ownership.confirm(done))
-    if (!outcomes.has(ownership)) outcomes.set(ownership, yield* isProven(call, prove))
-    return outcomes.get(ownership) === true && !partition.isClosed ? partition : ErrorCode.notLeaderOrFollower
+    return Effect.map(isProven(call, prove), (outcome): Partition | number => {
+      outcomes.set(ownership, outcome)
+      return verdict()
+    })
   })

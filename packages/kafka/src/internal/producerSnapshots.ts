@@ -20,8 +20,9 @@ export const takeSnapshot = (
   countMax = Number.POSITIVE_INFINITY
 ): ProducerSnapshot<EncodedProducers> => {
   const offset = table.settledOffset
-  const { aborted, firstOffsetsByProducer, startOffset } = table.transactions
-  const open = [...firstOffsetsByProducer].filter(([, firstOffset]) => firstOffset < offset)
+  const { aborted, firstOpenOffset, startOffset } = table.transactions
+  const all = Number.isFinite(firstOpenOffset) ? [...table.transactions.firstOffsetsByProducer] : []
+  const open = all.filter(([, firstOffset]) => firstOffset < offset)
   const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
   const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, countMax })
   const isEmpty = startOffset === 0 && open.length === 0 && aborted.length === 0

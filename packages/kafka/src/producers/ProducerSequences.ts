@@ -33,6 +33,7 @@ export type SequenceVerdict = "append" | SequencedBatch | SequenceProblem
 
 /** As many as a producer may have on their way. */
 const batchesKept = 5
+const expiredAtOnceMax = 4096
 const sequenceMax = 0x7fffffff
 
 const following = ({ lastSequence }: SequencedBatch): number => (lastSequence + 1) % (sequenceMax + 1)
@@ -174,11 +175,15 @@ export class ProducerSequences {
     else if (header.producerId >= 0 && header.baseSequence >= 0) this.appended(header, header.baseOffset, nowMs)
   }
 
-  expire(nowMs: number): void {
+  /** Forgets a bounded number of expired producers. Returns true if there may be more. */
+  expire(nowMs: number): boolean {
+    let count = 0
     for (const { producerId, seenMs } of this.producersById.values()) {
-      if (nowMs - postponedMs(seenMs) - seenMs < this.limits.producerExpirationMs) return
+      if (nowMs - postponedMs(seenMs) - seenMs < this.limits.producerExpirationMs) return false
       this.producersById.delete(producerId)
+      if (++count === expiredAtOnceMax) return true
     }
+    return false
   }
 
   /** Forgets the longest silent producers until at most `countMax` remain. Returns how many were forgotten. */

@@ -9,12 +9,14 @@
  * Invariants
  * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given. If the newest mark cannot
  *   be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
- * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since the last `maintain`.
+ * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since `maintain` last looked at
+ *   the partition.
  * - Retention waits for the snapshot. A snapshot also covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
  *   written as soon as the batch has committed.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
+import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
@@ -54,8 +56,10 @@ const batchBytesMax = 1024 * 1024
 const snapshotBytesMax = 15 * 1024 * 1024
 /** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
-/** One `maintain` stops evicting after this many producers, so that it does not stall the node. The next one continues. */
-const evictionsPerRoundMax = 1_000_000
+/** One `maintain` looks at the tables that have changed, and at this many others in turn. */
+const idleTablesPerRound = 1000
+/** One step of a long job handles this many tables and producers together, unless one table has more. */
+const entriesPerStep = 256
 const tierPauseMs = 5000
 const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
@@ -98,6 +102,12 @@ export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
   private readonly snapshotsByKey = new Map<string, Buffer>()
   private readonly keptByKey = new Map<string, Kept>()
+  private readonly changed = new Set<ProducerTable>()
+  /** Where the next `maintain` continues among the idle tables. */
+  private idle: Iterator<Kept> | undefined
+  /** The tables that have forgotten producers, which is not logged yet. */
+  private readonly evicting = new Set<ProducerTable>()
+  private readonly recovering = new Set<Kept>()
   private readonly opening = inTurns(1)
   private readonly giving = inTurns(1)
   private readonly builder = new RecordBatchBuilder()
@@ -186,6 +196,10 @@ export class ProducerStore implements ProducerTableHost {
     this.urgent.request(table)
   }
 
+  changes(table: ProducerTable): void {
+    this.changed.add(table)
+  }
+
   trims(table: ProducerTable, offset: number): void {
     const kept = this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))
     if (kept !== undefined && kept.offset < offset) this.save([table])
@@ -193,30 +207,60 @@ export class ProducerStore implements ProducerTableHost {
 
   /** Called every few seconds: forgets who is gone, and writes snapshots where much lies behind the last. */
   maintain(): void {
-    const nowMs = this.time.nowMs()
-    const due: Array<ProducerTable> = []
-    let evictionsLeft = this.isHeapFull() ? evictionsPerRoundMax : 0
-    for (const kept of this.keptByKey.values()) {
-      const { table } = kept
-      table.sequences.expire(nowMs)
-      if (evictionsLeft > 0) evictionsLeft -= table.sequences.evictTo(fewProducersMax)
-      table.transactions.forgetBefore(table.transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
-      const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
-      if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept))) due.push(table)
-    }
-    this.save(due)
+    Array.from(this.maintainInSteps())
   }
 
-  /** Logs which partitions have forgotten producers because of the limit or a full heap, since the last call. */
+  /** The same as a job, which yields where its caller may pause. */
+  *maintainInSteps(): Generator<void> {
+    const isHeapFull = this.isHeapFull()
+    const tables = new Set([...this.changed, ...this.nextIdle(isHeapFull ? this.keptByKey.size : idleTablesPerRound)])
+    this.changed.clear()
+    let due: Array<ProducerTable> = []
+    let entries = 0
+    for (const table of tables) {
+      table.isChanged = false
+      const { sequences, transactions } = table
+      while (sequences.size > 0 && sequences.expire(this.time.nowMs())) yield
+      const kept = this.keptOf(table)
+      if (kept === undefined) continue
+      if (isHeapFull) entries += sequences.evictTo(fewProducersMax)
+      if (sequences.evictedCount > 0) this.evicting.add(table)
+      transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
+      const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
+      if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept))) {
+        due.push(table)
+        entries += sequences.size
+      }
+      if (++entries < entriesPerStep) continue
+      this.save(due.filter(this.isCurrent))
+      due = []
+      entries = 0
+      yield
+    }
+    this.save(due.filter(this.isCurrent))
+  }
+
+  private nextIdle(count: number): ReadonlyArray<ProducerTable> {
+    const tables: Array<ProducerTable> = []
+    while (tables.length < Math.min(count, this.keptByKey.size)) {
+      this.idle ??= this.keptByKey.values()
+      const next = this.idle.next()
+      if (next.done === true) this.idle = undefined
+      else tables.push(next.value.table)
+    }
+    return tables
+  }
+
+  /** Logs which partitions have forgotten producers because of the limit or a full heap, as far as `maintain` has found them since the last call. */
   readonly reportEvictions: Effect.Effect<void> = Effect.suspend(() => {
     let count = 0
     let example = ""
-    for (const [key, { table }] of this.keptByKey) {
-      if (table.sequences.evictedCount === 0) continue
-      count += table.sequences.evictedCount
-      table.sequences.evictedCount = 0
-      example = key
+    for (const { sequences, shard } of this.evicting) {
+      count += sequences.evictedCount
+      sequences.evictedCount = 0
+      example = keyOf(shard.id.topic, shard.id.partition)
     }
+    this.evicting.clear()
     if (count === 0) return Effect.void
     const warning = Effect.logWarning(
       "producers were forgotten at kafka.producersPerPartitionMax or because the heap is nearly full; their retries are stored twice"
@@ -226,16 +270,29 @@ export class ProducerStore implements ProducerTableHost {
 
   /** Snapshots of all that changed: the last thing before the engine closes. */
   flush(): void {
-    const changed = [...this.keptByKey.values()].filter(
-      ({ offset, table }) => table.isKept && table.shard.committedOffset() !== offset
-    )
-    this.save(changed.map(({ table }) => table))
+    Array.from(this.flushInSteps())
+  }
+
+  /** The same as a job, which yields where its caller may pause. */
+  *flushInSteps(): Generator<void> {
+    let due: Array<ProducerTable> = []
+    let entries = 0
+    for (const { offset, table } of this.keptByKey.values()) {
+      if (!table.isKept || table.shard.committedOffset() === offset) continue
+      due.push(table)
+      entries += 1 + table.sequences.size
+      if (entries < entriesPerStep) continue
+      this.save(due)
+      due = []
+      entries = 0
+      yield
+    }
+    this.save(due)
   }
 
   /** The topic was deleted. */
   forget(topic: string): void {
-    const isOfTopic = (key: string) => key.slice(0, key.lastIndexOf("/")) === topic
-    const keys = [...this.snapshotsByKey.keys(), ...this.keptByKey.keys()].filter(isOfTopic)
+    const keys = Array.from({ length: metadataLimits.partitionsPerTopicMax }, (_, partition) => keyOf(topic, partition))
     for (const key of keys) {
       const wasStored = this.snapshotsByKey.has(key) || this.keptByKey.get(key)?.table.isKept === true
       this.snapshotsByKey.delete(key)
@@ -272,9 +329,12 @@ export class ProducerStore implements ProducerTableHost {
 
   /** Finishes the recovery of the partitions that were opened while their tier was unreachable. Called every few seconds. */
   readonly completeRecovery: Effect.Effect<void> = Effect.gen(this, function* () {
-    for (const kept of [...this.keptByKey.values()]) {
+    for (const kept of [...this.recovering]) {
       const { table, unfinished } = kept
-      if (unfinished === undefined) continue
+      if (unfinished === undefined || !this.isCurrent(table)) {
+        this.recovering.delete(kept)
+        continue
+      }
       const recovered = yield* Effect.option(recoverProducers(unfinished))
       if (recovered._tag === "None") continue
       const { endOffset, sequences, transactions } = recovered.value
@@ -285,6 +345,7 @@ export class ProducerStore implements ProducerTableHost {
       table.transactions = transactions
       table.unrecoveredOffset = undefined
       kept.unfinished = undefined
+      table.noteChange()
     }
   })
 
@@ -302,7 +363,10 @@ export class ProducerStore implements ProducerTableHost {
       const table = new ProducerTable(shard, topicId, sequences, this, newest !== undefined, recovered?.transactions)
       const unfinished = recovered?.isPartial === true ? recovery : undefined
       if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
-      this.keptByKey.set(key, { table, offset: snapshot?.offset ?? 0, unfinished })
+      const kept = { table, offset: snapshot?.offset ?? 0, unfinished }
+      this.keptByKey.set(key, kept)
+      if (unfinished !== undefined) this.recovering.add(kept)
+      if (snapshot !== undefined) table.noteChange()
       // The replay does not tell how old its batches were.
       if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) {
         table.unsavedTimestampMs = 0
@@ -332,8 +396,12 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   /** False once the partition was deleted, has moved, or was opened again. */
-  private readonly isCurrent = (table: ProducerTable): boolean =>
-    this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))?.table === table
+  private readonly isCurrent = (table: ProducerTable): boolean => this.keptOf(table) !== undefined
+
+  private keptOf(table: ProducerTable): Kept | undefined {
+    const kept = this.keptByKey.get(keyOf(table.shard.id.topic, table.shard.id.partition))
+    return kept?.table === table ? kept : undefined
+  }
 
   /** With `done`, the round is an urgent one. It leaves out the copies in shared stores, which are too slow to rewrite so often. */
   private save(tables: ReadonlyArray<ProducerTable>, done?: (sizeBytes: number) => void): void {
@@ -354,6 +422,7 @@ export class ProducerStore implements ProducerTableHost {
           if (error !== undefined) table.isKept = false
           table.savingCount--
           table.cover(offset)
+          if (table.holdsRetentionIdly) table.noteChange()
         }
         finish()
       })

@@ -12,6 +12,7 @@ import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import * as Data from "effect/Data"
+import { LazyMap, LazySet } from "../internal/LazyCollections.js"
 import type { ProducerSequences, SequencedBatch, SequenceProblem } from "./ProducerSequences.js"
 
 /** The batch was not stored: its producer must begin anew, or is not the newest of its kind. */
@@ -38,6 +39,8 @@ export interface ProducerTableHost {
   trims?(table: ProducerTable, offset: number): void
   /** Retention may remove batches that no snapshot covers at any moment. */
   expires?(table: ProducerTable): void
+  /** `isChanged` has become true. */
+  changes?(table: ProducerTable): void
 }
 
 export class ProducerTable {
@@ -45,6 +48,8 @@ export class ProducerTable {
   bytesSinceSnapshot = 0
   /** The lowest timestamp of the committed batches of producers that no snapshot covers. Infinity if there are none. */
   unsavedTimestampMs = Number.POSITIVE_INFINITY
+  /** Whether something was appended or answered since the host last reset this. */
+  isChanged = false
   /** How many snapshots are being stored. */
   savingCount = 0
   /** That of the topic, as it is now. */
@@ -54,11 +59,11 @@ export class ProducerTable {
   /** Set while the tier is needed to find out which transactions are open from this offset on. */
   unrecoveredOffset: number | undefined
   /** Duplicates whose first copy is on its way, by its offset. */
-  private readonly waitingByOffset = new Map<number, Array<ProducedCallback>>()
+  private readonly waitingByOffset = new LazyMap<number, Array<ProducedCallback>>()
   /** The producers that have enlisted the partition since it was opened, and have had no marker since. */
-  private readonly writersById = new Map<number, { readonly producerEpoch: number; readonly transactionalId: string }>()
+  private readonly writersById = new LazyMap<number, { readonly producerEpoch: number; readonly transactionalId: string }>()
   /** Of markers that are on their way, in order. */
-  private readonly markerOffsets = new Set<number>()
+  private readonly markerOffsets = new LazySet<number>()
   /** A write has failed with an unknown outcome. The shard takes no more, and the table no longer knows which sequence is next. */
   private uncertainty: StorageError | undefined
 
@@ -160,6 +165,7 @@ export class ProducerTable {
    */
   append(batch: Uint8Array, done: ProducedCallback): number {
     this.bytesSinceSnapshot += batch.length
+    this.noteChange()
     const header = readBatchHeader(batch)
     if (header.producerId < 0 && this.isExpiring) this.host.expires?.(this)
     if (header.producerId < 0) return this.store(batch, header, done)
@@ -228,7 +234,14 @@ export class ProducerTable {
     this.uncover(given)
   }
 
+  noteChange(): void {
+    if (this.isChanged) return
+    this.isChanged = true
+    this.host.changes?.(this)
+  }
+
   private answered(timestampMs: number): void {
+    this.noteChange()
     this.unsavedTimestampMs = Math.min(this.unsavedTimestampMs, timestampMs)
     if (this.isExpiring) this.host.expires?.(this)
   }

@@ -7,6 +7,8 @@ import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMark
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { LazySet } from "../internal/LazyCollections.js"
+import type { PartitionGroup } from "../internal/PartitionGroup.js"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */
@@ -17,7 +19,7 @@ export interface PartitionWatcher {
 const closed = definiteError({ reason: "not-owner", message: "the partition has left this node" })
 
 export class Partition {
-  private readonly watchers = new Set<PartitionWatcher>()
+  private readonly watchers = new LazySet<PartitionWatcher>()
   private stopListening: (() => void) | undefined = undefined
   private reader: CommittedReader | undefined = undefined
   /** The topic was deleted, or the partition has left this node. */
@@ -26,6 +28,8 @@ export class Partition {
   leaderEpoch = 0
   /** The ownership of its shard group. */
   ownership: Ownership = soleOwnership
+  /** The activation of its shard group. */
+  group: PartitionGroup | undefined = undefined
   /** It is in a store that all nodes use. */
   isShared = false
 

@@ -9,13 +9,21 @@ import { groupOf } from "@effectmq/metadata/core/Groups"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
 import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { PartitionGroup } from "../internal/PartitionGroup.js"
+import { TopicList } from "../internal/TopicList.js"
+import type { Delta } from "@effectmq/metadata/core/Delta"
 import type { Image } from "@effectmq/metadata/core/Image"
-import { topicOf, topicWithId } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
+import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import {
+  endsByLooks,
+  type PartitionEnds,
+  type TopicPartition,
+  type TopicPartitionsService
+} from "@effectmq/topics/TopicPartitions"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -37,14 +45,11 @@ const retainsAlike = (before: Topic, after: Topic): boolean =>
 
 export class TenantTopics {
   private readonly partitionsByTopic = new Map<string, Array<Partition | undefined>>()
-  private readonly groupByPartition = new WeakMap<Partition, PartitionGroup>()
   private readonly opening = inTurns(1)
   /** Each Produce looks its topics up several times, which in the image costs a microsecond. */
   private readonly foundByName = new Map<string, Topic>()
   private foundIn: Image["topicsByName"] | undefined = undefined
-  private indexed: Image["topicsByName"] | undefined = undefined
-  private topicsById = new Map<number, Topic>()
-  private sorted: ReadonlyArray<Topic> = []
+  private readonly listed: TopicList
   private clusterId = ""
   private prefix = ""
 
@@ -54,8 +59,10 @@ export class TenantTopics {
     private readonly metadata: MetadataService,
     private readonly groups: Activations<PartitionGroup>,
     /** Partitions that other nodes have. */
-    private readonly elsewhere?: Pick<TopicPartitionsService, "look">
-  ) {}
+    private readonly elsewhere?: Pick<TopicPartitionsService, "look" | "endsOf">
+  ) {
+    this.listed = new TopicList(tenant)
+  }
 
   get(name: string): Topic | undefined {
     const image = this.metadata.image()
@@ -72,14 +79,12 @@ export class TenantTopics {
 
   /** By name. */
   list(): ReadonlyArray<Topic> {
-    this.follow()
-    return this.sorted
+    return this.listed.all(this.metadata.image())
   }
 
   byUuid(uuid: string): Topic | undefined {
-    this.follow()
     const topicId = topicIdOf(this.uuidPrefix(), uuid)
-    return topicId === undefined ? undefined : this.topicsById.get(topicId)
+    return topicId === undefined ? undefined : this.listed.withId(this.metadata.image(), topicId)
   }
 
   uuidOf(topic: Pick<Topic, "topicId">): string {
@@ -116,21 +121,29 @@ export class TenantTopics {
   })
 
   /** Closes the partitions whose topic was deleted, whose shard group has left this node, or that have left their group. */
-  closeDeparted(): void {
-    for (const [name, partitions] of this.partitionsByTopic) {
+  closeDeparted(names: Iterable<string> = this.partitionsByTopic.keys()): void {
+    for (const name of names) {
+      const partitions = this.partitionsByTopic.get(name)
+      if (partitions === undefined) continue
+      let forgetting: Set<PartitionGroup | undefined> | undefined
       for (const partition of partitions) {
         if (partition === undefined) continue
         const topic = this.latest(partition.topic)
-        const group = this.groupByPartition.get(partition) as PartitionGroup
-        if (this.groupOf(topic ?? partition.topic, partition.index) === group) {
+        if (this.groupOf(topic ?? partition.topic, partition.index) === partition.group) {
           if (topic !== undefined) continue
-          group.producersByTenant.get(this.tenant)?.forget(name)
+          if (forgetting?.has(partition.group) !== true) partition.group?.producersByTenant.get(this.tenant)?.forget(name)
+          forgetting = (forgetting ?? new Set()).add(partition.group)
         }
         partitions[partition.index] = undefined
         partition.close()
       }
       if (partitions.every((partition) => partition === undefined)) this.partitionsByTopic.delete(name)
     }
+  }
+
+  /** Keeps the list of topics up to date without sorting it again. */
+  follow(delta: Delta): void {
+    this.listed.follow(delta)
   }
 
   /** undefined where it is not open yet, or not there. */
@@ -140,13 +153,17 @@ export class TenantTopics {
 
   /** There must be such a partition. */
   open(topic: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
-    return this.opening(
-      Effect.suspend(() => {
-        // The caller may have waited for its turn, while the topic was deleted and the next one of its name was opened.
-        const opened = this.latest(topic) && this.opened(topic.name, index)
-        return opened === undefined ? this.openNow(topic, index) : Effect.succeed(opened)
-      })
-    )
+    return Effect.suspend(() => {
+      const known = this.opened(topic.name, index)
+      if (known?.topic === topic && this.latest(topic) === topic) return Effect.succeed(known)
+      return this.opening(
+        Effect.suspend(() => {
+          // The caller may have waited for its turn, while the topic was deleted and the next one of its name was opened.
+          const opened = this.latest(topic) && this.opened(topic.name, index)
+          return opened === undefined ? this.openNow(topic, index) : Effect.succeed(opened)
+        })
+      )
+    })
   }
 
   /** What a partition holds now, whichever node has it. */
@@ -154,6 +171,29 @@ export class TenantTopics {
     return this.leads(topic, index) || this.elsewhere === undefined
       ? Effect.map(this.open(topic, index), ({ shard }) => shard)
       : this.elsewhere.look(topic, index)
+  }
+
+  /** The offsets of up to a few thousand partitions, in their order, whichever nodes have them. */
+  endsOf(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>> {
+    return Effect.gen(this, function* () {
+      const { elsewhere } = this
+      const ends = new Array<PartitionEnds>(wanted.length)
+      const [remote, others]: Array<Array<number>> = [[], []]
+      for (let at = 0; at < wanted.length; at++) {
+        const [topic, index] = wanted[at]
+        const partition = this.opened(topic.name, index)
+        if (partition?.topic.topicId === topic.topicId)
+          ends[at] = { startOffset: partition.shard.startOffset(), endOffset: partition.shard.committedOffset() }
+        else if (elsewhere?.endsOf !== undefined && !this.leads(topic, index)) remote.push(at)
+        else others.push(at)
+      }
+      const pick = (places: ReadonlyArray<number>) => places.map((at) => wanted[at])
+      const looked = yield* endsByLooks(pick(others), (topic, index) => this.look(topic, index))
+      const asked = remote.length === 0 || elsewhere?.endsOf === undefined ? [] : yield* elsewhere.endsOf(pick(remote))
+      for (const [index, at] of others.entries()) ends[at] = looked[index]
+      for (const [index, at] of remote.entries()) ends[at] = asked[index]
+      return ends
+    })
   }
 
   /** undefined where it cannot be opened, which is logged. */
@@ -166,8 +206,15 @@ export class TenantTopics {
     )
   }
 
-  /** The metadata have changed: other options hold at once, and what was deleted, or is another node's, is closed. */
-  readonly changed: Effect.Effect<void, StorageError> = this.opening(this.whenChanged())
+  /** These topics have changed: other options hold at once, and what was deleted, or is another node's, is closed. */
+  applyChanges(names: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
+    return this.opening(this.whenChanged(names))
+  }
+
+  /** @deprecated Use `applyChanges`, which looks only at the topics that have changed. */
+  readonly changed: Effect.Effect<void, StorageError> = Effect.suspend(() =>
+    this.applyChanges([...this.partitionsByTopic.keys()])
+  )
 
   /** By topic, the partitions of this node in which something may be stored; asking makes none. */
   stored(topics: ReadonlyArray<Topic>): Effect.Effect<ReadonlyMap<string, ReadonlySet<number>>, StorageError> {
@@ -179,12 +226,12 @@ export class TenantTopics {
         .all()
         .flatMap(({ engines }) => engines.all)
         .filter(({ name }) => used.has(name))) {
-        for (const { partition, tenant, topic: name } of yield* engine.list) {
+        yield* visitInSteps(yield* engine.list, ({ partition, tenant, topic: name }) => {
           const topic = tenant === this.tenant ? this.get(name) : undefined
-          if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) continue
+          if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) return
           if (enginesOf(topic).includes(engine.name))
             indexesByTopic.set(name, (indexesByTopic.get(name) ?? new Set<number>()).add(partition))
-        }
+        })
       }
       return indexesByTopic
     })
@@ -201,7 +248,7 @@ export class TenantTopics {
   /** Whoever wants the topic that comes next under that name waits meanwhile. */
   removeHere(topic: Topic): Effect.Effect<void, StorageError> {
     const remove = Effect.gen(this, function* () {
-      yield* this.whenChanged()
+      this.closeDeparted([topic.name])
       yield* Effect.validateAll(this.groups.all(), ({ engines }) => TopicShards.remove(engines, topic), {
         concurrency: "unbounded"
       }).pipe(Effect.mapError(([first]) => first))
@@ -215,7 +262,8 @@ export class TenantTopics {
 
   /** The topic as it is now; undefined if it was deleted, even if another topic has its name. */
   latest({ name, topicId }: Pick<Topic, "name" | "topicId">): Topic | undefined {
-    return isOwn(name) ? undefined : topicWithId(this.metadata.image(), this.tenant, name, topicId)
+    const topic = this.get(name)
+    return topic?.topicId === topicId ? topic : undefined
   }
 
   private openNow(given: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
@@ -235,44 +283,40 @@ export class TenantTopics {
       partition.leaderEpoch = this.leaderEpoch(topic, index)
       partition.ownership = group.ownership
       partition.isShared = engine.isShared === true
-      this.groupByPartition.set(partition, group)
-      const partitions = this.partitionsByTopic.get(topic.name) ?? []
+      partition.group = group
+      const partitions = this.partitionsByTopic.get(topic.name) ?? new Array<Partition | undefined>(topic.partitions)
       partitions[index] = partition
       this.partitionsByTopic.set(topic.name, partitions)
       return partition
     })
   }
 
-  private whenChanged(): Effect.Effect<void, StorageError> {
+  /** A partition that cannot take its new options does not hold up the others. */
+  private whenChanged(names: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
-      this.closeDeparted()
-      for (const partitions of this.partitionsByTopic.values()) {
-        for (const partition of partitions) {
-          if (partition === undefined) continue
-          const topic = this.latest(partition.topic)
-          if (topic === undefined || partition.topic === topic) continue
-          const group = this.groupByPartition.get(partition) as PartitionGroup
-          // The engine applies a new retention at once, and cannot wait for the next regular snapshot of the producers.
-          if (!retainsAlike(partition.topic, topic)) partition.producers.beforeTrim(partition.shard.committedOffset())
-          partition.topic = topic
-          partition.producers.retention = topic
-          const engine = yield* group.engines.engine(topic.engine)
-          partition.leaderEpoch = this.leaderEpoch(topic, partition.index)
-          partition.batchEpoch = batchEpochOf(partition.leaderEpoch, engine)
-          yield* openPartitionIn(engine, topic, partition.index)
-        }
-      }
+      this.closeDeparted(names)
+      const partitions = names.flatMap((name) => this.partitionsByTopic.get(name) ?? []).filter((one) => one !== undefined)
+      const errors: Array<StorageError> = []
+      yield* forEachInSteps(partitions, (partition) =>
+        Effect.catchAll(this.update(partition), (error) => Effect.succeed(errors.push(error)))
+      )
+      if (errors.length > 0) yield* Effect.fail(errors[0])
     })
   }
 
-  private follow(): void {
-    const { topicsByName } = this.metadata.image()
-    if (topicsByName === this.indexed) return
-    this.indexed = topicsByName
-    this.sorted = [...topicsByName.values()]
-      .filter(({ name, tenant }) => tenant === this.tenant && !isOwn(name))
-      .sort((a, b) => (a.name < b.name ? -1 : 1))
-    this.topicsById = new Map(this.sorted.map((topic) => [topic.topicId, topic]))
+  private update(partition: Partition): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const topic = this.latest(partition.topic)
+      if (topic === undefined || partition.topic === topic || partition.isClosed) return
+      // The engine applies a new retention at once, and cannot wait for the next regular snapshot of the producers.
+      if (!retainsAlike(partition.topic, topic)) partition.producers.beforeTrim(partition.shard.committedOffset())
+      partition.topic = topic
+      partition.producers.retention = topic
+      const engine = yield* (partition.group as PartitionGroup).engines.engine(topic.engine)
+      partition.leaderEpoch = this.leaderEpoch(topic, partition.index)
+      partition.batchEpoch = batchEpochOf(partition.leaderEpoch, engine)
+      yield* openPartitionIn(engine, topic, partition.index)
+    })
   }
 
   private uuidPrefix(): string {

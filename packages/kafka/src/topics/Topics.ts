@@ -5,8 +5,10 @@
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import { register } from "@effectmq/cluster/ShardGroups"
-import { activatePartitions } from "../internal/PartitionGroup.js"
+import { activatePartitions, runSteps } from "../internal/PartitionGroup.js"
 import { defaultProducerLimits } from "../producers/ProducerSequences.js"
+import { groupsOf, haveGroupsChanged } from "@effectmq/metadata/core/Groups"
+import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { topicPartitions } from "@effectmq/topics/TopicPartitions"
@@ -38,6 +40,9 @@ export interface TopicsService {
 }
 
 export class Topics extends Context.Tag("@effectmq/kafka/Topics")<Topics, TopicsService>() {}
+
+/** While this stays the same, a partition has another group only if its topic has changed. */
+const placementOf = (image: Image): string => String([sharesPartitions(image), ...groupsOf(image).map(({ groupId }) => groupId)])
 
 const make = (given: Options<TopicsOptions>) =>
   Effect.gen(function* () {
@@ -80,28 +85,33 @@ const make = (given: Options<TopicsOptions>) =>
     const isMoving = yield* areMoving
     const stopFollowing = metadata.onChange((delta) => {
       const { after, before } = delta
-      if (before.topicsByName === after.topicsByName && before.nodesById === after.nodesById) return
+      if (before.topicsByName === after.topicsByName && !haveGroupsChanged(before, after)) return
+      const namesByTenant = new Map<string, Array<string>>()
+      const changed = Array.from(delta.topics.changed.values(), (change) => change.after)
+      for (const { name, tenant } of [...changed, ...delta.topics.removed.values()]) {
+        if (namesByTenant.get(tenant)?.push(name) === undefined) namesByTenant.set(tenant, [name])
+      }
+      const mayAllDepart = haveGroupsChanged(before, after) && placementOf(before) !== placementOf(after)
+      for (const topics of topicsByTenant.values()) topics.follow(delta)
       // The rest waits behind partitions that are being opened. Records for a new topic must not reach its predecessor meanwhile.
-      for (const topics of topicsByTenant.values()) topics.closeDeparted()
+      if (mayAllDepart) for (const topics of topicsByTenant.values()) topics.closeDeparted()
+      else for (const [tenant, names] of namesByTenant) topicsByTenant.get(tenant)?.closeDeparted(names)
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
-      for (const topics of topicsByTenant.values()) {
-        const follow = Effect.catchAll(topics.changed, (error) =>
+      for (const [tenant, names] of namesByTenant) {
+        const follow = Effect.catchAll(topicsByTenant.get(tenant)?.applyChanges(names) ?? Effect.void, (error) =>
           Effect.logError("a topic change is not applied yet").pipe(Effect.annotateLogs({ error: error.message }))
         )
         runFork(follow)
       }
     })
     yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
-    yield* Effect.sync(() => {
-      for (const { producersByTenant } of groups.all()) for (const producers of producersByTenant.values()) producers.maintain()
+    const stores = () => groups.all().flatMap(({ producersByTenant }) => [...producersByTenant.values()])
+    yield* Effect.gen(function* () {
+      for (const store of stores()) yield* runSteps(store.maintainInSteps())
       trimFrames()
     }).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
     yield* Effect.suspend(() =>
-      Effect.forEach(
-        groups.all().flatMap(({ producersByTenant }) => [...producersByTenant.values()]),
-        (producers) => Effect.zipRight(producers.reportEvictions, producers.completeRecovery),
-        { discard: true }
-      )
+      Effect.forEach(stores(), (store) => Effect.zipRight(store.reportEvictions, store.completeRecovery), { discard: true })
     ).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
 
     return Topics.of({ of: (tenant) => Effect.sync(() => topicsOf(tenant)) })

@@ -44,6 +44,7 @@ export const recordRewind = (image: Image): MetadataEvent => {
 
 /** A number that changes with each restore or recovery that the topic goes through. It is 0 before the first. */
 export const rewindsOf = (image: Image, { topicId }: Pick<Topic, "topicId">): number => {
+  if (image.definitions.setOf(rewinds.kind, defaultTenant).byName.size === 0) return 0
   const all = recordsOf(image, rewinds).get(rewindsKey)
   return all !== undefined && topicId <= all.version ? all.count : 0
 }

@@ -10,6 +10,7 @@
  * - Nobody is in a generation that did not join it, save static members, who keep their part while they are away.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
+import { LazyMap, LazySet } from "../../internal/LazyCollections.js"
 import {
   type Answer,
   type GroupError,
@@ -46,9 +47,9 @@ export class ClassicGroup {
   wakeMs = Number.POSITIVE_INFINITY
   readonly members = new GroupMembers()
   /** Ids that were given to who has not joined with them yet, and until when they count. */
-  private readonly promisedIds = new Map<string, number>()
+  private readonly promisedIds = new LazyMap<string, number>()
   /** Members of this generation that have not asked for their part. */
-  private readonly unsynced = new Set<string>()
+  private readonly unsynced = new LazySet<string>()
   private syncDueMs = Number.POSITIVE_INFINITY
   private joinDueMs = Number.POSITIVE_INFINITY
   /** Of the delay of a group that was empty: what it may still grow by; undefined while it does not wait for that. */

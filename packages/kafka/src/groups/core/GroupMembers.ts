@@ -1,6 +1,7 @@
 /**
  * Who is in a classic group: its members, who of them leads, and which protocols all of them know.
  */
+import { LazyMap } from "../../internal/LazyCollections.js"
 import { type Answer, type JoinResult, type MemberProtocol, noBytes, type SyncResult } from "./GroupMessages.js"
 
 export interface Member {
@@ -33,10 +34,10 @@ export const metadataOf = (member: Member, protocolName: string | undefined): Bu
   member.protocols.find(({ name }) => name === protocolName)?.metadata ?? noBytes
 
 export class GroupMembers {
-  private readonly membersById = new Map<string, Member>()
-  private readonly idsByInstance = new Map<string, string>()
+  private readonly membersById = new LazyMap<string, Member>()
+  private readonly idsByInstance = new LazyMap<string, string>()
   /** How many members know a protocol. */
-  private readonly countsByProtocol = new Map<string, number>()
+  private readonly countsByProtocol = new LazyMap<string, number>()
   /** Members that have joined and wait. */
   joiningCount = 0
   leaderId: string | undefined

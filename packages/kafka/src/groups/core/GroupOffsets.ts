@@ -56,11 +56,21 @@ export class GroupOffsets {
     if (partitions?.delete(partition) === true && partitions.size === 0) this.byTopic.delete(topic)
   }
 
+  /** Returns the offsets that it has removed. */
+  deleteTopic(topic: string): ReadonlyMap<number, CommittedOffset> {
+    const partitions = this.byTopic.get(topic) ?? new Map<number, CommittedOffset>()
+    for (const committed of partitions.values()) this.sizeBytes -= this.bytesOf(topic, committed)
+    this.byTopic.delete(topic)
+    return partitions
+  }
+
   /** Where something was committed, and it holds. */
   places(holds: (topic: string, committed: CommittedOffset) => boolean = () => true): ReadonlyArray<OffsetPlace> {
     const places: Array<OffsetPlace> = []
     for (const [topic, partitions] of this.byTopic) {
-      for (const [partition, committed] of partitions) if (holds(topic, committed)) places.push({ topic, partition })
+      partitions.forEach((committed, partition) => {
+        if (holds(topic, committed)) places.push({ topic, partition })
+      })
     }
     return places
   }

@@ -71,15 +71,23 @@ const putBytes = (writer: ByteWriter, bytes: Uint8Array): void => {
 
 const getString = (reader: ByteReader): string | undefined => {
   const length = reader.int16()
-  return length < 0 ? undefined : reader.utf8(length)
+  return length < 0 ? undefined : length === 0 ? "" : reader.utf8(length)
 }
 
 const getText = (reader: ByteReader): string => getString(reader) ?? ""
 
 const getBytes = (reader: ByteReader): Buffer => Buffer.from(reader.bytes(Math.max(0, reader.int32())))
 
+/** One commit can have thousands of records, and a writer for each would cost more than all the rest. */
+const offsetWriter = new ByteWriter({ sizeBytes: 256 })
+
+const beginOffsetRecord = (): ByteWriter => {
+  offsetWriter.position = 0
+  return offsetWriter
+}
+
 export const offsetKey = (group: string, topic: string, partition: number): Buffer => {
-  const writer = new ByteWriter({ sizeBytes: 64 })
+  const writer = beginOffsetRecord()
   writer.uint16(offsetKind)
   putString(writer, group)
   putString(writer, topic)
@@ -104,7 +112,7 @@ export const readGroupKey = (key: Uint8Array): GroupKey | undefined => {
 }
 
 export const encodeOffset = ({ committedMs, leaderEpoch, metadata, offset, topicId }: CommittedOffset): Buffer => {
-  const writer = new ByteWriter({ sizeBytes: 64 })
+  const writer = beginOffsetRecord()
   writer.uint16(version)
   writer.int64(offset)
   writer.uint32(leaderEpoch)
@@ -118,13 +126,13 @@ export const encodeOffset = ({ committedMs, leaderEpoch, metadata, offset, topic
 export const decodeOffset = (value: Uint8Array): CommittedOffset | undefined => {
   const reader = new ByteReader(value)
   if (reader.int16() !== version) return undefined
-  const committed = {
-    offset: reader.int64(),
-    leaderEpoch: reader.int32(),
-    metadata: getText(reader),
-    committedMs: reader.int64()
-  }
-  return reader.remaining === 0 ? committed : { ...committed, topicId: reader.int64() }
+  const offset = reader.int64()
+  const leaderEpoch = reader.int32()
+  const metadata = getText(reader)
+  const committedMs = reader.int64()
+  return reader.remaining === 0
+    ? { offset, leaderEpoch, metadata, committedMs }
+    : { offset, leaderEpoch, metadata, committedMs, topicId: reader.int64() }
 }
 
 /** `sinceMs`: since when it is as it is. */

@@ -4,96 +4,153 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { nextTurn } from "@effectmq/schemas/Ticks"
+import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
-import type { GroupOperations, GroupProgress } from "../../groups/GroupOperations.js"
+import type { Group } from "../../groups/GroupCoordinator.js"
+import type { GroupProgress, PartitionProgress } from "../../groups/GroupOperations.js"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
 import { shareLag } from "../shares/core/shareText.js"
 
-export const askedAtOnceMax = 16
-
 /** The work of one turn, counted in committed offsets. It takes about a millisecond. */
 const unitsPerTurn = 10_000
-const unitsPerLook = 100
+const unitsPerLook = 20
 const unitsPerTopic = 20
-
-/** The offsets of a partition, or the reason why they are unknown. */
-type Ends = { readonly startOffset: number; readonly endOffset: number } | string
+/** Partitions whose ends are asked for together. */
+const looksPerStep = 1000
 
 export interface GroupLags extends Pick<GroupProgress, "lag" | "unavailable"> {
-  readonly lagByTopic: ReadonlyMap<string, number>
+  readonly lagByTopic: ReadonlyArray<readonly [topic: string, lag: number]>
 }
 
-type Group = Parameters<GroupOperations["reachableProgress"]>[0]
+type Unavailable = GroupProgress["unavailable"][number]
 
-export const lagOfCommit = (
-  group: Group,
-  committed: Parameters<typeof shareLag>[0],
-  startOffset: number,
-  endOffset: number
-): number =>
+interface SeenTopic {
+  readonly topic: Topic
+  /** By partition. null while the partition is being asked for. */
+  readonly ends: Array<PartitionEnds | null | undefined>
+  unseenCount: number
+}
+
+const lagOfCommit = (group: Group, committed: Parameters<typeof shareLag>[0], startOffset: number, endOffset: number): number =>
   group.modern?.type === "share"
     ? shareLag(committed, startOffset, endOffset)
     : Math.max(0, endOffset - Math.max(committed.offset, startOffset))
 
-export class LagReader {
-  private readonly endsByTopicId = new Map<number, Map<number, Ends>>()
-  private units = 0
+const byPlace = (left: Unavailable, right: Unavailable): number =>
+  left.topic === right.topic ? left.partition - right.partition : left.topic < right.topic ? -1 : 1
 
-  constructor(private readonly topics: Pick<TenantTopics, "get" | "look">) {}
+export class LagReader {
+  /** All work so far, counted in committed offsets. */
+  units = 0
+  private turnEndUnits = unitsPerTurn
+  private readonly seenByName = new Map<string, SeenTopic>()
+
+  constructor(private readonly topics: Pick<TenantTopics, "get" | "endsOf">) {}
 
   /** A partition that cannot be read does not hide the others. */
-  lagsOf(group: Group): Effect.Effect<GroupLags> {
+  forEach(groups: ReadonlyArray<Group>, visit: (group: Group, lags: GroupLags) => void): Effect.Effect<void> {
     return Effect.gen(this, function* () {
-      const lagByTopic = new Map<string, number>()
-      const unavailable: Array<GroupProgress["unavailable"][number]> = []
-      let lag = 0
-      for (const [name, committedByPartition] of [...group.offsets.topics()]) {
-        const topic = this.topics.get(name)
-        if (topic === undefined) continue
-        const ends = yield* this.endsOf(topic, committedByPartition.keys())
-        for (const [partition, committed] of committedByPartition) {
-          const found = ends.get(partition)
-          if (typeof found === "string") unavailable.push({ topic: name, partition, reason: found })
-          else if (found !== undefined) {
-            const behind = lagOfCommit(group, committed, found.startOffset, found.endOffset)
-            lagByTopic.set(name, (lagByTopic.get(name) ?? 0) + behind)
-            lag += behind
+      yield* this.look(groups)
+      for (const group of groups) {
+        const lagByTopic: Array<readonly [string, number]> = []
+        const unavailable: Array<Unavailable> = []
+        let lag = 0
+        for (const [topic, committedByPartition] of group.offsets.topics()) {
+          const ends = this.endsOf(topic)
+          let topicLag: number | undefined
+          committedByPartition.forEach((committed, partition) => {
+            const found = ends[partition]
+            if (typeof found === "string") unavailable.push({ topic, partition, reason: found })
+            else if (found) topicLag = (topicLag ?? 0) + lagOfCommit(group, committed, found.startOffset, found.endOffset)
+          })
+          if (topicLag !== undefined) lagByTopic.push([topic, topicLag])
+          lag += topicLag ?? 0
+          if (this.spend(unitsPerTopic + committedByPartition.size)) yield* nextTurn
+        }
+        visit(group, { lag, lagByTopic, unavailable: unavailable.sort(byPlace) })
+        if (this.spend(unitsPerTopic)) yield* nextTurn
+      }
+    })
+  }
+
+  /** In the order of topics and partitions. */
+  progressOf(group: Group): Effect.Effect<GroupProgress> {
+    return Effect.gen(this, function* () {
+      yield* this.look([group])
+      const partitions: Array<PartitionProgress> = []
+      const unavailable: Array<Unavailable> = []
+      let totalLag = 0
+      for (const topic of [...group.offsets.topics().keys()].sort()) {
+        const ends = this.endsOf(topic)
+        for (const [partition, found] of ends.entries()) {
+          const committed = group.offsets.get(topic, partition)
+          if (committed === undefined || found === undefined || found === null) continue
+          if (typeof found === "string") unavailable.push({ topic, partition, reason: found })
+          else {
+            const { endOffset, startOffset } = found
+            const lag = lagOfCommit(group, committed, startOffset, endOffset)
+            partitions.push({ topic, partition, offset: committed.offset, endOffset, lag, committedMs: committed.committedMs })
+            totalLag += lag
           }
         }
-        yield* this.spend(unitsPerTopic + committedByPartition.size)
+        if (this.spend(unitsPerTopic + 4 * ends.length)) yield* nextTurn
       }
-      yield* this.spend(unitsPerTopic)
-      unavailable.sort((left, right) =>
-        left.topic === right.topic ? left.partition - right.partition : left.topic < right.topic ? -1 : 1
-      )
-      return { lag, lagByTopic, unavailable }
+      return { lag: totalLag, partitions, unavailable }
     })
   }
 
-  private endsOf(topic: Topic, partitions: Iterable<number>): Effect.Effect<ReadonlyMap<number, Ends>> {
-    const ends = this.endsByTopicId.get(topic.topicId) ?? new Map<number, Ends>()
-    this.endsByTopicId.set(topic.topicId, ends)
-    const unseen = Array.from(partitions).filter((partition) => partition < topic.partitions && !ends.has(partition))
-    if (unseen.length === 0) return Effect.succeed(ends)
-    const look = (partition: number) =>
-      Effect.match(this.topics.look(topic, partition), {
-        onFailure: ({ message }) => ends.set(partition, message),
-        onSuccess: (shard) => ends.set(partition, { startOffset: shard.startOffset(), endOffset: shard.committedOffset() })
-      })
+  /** Empty for a topic that was deleted since its partitions were looked at. */
+  private endsOf(name: string): SeenTopic["ends"] {
+    const seen = this.seenByName.get(name)
+    return seen !== undefined && seen.topic.topicId === this.topics.get(name)?.topicId ? seen.ends : []
+  }
+
+  private seen(name: string): SeenTopic | undefined {
+    const known = this.seenByName.get(name)
+    const topic = known === undefined ? this.topics.get(name) : undefined
+    if (topic === undefined) return known
+    const seen = { topic, ends: [], unseenCount: topic.partitions }
+    this.seenByName.set(name, seen)
+    return seen
+  }
+
+  /** Finds the ends of all partitions in which the groups have offsets. */
+  private look(groups: ReadonlyArray<Group>): Effect.Effect<void> {
     return Effect.gen(this, function* () {
-      for (let at = 0, step = unitsPerTurn / unitsPerLook; at < unseen.length; at += step) {
-        const some = unseen.slice(at, at + step)
-        yield* Effect.forEach(some, look, { concurrency: askedAtOnceMax, discard: true })
-        yield* this.spend(some.length * unitsPerLook)
+      const wanted: Array<TopicPartition> = []
+      const targets: Array<SeenTopic> = []
+      const ask = Effect.suspend(() =>
+        Effect.map(this.topics.endsOf(wanted), (found) => {
+          for (const [at, [, partition]] of wanted.entries()) targets[at].ends[partition] = found[at]
+          this.units += unitsPerLook * wanted.length
+          wanted.length = targets.length = 0
+        })
+      )
+      for (const group of groups) {
+        for (const [name, committedByPartition] of group.offsets.topics()) {
+          const seen = this.seen(name)
+          if (seen === undefined || seen.unseenCount === 0) continue
+          for (const partition of committedByPartition.keys()) {
+            if (partition >= seen.topic.partitions || seen.ends[partition] !== undefined) continue
+            seen.ends[partition] = null
+            seen.unseenCount--
+            wanted.push([seen.topic, partition])
+            targets.push(seen)
+          }
+          if (wanted.length >= looksPerStep) yield* ask
+          if (this.spend(committedByPartition.size)) yield* nextTurn
+        }
+        if (this.spend(1 + group.offsets.topics().size)) yield* nextTurn
       }
-      return ends
+      if (wanted.length > 0) yield* ask
     })
   }
 
-  private spend(units: number): Effect.Effect<void> {
+  /** Returns whether the event loop must turn now. */
+  private spend(units: number): boolean {
     this.units += units
-    if (this.units < unitsPerTurn) return Effect.void
-    this.units = 0
-    return nextTurn
+    if (this.units < this.turnEndUnits) return false
+    this.turnEndUnits = this.units + unitsPerTurn
+    return true
   }
 }

@@ -15,12 +15,14 @@
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
 import { createHash } from "node:crypto"
+import { getHeapStatistics } from "node:v8"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatchAsync } from "../../DecompressBatch.js"
 import type { BatchCipher } from "../../Shard.js"
+import { KeyOffsets } from "./KeyOffsets.js"
 import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
 
 export interface PassOptions {
@@ -38,7 +40,10 @@ interface Transaction {
   readonly newestByKey: Map<string, number>
 }
 
-/** Keys held in memory, beyond those of one batch; what more there is waits for the next pass. */
+const mebibyte = 1024 * 1024
+/** The memory for keys, beyond those of one batch. Further keys wait for the next pass. The heap's limit follows the size of the machine. */
+const keysBytesMax = Math.min(Math.max(getHeapStatistics().heap_size_limit / 8, 64 * mebibyte), 512 * mebibyte)
+/** The same for the entries that are in the heap: keys of open transactions, aborted transactions and producers. */
 const keysMax = 1_000_000
 /** A longer key is held as its SHA-512, which is longer than any that is held as it is. */
 const keyBytesMax = 63
@@ -55,16 +60,21 @@ const isAbort = (key: Uint8Array | undefined): boolean => key !== undefined && k
 
 const hasKey = ({ keyEnd, keyStart }: RecordCursor): boolean => keyEnd >= keyStart
 
-const keyOf = ({ bytes, keyStart, keyEnd }: RecordCursor): string =>
-  keyEnd - keyStart <= keyBytesMax
-    ? bytes.toString("latin1", keyStart, keyEnd)
-    : createHash("sha512").update(bytes.subarray(keyStart, keyEnd)).digest("binary")
+type Key = Pick<RecordCursor, "bytes" | "keyStart" | "keyEnd">
+
+const heldKeyOf = (key: Key): Key => {
+  if (key.keyEnd - key.keyStart <= keyBytesMax) return key
+  const bytes = createHash("sha512").update(key.bytes.subarray(key.keyStart, key.keyEnd)).digest()
+  return { bytes, keyStart: 0, keyEnd: bytes.length }
+}
+
+const textOf = ({ bytes, keyEnd, keyStart }: Key): string => bytes.toString("latin1", keyStart, keyEnd)
 
 export class CompactionPass {
   /** From when on all tombstones that `filter` has kept may go; undefined where none will. */
   tombstonesDueMs: number | undefined
   private readonly cursor = new RecordCursor()
-  private readonly newestByKey = new Map<string, number>()
+  private readonly newestByKey = new KeyOffsets()
   private readonly lastBatchByProducer = new Map<number, number>()
   private readonly openByProducer = new Map<number, Transaction>()
   private readonly abortedByProducer = new Map<number, Array<{ readonly from: number; readonly to: number }>>()
@@ -108,24 +118,33 @@ export class CompactionPass {
     if (!this.hasKeysMax) this.notedEnd = batchEndOffset(batch)
     const { baseOffset, control, producerId, transactional } = readBatchHeader(batch)
     if (control) {
-      await this.walk(await this.decompress(batch), ({ key }) => this.endTransaction(producerId, baseOffset, isAbort(key)))
+      let hasAborted: boolean | undefined
+      await this.walk(await this.decompress(batch), ({ key }) => {
+        hasAborted ??= isAbort(key)
+      })
+      if (hasAborted !== undefined) await this.endTransaction(producerId, baseOffset, hasAborted)
       return
     }
     if (this.hasKeysMax) return
     if (producerId >= 0) this.lastBatchByProducer.set(producerId, baseOffset)
-    let newest = this.newestByKey
+    let uncommitted: Map<string, number> | undefined
     if (transactional) {
       const open = this.openByProducer.get(producerId) ?? { firstOffset: baseOffset, newestByKey: new Map<string, number>() }
       this.openByProducer.set(producerId, open)
-      newest = open.newestByKey
+      uncommitted = open.newestByKey
     }
-    const sizeBefore = newest.size
+    const sizeBefore = uncommitted?.size ?? 0
     await this.walk(await this.decompress(batch), (record) => {
-      if (hasKey(record)) newest.set(keyOf(record), record.offset)
+      if (!hasKey(record)) return
+      const key = heldKeyOf(record)
+      if (uncommitted === undefined) this.newestByKey.raise(key.bytes, key.keyStart, key.keyEnd, record.offset)
+      else uncommitted.set(textOf(key), record.offset)
     })
-    if (transactional) this.transactionEntries += newest.size - sizeBefore
-    const held = this.newestByKey.size + this.lastBatchByProducer.size + this.transactionEntries
-    this.hasKeysMax = held > (this.options.keysMax ?? keysMax)
+    this.transactionEntries += (uncommitted?.size ?? 0) - sizeBefore
+    const { size, sizeBytes } = this.newestByKey
+    const inHeap = this.lastBatchByProducer.size + this.transactionEntries
+    this.hasKeysMax =
+      inHeap > keysMax || sizeBytes > keysBytesMax || size + inHeap > (this.options.keysMax ?? Number.POSITIVE_INFINITY)
   }
 
   /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
@@ -167,12 +186,13 @@ export class CompactionPass {
     let coversLeftover = false
     const isReadable = await this.walk(plain, (record) => {
       if (!hasKey(record)) return retained.add(record)
-      const key = keyOf(record)
-      const newest = control ? -1 : (this.newestByKey.get(key) ?? -1)
+      const key = heldKeyOf(record)
+      const newest = control ? -1 : this.newestByKey.get(key.bytes, key.keyStart, key.keyEnd)
       if (newest > record.offset) return newest < passEnd ? undefined : retained.add(record)
       if (!control && record.valueEnd >= record.valueStart) {
-        if (isClean && producerId >= 0 && record.offset === endOffset - 1 && leftoverKeys.size < keysMax) leftoverKeys.add(key)
-      } else if (isClean && storedHorizonMs === undefined && (leftoverKeys.has(key) || leftoverKeys.size >= keysMax)) {
+        if (isClean && producerId >= 0 && record.offset === endOffset - 1 && leftoverKeys.size < keysMax)
+          leftoverKeys.add(textOf(key))
+      } else if (isClean && storedHorizonMs === undefined && (leftoverKeys.has(textOf(key)) || leftoverKeys.size >= keysMax)) {
         coversLeftover = true
       } else if (isExpired) return
       else tombstones++
@@ -197,13 +217,17 @@ export class CompactionPass {
     return last === undefined ? maxTimestampMs > this.passedMs - producerExpirationMs : last === baseOffset
   }
 
-  private endTransaction(producerId: number, offset: number, hasAborted: boolean): void {
+  private async endTransaction(producerId: number, offset: number, hasAborted: boolean): Promise<void> {
     const open = this.openByProducer.get(producerId)
     if (open === undefined) return
     this.openByProducer.delete(producerId)
     this.transactionEntries -= open.newestByKey.size
     if (!hasAborted) {
-      for (const [key, newest] of open.newestByKey) this.newestByKey.set(key, Math.max(newest, this.newestByKey.get(key) ?? -1))
+      for (const [key, newest] of open.newestByKey) {
+        this.newestByKey.raise(Buffer.from(key, "latin1"), 0, key.length, newest)
+        this.work += recordWork
+        if (this.work >= turnWork) await this.nextTurn()
+      }
       return
     }
     const ranges = this.abortedByProducer.get(producerId) ?? []
@@ -232,6 +256,11 @@ export class CompactionPass {
     })
   }
 
+  private nextTurn(): Promise<void> {
+    this.work = 0
+    return new Promise((resolve) => setImmediate(resolve))
+  }
+
   /** False where the records cannot be read. */
   private async walk(plain: Uint8Array | undefined, visit: (record: RecordCursor) => void): Promise<boolean> {
     if (plain === undefined) return false
@@ -240,9 +269,7 @@ export class CompactionPass {
       for (cursor.reset(plain); cursor.next(); ) {
         visit(cursor)
         this.work += recordWork + cursor.end - cursor.start
-        if (this.work < turnWork) continue
-        this.work = 0
-        await new Promise<void>((resolve) => setImmediate(resolve))
+        if (this.work >= turnWork) await this.nextTurn()
       }
       return true
     } catch (error) {

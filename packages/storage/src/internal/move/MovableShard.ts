@@ -35,7 +35,8 @@ export class MovableShard extends ForwardingShard {
   private held: Held | undefined
   /** The last value that was written to the `ForkSlot`. The current engine may have no such slot, while the next engine needs the value. */
   private forks: PartitionForks | undefined
-  private readonly stopByListener = new Map<object, { readonly listener: Listener; stop: () => void }>()
+  /** Absent while there is none, because most partitions of a large node are idle. */
+  private subscriptions: Set<{ readonly listener: Listener; stop: () => void }> | undefined
 
   /** The shard of the engine that has it now. */
   get current(): Shard {
@@ -88,11 +89,13 @@ export class MovableShard extends ForwardingShard {
   }
 
   override onCommitted(listener: Listener): () => void {
-    const key = {}
-    this.stopByListener.set(key, { listener, stop: this.shard.onCommitted(listener) })
+    const subscription = { listener, stop: this.shard.onCommitted(listener) }
+    this.subscriptions ??= new Set()
+    this.subscriptions.add(subscription)
     return () => {
-      this.stopByListener.get(key)?.stop()
-      this.stopByListener.delete(key)
+      if (this.subscriptions?.delete(subscription) !== true) return
+      if (this.subscriptions.size === 0) this.subscriptions = undefined
+      subscription.stop()
     }
   }
 
@@ -117,7 +120,7 @@ export class MovableShard extends ForwardingShard {
     if (shard !== this.shard) {
       const before = this.shard
       this.shard = shard
-      for (const each of this.stopByListener.values()) {
+      for (const each of this.subscriptions ?? []) {
         each.stop()
         each.stop = shard.onCommitted(each.listener)
       }

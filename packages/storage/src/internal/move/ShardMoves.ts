@@ -12,6 +12,7 @@ import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { isMarker, markerOf } from "../../MoveMarker.js"
@@ -21,6 +22,7 @@ import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { copyCommitted } from "./copyShard.js"
 import { MovableShard } from "./MovableShard.js"
+import { StoredPartitions } from "./StoredPartitions.js"
 
 /** Once a round copies no more than this, appends are held back for the last one. */
 const lastRoundBytes = 4 * 1024 * 1024
@@ -52,8 +54,9 @@ export class ShardMoves {
   /** By engine and name of the shard; one that moves stands under both engines. */
   private readonly placeByKey = new Map<string, Place>()
   private readonly turnByName = new Map<string, { readonly run: InTurn; users: number }>()
-  /** Names of the shards that an engine had when it was first asked, and has got since. */
-  private readonly namesByEngine = new Map<ShardEngineService, Set<string>>()
+  /** The shards that an engine had when it was first asked, and has got since. A shard is added before it is created. */
+  private readonly storedByEngine = new Map<ShardEngineService, { readonly shards: StoredPartitions; isWhole: boolean }>()
+  private readonly listing = inTurns(1)
 
   constructor(
     engines: ReadonlyArray<ShardEngineService>,
@@ -90,6 +93,13 @@ export class ShardMoves {
     }
   }
 
+  /** The partitions of a topic that the engine has. undefined if only a listing can tell. */
+  partitionsOf(name: EngineName, tenant: string, topic: string): Effect.Effect<ReadonlyArray<number>, StorageError> | undefined {
+    const engine = this.engineByName.get(name)
+    if (engine === undefined || engine.isShared === true || isReservedTopic(topic)) return undefined
+    return Effect.map(this.stored(engine), (shards) => shards.of({ tenant, topic }))
+  }
+
   /** One at a time for each shard: where it lies is found out once. */
   private openOnce(engine: ShardEngineService, id: ShardId, options: ShardOptions): Effect.Effect<Shard, StorageError> {
     const name = shardIdToString(id)
@@ -115,8 +125,10 @@ export class ShardMoves {
         if (place !== undefined) return yield* this.keepIn(engine, place, options)
       }
       const home = options.formerEngines === undefined ? engine : yield* this.homeOf(engine, former, id, options)
+      this.storedByEngine.get(home)?.shards.add(id)
       const shard = yield* home.open(id, options)
-      this.namesByEngine.get(home)?.add(name)
+      // The first listing may have begun meanwhile.
+      this.storedByEngine.get(home)?.shards.add(id)
       // Somebody else may have opened it meanwhile.
       const opened = this.placeByKey.get(`${engine.name}/${name}`)
       if (opened !== undefined) return opened.shard
@@ -143,14 +155,23 @@ export class ShardMoves {
     })
   }
 
-  private names(engine: ShardEngineService): Effect.Effect<Set<string>, StorageError> {
-    const known = this.namesByEngine.get(engine)
-    if (known !== undefined) return Effect.succeed(known)
-    return Effect.map(engine.list, (ids) => {
-      const names = new Set(ids.map(shardIdToString))
-      if (engine.isShared !== true) this.namesByEngine.set(engine, names)
-      return names
-    })
+  private stored(engine: ShardEngineService): Effect.Effect<StoredPartitions, StorageError> {
+    const known = this.storedByEngine.get(engine)
+    if (known?.isWhole === true) return Effect.succeed(known.shards)
+    const fill = (shards: StoredPartitions) =>
+      Effect.flatMap(engine.list, (ids) => visitInSteps(ids, (id) => (isMarker(id) || !isOwn(id)) && shards.add(id)))
+    if (engine.isShared === true)
+      return Effect.tap(
+        Effect.sync(() => new StoredPartitions()),
+        fill
+      )
+    return Effect.gen(this, function* () {
+      const stored = this.storedByEngine.get(engine) ?? { shards: new StoredPartitions(), isWhole: false }
+      this.storedByEngine.set(engine, stored)
+      if (!stored.isWhole) yield* fill(stored.shards)
+      stored.isWhole = true
+      return stored.shards
+    }).pipe(this.listing)
   }
 
   /** Which engine has all of a shard that nobody has opened yet. What the others have of it goes. */
@@ -166,18 +187,18 @@ export class ShardMoves {
       const holders: Array<ShardEngineService> = []
       const partly: Array<ShardEngineService> = []
       for (const one of former) {
-        const names = yield* this.names(one)
-        if (names.has(shardIdToString(marker))) partly.push(one)
-        else if (names.has(name)) holders.push(one)
+        const stored = yield* this.stored(one)
+        if (stored.has(marker)) partly.push(one)
+        else if (stored.has(id)) holders.push(one)
       }
-      const here = yield* this.names(engine)
-      const isPart = here.has(shardIdToString(marker))
+      const here = yield* this.stored(engine)
+      const isPart = here.has(marker)
       const older = yield* this.newest(holders, id, options)
       // What was still in memory ended with the process: the copy is all there is.
       if (older === undefined && isPart && partly.length === 0 && options.formerEngines?.[0] === "memory") {
         return yield* Effect.as(this.forget(engine, marker), engine)
       }
-      if (older === undefined && (isPart || (partly.length > 0 && !here.has(name)))) {
+      if (older === undefined && (isPart || (partly.length > 0 && !here.has(id)))) {
         const message = `${name} was being moved to ${engine.name}, and the rest of it is in ${options.formerEngines?.join(" or ")}, which this node does not have`
         return yield* Effect.fail(definiteError({ reason: "no-engine", message }))
       }
@@ -187,7 +208,7 @@ export class ShardMoves {
         yield* this.forget(one, marker)
       }
       if (older === undefined) return engine
-      const isHere = here.has(name)
+      const isHere = here.has(id)
       const isWhole =
         isHere && !isPart && (yield* hasAllOf(yield* engine.open(id, options), yield* older.open(id, options), options))
       // What was copied may be of a topic that had the name before, unless the marker says whose it is.
@@ -218,8 +239,12 @@ export class ShardMoves {
   }
 
   private forget(engine: ShardEngineService, id: ShardId): Effect.Effect<void, StorageError> {
-    const names = this.namesByEngine.get(engine)
-    return Effect.tap(engine.remove(id), () => Effect.sync(() => names?.delete(shardIdToString(id))))
+    return Effect.flatMap(engine.remove(id), () => {
+      const stored = this.storedByEngine.get(engine)
+      const unlist = Effect.sync(() => void stored?.shards.delete(id))
+      // A listing that is under way would add the shard again.
+      return stored?.isWhole === false ? this.listing(unlist) : unlist
+    })
   }
 
   private remove(engine: ShardEngineService, id: ShardId): Effect.Effect<void, StorageError> {
@@ -277,7 +302,7 @@ export class ShardMoves {
       yield* to.open(markerOf(id), markerOptions)
       // Nothing goes from a copy while it is made.
       const target = yield* to.open(id, { durability: "fsync", cleanup: "delete" })
-      this.namesByEngine.get(to)?.add(name)
+      this.storedByEngine.get(to)?.shards.add(id)
       const source = shard.current
       if (!(yield* isSameAt(target, source, target.committedOffset() - 1))) {
         // It was begun by a topic that had the name before.

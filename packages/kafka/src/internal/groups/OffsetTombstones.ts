@@ -1,0 +1,59 @@
+/**
+ * Writes the tombstones of offsets whose topic was deleted. One topic can have offsets in every group, so it writes them in steps.
+ *
+ * Invariant: a group's tombstones are written before its next commit, which may be for a new topic of the same name.
+ * Tombstones that a crash loses are written by the next start.
+ */
+import type { Time } from "@effectmq/messaging/Time"
+import { offsetKey } from "../../groups/core/GroupRecords.js"
+import type { CoordinatorLog } from "../CoordinatorLog.js"
+import { runInSteps } from "../runInSteps.js"
+
+/** The work of one tombstone, for `runInSteps`. */
+export const tombstoneUnits = 15
+export const tombstonesPerWrite = 256
+
+type Removed = readonly [topic: string, partitions: ReadonlyMap<number, unknown>]
+
+export class OffsetTombstones {
+  private readonly removedByGroup = new Map<string, Array<Removed>>()
+  private isRunning = false
+
+  constructor(
+    private readonly log: Pick<CoordinatorLog, "write">,
+    private readonly time: Time
+  ) {}
+
+  add(groupId: string, removed: Removed): void {
+    if (this.removedByGroup.get(groupId)?.push(removed) === undefined) this.removedByGroup.set(groupId, [removed])
+  }
+
+  /** Begins to write the tombstones that were added. */
+  start(): void {
+    if (this.isRunning) return
+    this.isRunning = true
+    runInSteps(this.time, this.writeAll())
+  }
+
+  stop(): void {
+    this.removedByGroup.clear()
+  }
+
+  /** Writes the tombstones of one group now, and returns their number. */
+  writeOf(groupId: string): number {
+    const removed = this.removedByGroup.get(groupId)
+    if (removed === undefined) return 0
+    this.removedByGroup.delete(groupId)
+    const records = removed.flatMap(([topic, partitions]) =>
+      Array.from(partitions.keys(), (partition) => [offsetKey(groupId, topic, partition), undefined] as const)
+    )
+    for (let at = 0; at < records.length; at += tombstonesPerWrite)
+      this.log.write(records.slice(at, at + tombstonesPerWrite), () => {})
+    return records.length
+  }
+
+  private *writeAll(): Generator<number> {
+    for (const groupId of this.removedByGroup.keys()) yield this.writeOf(groupId) * tombstoneUnits
+    this.isRunning = false
+  }
+}
