@@ -5,11 +5,11 @@ import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it } from "vitest"
+import { afterEach, expect, it, vi } from "vitest"
 import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
-import { batchOf, type Fields, KafkaWorld, produceOf } from "./support/KafkaWorld.js"
+import { batchOf, type Fields, KafkaWorld, produceOf, until } from "./support/KafkaWorld.js"
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
 
@@ -103,13 +103,18 @@ it("the tombstones of a deleted topic are written in steps, and never after a co
   for (const at of range(500)) commit(`g${at}`, range(12), 1)
   store()
   topic.topicId = 2
+  let nowMs = 0
+  const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
   coordinator.forgetTopicsNamed(new Set(["t"]))
+  slowMachine.mockRestore()
   expect([...coordinator.groups()].every(({ offsets }) => offsets.isEmpty)).toBe(true)
   commit("g499", [3], 2)
   store()
   expect(shard.endOffset()).toBeLessThan(2 * 6000)
-  for (const _ of range(5)) time.advance(1)
-  store()
+  await until(() => {
+    store()
+    return shard.endOffset() === 2 * 6000 + 1
+  })
   const restored = [...(await open()).groups()]
   expect(restored.map(({ classic, offsets }) => [classic.groupId, offsets.places()])).toEqual([
     ["g499", [{ topic: "t", partition: 3 }]]

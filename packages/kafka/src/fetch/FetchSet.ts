@@ -4,10 +4,9 @@
  *
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
-import { systemTime } from "@effectmq/messaging/Time"
 import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { elementBytes, limits } from "../internal/limits.js"
-import { runInSteps } from "../internal/runInSteps.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
 
 /** No topic has a name of more than 249 characters, and a longer one must not be copied for each partition. */
@@ -60,13 +59,12 @@ export class FetchEntry implements PartitionWatcher {
   }
 }
 
-/** The work of dropping one entry, for `runInSteps`. */
-const dropUnits = 10
+const dropsPerStep = 128
 
-function* dropAll(entries: ReadonlyArray<FetchEntry>): Generator<number> {
-  for (const entry of entries) {
-    entry.drop()
-    yield dropUnits
+function* dropAll(entries: ReadonlyArray<FetchEntry>): Generator<void> {
+  for (let at = 0; at < entries.length; at++) {
+    entries[at].drop()
+    if ((at + 1) % dropsPerStep === 0) yield
   }
 }
 
@@ -142,7 +140,7 @@ export class FetchSet {
   }
 
   close(): void {
-    runInSteps(systemTime, dropAll([...this.entriesByKey.values()]))
+    runInSteps(dropAll([...this.entriesByKey.values()]))
     this.entriesByKey.clear()
     this.ready.clear()
     this.memory.give(this.heldBytes)

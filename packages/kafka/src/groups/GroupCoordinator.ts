@@ -8,7 +8,7 @@
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
 import type { Time } from "@effectmq/messaging/Time"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -29,8 +29,7 @@ import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
 import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
-import { OffsetTombstones, tombstonesPerWrite, tombstoneUnits } from "../internal/groups/OffsetTombstones.js"
-import { runInSteps } from "../internal/runInSteps.js"
+import { OffsetTombstones, tombstonesPerWrite } from "../internal/groups/OffsetTombstones.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
@@ -94,7 +93,7 @@ export class GroupCoordinator {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
     this.log = new CoordinatorLog(shard, time)
-    this.tombstones = new OffsetTombstones(this.log, time)
+    this.tombstones = new OffsetTombstones(this.log)
     this.modern = new ModernGroups<Kept>({
       time,
       topics,
@@ -346,10 +345,10 @@ export class GroupCoordinator {
     const nowMs = this.time.nowMs()
     if (Math.abs(nowMs - this.sweptMs) < sweepIntervalMs) return
     this.sweptMs = nowMs
-    runInSteps(this.time, this.sweep())
+    runInSteps(this.sweep())
   }
 
-  private *sweep(): Generator<number> {
+  private *sweep(): Generator<void> {
     for (const group of [...this.groupsById.values()]) {
       if (this.isClosed) return
       if (group.writes > 0 || this.groupsById.get(group.classic.groupId) !== group) continue
@@ -360,7 +359,7 @@ export class GroupCoordinator {
       const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
       if (isOver) this.dissolve(group)
       if (places.length > 0 || group.offsets.isEmpty) this.removeOffsets(group, places, () => this.endIfUnused(group))
-      yield (1 + places.length) * tombstoneUnits + ((group.memberBytes + group.offsetBytes) >> 7)
+      yield
     }
   }
 

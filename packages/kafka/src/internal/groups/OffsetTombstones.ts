@@ -4,13 +4,10 @@
  * Invariant: a group's tombstones are written before its next commit, which may be for a new topic of the same name.
  * Tombstones that a crash loses are written by the next start.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { offsetKey } from "../../groups/core/GroupRecords.js"
 import type { CoordinatorLog } from "../CoordinatorLog.js"
-import { runInSteps } from "../runInSteps.js"
 
-/** The work of one tombstone, for `runInSteps`. */
-export const tombstoneUnits = 15
 export const tombstonesPerWrite = 256
 
 type Removed = readonly [topic: string, partitions: ReadonlyMap<number, unknown>]
@@ -19,10 +16,7 @@ export class OffsetTombstones {
   private readonly removedByGroup = new Map<string, Array<Removed>>()
   private isRunning = false
 
-  constructor(
-    private readonly log: Pick<CoordinatorLog, "write">,
-    private readonly time: Time
-  ) {}
+  constructor(private readonly log: Pick<CoordinatorLog, "write">) {}
 
   add(groupId: string, removed: Removed): void {
     if (this.removedByGroup.get(groupId)?.push(removed) === undefined) this.removedByGroup.set(groupId, [removed])
@@ -32,28 +26,27 @@ export class OffsetTombstones {
   start(): void {
     if (this.isRunning) return
     this.isRunning = true
-    runInSteps(this.time, this.writeAll())
+    runInSteps(this.writeAll())
   }
 
   stop(): void {
     this.removedByGroup.clear()
   }
 
-  /** Writes the tombstones of one group now, and returns their number. */
-  writeOf(groupId: string): number {
+  /** Writes the tombstones of one group now. */
+  writeOf(groupId: string): void {
     const removed = this.removedByGroup.get(groupId)
-    if (removed === undefined) return 0
+    if (removed === undefined) return
     this.removedByGroup.delete(groupId)
     const records = removed.flatMap(([topic, partitions]) =>
       Array.from(partitions.keys(), (partition) => [offsetKey(groupId, topic, partition), undefined] as const)
     )
     for (let at = 0; at < records.length; at += tombstonesPerWrite)
       this.log.write(records.slice(at, at + tombstonesPerWrite), () => {})
-    return records.length
   }
 
-  private *writeAll(): Generator<number> {
-    for (const groupId of this.removedByGroup.keys()) yield this.writeOf(groupId) * tombstoneUnits
+  private *writeAll(): Generator<void> {
+    for (const groupId of this.removedByGroup.keys()) yield this.writeOf(groupId)
     this.isRunning = false
   }
 }
