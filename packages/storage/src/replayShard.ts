@@ -10,7 +10,7 @@ import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 const options: ReadOptions = { bytesMax: 1024 * 1024 }
 /** A shorter replay never pauses. */
-const unpausedBytes = 1024 * 1024
+const unpausedBytes = 256 * 1024
 
 export const replayShard = (
   shard: Pick<Shard, "read" | "committedOffset">,
