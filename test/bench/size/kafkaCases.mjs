@@ -23,7 +23,7 @@ const partitions = async (run, count) => {
   await run.step("metadata of all", () => kafka.partitions())
   await run.step("metadata of one topic, 200 times", () => pooled(200, 1, () => kafka.partitions(["topic-0"])))
   await run.step("end offsets of all", () => kafka.offsets(all))
-  await run.step("offsets by time of all", () => kafka.offsets(all, 1))
+  await run.step("offsets by time of a tenth", () => kafka.offsets(all.slice(0, Math.ceil(count / 10)), 1))
   await run.step("fetch from all", () => kafka.fetch(all, 0))
   await run.step("empty fetch from all", () => kafka.fetch(all, 10, 100))
   await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))

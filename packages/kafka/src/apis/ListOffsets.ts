@@ -62,6 +62,9 @@ const earliestPendingUpload = -6
 /** Work units of one look at a shard. */
 const lookUnits = 1024
 
+/** A search by time may wait for the disk, so the partitions of a topic are searched together. */
+const searchesAtOnce = 8
+
 interface Found {
   readonly offset: number
   readonly timestamp?: number
@@ -147,11 +150,17 @@ export const listOffsets = api(
         field: "topics",
         rest: {},
         items: topics,
-        each: ({ name, partitions }) =>
-          forEachInTurns(call, partitions, (wanted) => {
+        each: ({ name, partitions }) => {
+          const answerOne = (wanted: Partition) => {
             const answer = answerOf(name, wanted, isolationLevel === 1, search, call)
             return Effect.isEffect(answer) ? answer : Effect.succeed(answer)
-          }).pipe(Effect.map((answers) => ({ name, partitions: answers })))
+          }
+          const concurrency = partitions.some(({ timestamp }) => timestamp >= 0) ? searchesAtOnce : 1
+          return Effect.map(forEachInTurns(call, partitions, answerOne, concurrency), (answers) => ({
+            name,
+            partitions: answers
+          }))
+        }
       })
   })
 )

@@ -6,7 +6,9 @@
  */
 const tableBits = 6
 const slotsMin = 16
-const loadMax = 0.75
+/** The tables fill at the same rate. Each grows at another load between these two, so that they do not all grow in one turn. */
+const loadMin = 0.65
+const loadMax = 0.8
 const chunkBits = 20
 const chunkBytesMin = 1024
 const chunkBytesMax = 2 ** chunkBits
@@ -22,6 +24,7 @@ interface Table {
   /** Pairs of a hash and an address. An empty slot has the address 0. */
   slots: Int32Array
   count: number
+  readonly growthLoad: number
 }
 
 const withTwiceTheSlots = (slots: Int32Array): Int32Array => {
@@ -71,13 +74,14 @@ export class KeyOffsets {
     slots[slot] = hash
     slots[slot + 1] = this.append(key, start, end, offset)
     this.size++
-    if (++table.count <= (slots.length / 2) * loadMax) return
+    if (++table.count <= (slots.length / 2) * table.growthLoad) return
     table.slots = withTwiceTheSlots(slots)
     this.sizeBytes += slots.byteLength
   }
 
   private addTable(index: number): Table {
-    const table = { slots: new Int32Array(2 * slotsMin), count: 0 }
+    const growthLoad = loadMin + ((loadMax - loadMin) * index) / this.tables.length
+    const table = { slots: new Int32Array(2 * slotsMin), count: 0, growthLoad }
     this.tables[index] = table
     this.sizeBytes += table.slots.byteLength
     return table
