@@ -6,6 +6,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it } from "vitest"
 import { CompactionPass } from "../src/internal/compaction/CompactionPass.js"
+import { KeysMemory } from "../src/internal/compaction/KeysMemory.js"
 
 it("keeps a key's value while its successor lies behind an open transaction", async () => {
   const open = { producerId: 1, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute }
@@ -63,4 +64,25 @@ it.each([true, false])("takes a transaction with more keys than it may hold in s
   expect(ends).toEqual([8, 11, 14, 17])
   const offsets = batches.filter((batch) => batchRecordCount(batch) > 0).map((batch) => batchBaseOffset(batch))
   expect(offsets).toEqual([...keys.map((_, at) => at + (isCommit ? 8 : 0)), 16])
+})
+
+it("shares the memory for keys with the other passes that are running", async () => {
+  const batches = Array.from({ length: 200 }, (_, at) => {
+    const builder = new RecordBatchBuilder()
+    for (let index = 0; index < 100; index++) builder.append(0, `${at}-${index}`, Buffer.from("v"))
+    return Buffer.from(builder.finish({ baseOffset: 100 * at }))
+  })
+  const memory = new KeysMemory(400_000, 50_000)
+  const noted = async () => {
+    const pass = new CompactionPass({ cleanEnd: 0, nowMs: 0, tombstoneRetentionMs: 0, memory })
+    for (const batch of batches) await pass.note(batch)
+    return pass
+  }
+  const [first, second] = [await noted(), await noted()]
+  expect(second.endOffset).toBeGreaterThan(500)
+  expect(second.endOffset).toBeLessThan(first.endOffset / 3)
+  first.close()
+  second.close()
+  expect(memory.usedBytes).toBe(0)
+  expect((await noted()).endOffset).toBeGreaterThan(3 * second.endOffset)
 })

@@ -115,11 +115,15 @@ export class MemoryShard extends BaseShard implements Shard {
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
     const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs: now(), tombstoneRetentionMs, cipher: this.options.cipher })
-    for (const batch of sources) await pass.note(batch)
     const kept: Array<Uint8Array> = []
-    for (const batch of sources) {
-      const left = await pass.filter(batch)
-      if (left !== undefined) kept.push(left)
+    try {
+      for (const batch of sources) await pass.note(batch)
+      for (const batch of sources) {
+        const left = await pass.filter(batch)
+        if (left !== undefined) kept.push(left)
+      }
+    } finally {
+      pass.close()
     }
     if (this.removed) return
     const before = this.#tail.sizeBytes

@@ -15,7 +15,6 @@
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
 import { createHash } from "node:crypto"
-import { getHeapStatistics } from "node:v8"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -23,6 +22,7 @@ import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatchAsync } from "../../DecompressBatch.js"
 import type { BatchCipher } from "../../Shard.js"
 import { KeyOffsets } from "./KeyOffsets.js"
+import { type KeysMemory, processKeysMemory } from "./KeysMemory.js"
 import { RetainedRecords, withoutRecords } from "./RetainedRecords.js"
 
 export interface PassOptions {
@@ -32,6 +32,7 @@ export interface PassOptions {
   readonly nowMs: number
   readonly tombstoneRetentionMs: number
   readonly keysMax?: number
+  readonly memory?: KeysMemory
   readonly cipher?: BatchCipher | undefined
 }
 
@@ -40,10 +41,7 @@ interface Transaction {
   readonly newestByKey: Map<string, number>
 }
 
-const mebibyte = 1024 * 1024
-/** The memory for keys, beyond those of one batch. Further keys wait for the next pass. The heap's limit follows the size of the machine. */
-const keysBytesMax = Math.min(Math.max(getHeapStatistics().heap_size_limit / 8, 64 * mebibyte), 512 * mebibyte)
-/** The same for the entries that are in the heap: keys of open transactions, aborted transactions and producers. */
+/** Entries in the heap, beyond those of one batch: keys of open transactions, aborted transactions and producers. The rest waits for the next pass. */
 const keysMax = 1_000_000
 /** A longer key is held as its SHA-512, which is longer than any that is held as it is. */
 const keyBytesMax = 63
@@ -92,8 +90,12 @@ export class CompactionPass {
   /** Stays true when an abort frees keys: batches have been passed over since. */
   private hasKeysMax = false
   private work = 0
+  private readonly memory: KeysMemory
+  /** The part of `memory` that this pass holds. */
+  private heldBytes = 0
 
   constructor(private readonly options: PassOptions) {
+    this.memory = options.memory ?? processKeysMemory
     this.notedEnd = options.cleanEnd
     this.horizonMs = Math.floor(options.nowMs + options.tombstoneRetentionMs)
     this.passedMs = options.nowMs - postponedMs()
@@ -142,9 +144,10 @@ export class CompactionPass {
     })
     this.transactionEntries += (uncommitted?.size ?? 0) - sizeBefore
     const { size, sizeBytes } = this.newestByKey
+    this.hold(sizeBytes)
     const inHeap = this.lastBatchByProducer.size + this.transactionEntries
     this.hasKeysMax =
-      inHeap > keysMax || sizeBytes > keysBytesMax || size + inHeap > (this.options.keysMax ?? Number.POSITIVE_INFINITY)
+      inHeap > keysMax || this.memory.isFullFor(sizeBytes) || size + inHeap > (this.options.keysMax ?? Number.POSITIVE_INFINITY)
   }
 
   /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
@@ -217,6 +220,16 @@ export class CompactionPass {
     return last === undefined ? maxTimestampMs > this.passedMs - producerExpirationMs : last === baseOffset
   }
 
+  /** Gives the memory of the keys to other passes. It must be called however the pass has ended. */
+  close(): void {
+    this.hold(0)
+  }
+
+  private hold(bytes: number): void {
+    this.memory.usedBytes += bytes - this.heldBytes
+    this.heldBytes = bytes
+  }
+
   private async endTransaction(producerId: number, offset: number, hasAborted: boolean): Promise<void> {
     const open = this.openByProducer.get(producerId)
     if (open === undefined) return
@@ -228,6 +241,7 @@ export class CompactionPass {
         this.work += recordWork
         if (this.work >= turnWork) await this.nextTurn()
       }
+      this.hold(this.newestByKey.sizeBytes)
       return
     }
     const ranges = this.abortedByProducer.get(producerId) ?? []

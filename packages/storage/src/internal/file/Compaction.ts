@@ -55,6 +55,8 @@ export class Compaction {
       shard.host.discard(sources)
     } catch (error) {
       if (error !== stopped) throw error
+    } finally {
+      pass.close()
     }
   }
 

@@ -221,10 +221,14 @@ export class Upkeep {
     const { tombstoneRetentionMs = this.log.options().tombstoneRetentionMs } = shard.options
     const pass = new CompactionPass({ cleanEnd, nowMs: this.now(), tombstoneRetentionMs, cipher: shard.options.cipher })
     const runs = shard.runs.filter(({ endOffset }) => endOffset <= limit)
-    for (const run of runs)
-      if (run.endOffset > cleanEnd && !pass.isFull) await this.each(shard, [run], (batch) => pass.note(batch))
-    const sources = runs.filter(({ firstOffset }) => firstOffset < pass.endOffset)
-    if (sources.length > 0 && (await this.rewrite(shard, sources, pass))) shard.tombstonesDueMs = pass.tombstonesDueMs
+    try {
+      for (const run of runs)
+        if (run.endOffset > cleanEnd && !pass.isFull) await this.each(shard, [run], (batch) => pass.note(batch))
+      const sources = runs.filter(({ firstOffset }) => firstOffset < pass.endOffset)
+      if (sources.length > 0 && (await this.rewrite(shard, sources, pass))) shard.tombstonesDueMs = pass.tombstonesDueMs
+    } finally {
+      pass.close()
+    }
   }
 
   private async rewrite(shard: ObjectShard, sources: ReadonlyArray<Run>, pass: BatchFilter): Promise<boolean> {

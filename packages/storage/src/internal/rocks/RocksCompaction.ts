@@ -23,6 +23,14 @@ export const compact = async (
   if (limit === undefined) return
   const nowMs = log.now()
   const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
+  try {
+    await runPass(log, shard, pass, limit)
+  } finally {
+    pass.close()
+  }
+}
+
+const runPass = async (log: RocksLog, shard: RocksShard, pass: CompactionPass, limit: number): Promise<void> => {
   for (let from = Math.max(shard.start, shard.cleanEnd); from < limit && !pass.isFull && !shard.removed; ) {
     const { batches, nextOffset } = await log.readStored(shard, from, limit, chunk)
     for (const batch of batches) await pass.note(batch)
