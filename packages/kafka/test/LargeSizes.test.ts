@@ -151,3 +151,15 @@ it("a snapshot leaves out the uncommitted batches of packed producers", () => {
   const encoded = producers.encoded(300_000, { bytesMax: 2 ** 20, countMax: 2000 })
   expect(Array.from(encoded, ({ batches }) => batches.length)).toEqual(range(2000).map((at) => Number(at < 300)))
 })
+
+it("a listing of producers has each once, although others write and arrive during its pauses", () => {
+  const producers = new ProducerMap()
+  const write = (producerId: number) => producers.setNewest({ producerId, epoch: 0, seenMs: 1, firstSequence: 0, batches: [] })
+  for (const producerId of range(1100)) write(producerId)
+  const listed: Array<number> = []
+  for (const { producerId } of producers.copiedValues()) {
+    listed.push(producerId)
+    if (producerId === 600) for (const other of [0, ...range(1024).map((at) => 2000 + at)]) write(other)
+  }
+  expect(listed).toEqual(range(1100))
+})

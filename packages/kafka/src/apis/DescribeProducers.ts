@@ -44,13 +44,9 @@ const table = new ApiTable({
 
 type PartitionAnswer = ResponseOf<typeof table>["topics"][number]["partitions"][number]
 
-/** A producer that writes during a pause moves to the end of the order, and must not be listed again. */
+/** Producers change their order while the answer pauses, so it lists a copy. */
 function* producersOf({ producers: { sequences, transactions } }: Partition) {
-  const seen = new Set<number>()
-  let left = 2 * sequences.size
-  for (const { batches, coordinatorEpoch = -1, epoch, producerId, seenMs } of sequences.states()) {
-    if (left-- === 0) return
-    if (seen.size === seen.add(producerId).size) continue
+  for (const { batches, coordinatorEpoch = -1, epoch, producerId, seenMs } of sequences.producersById.copiedValues()) {
     yield {
       producerId,
       producerEpoch: epoch,

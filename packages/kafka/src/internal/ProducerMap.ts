@@ -89,6 +89,13 @@ export class ProducerMap {
     yield* this.recentById.values()
   }
 
+  /** The producers that are known when the iteration begins, each once, however the map changes meanwhile. */
+  *copiedValues(): Generator<ProducerState> {
+    const [packed, recent] = [[...(this.packedById?.values() ?? [])], [...this.recentById.values()]]
+    for (const text of packed) yield unpack(text)
+    yield* recent
+  }
+
   /** The most recent producers that fit the limits, with their batches before `offset`. */
   encoded(offset: number, { bytesMax, countMax }: { readonly bytesMax: number; readonly countMax: number }): EncodedProducers {
     const packed = [...(this.packedById?.values() ?? [])]
