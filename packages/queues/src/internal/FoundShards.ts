@@ -12,7 +12,6 @@ import type { ShardLane } from "../ShardLane.js"
 
 export const keptPrefix = "__amqp."
 export const passingPrefix = "__amqp-passing."
-const anyPrefix = "__amqp"
 
 export interface FoundShard {
   readonly engine: ShardEngineService
@@ -28,6 +27,7 @@ export const idSuffixOf = (queueId: string | undefined): string =>
 export const mayBelongTo = ({ topic }: ShardId, queueId: string | undefined): boolean =>
   !/_[0-9a-f]{16}$/.test(topic) || topic.endsWith(idSuffixOf(queueId))
 
+const isOfQueue = ({ topic }: ShardId): boolean => topic.startsWith(keptPrefix) || topic.startsWith(passingPrefix)
 const keyOf = (tenant: string, name: string): string => `${tenant}/${keptPrefix}${hashOf(name)}`
 const queuesOf = (shards: ReadonlyArray<FoundShard>): ReadonlySet<string> => new Set(shards.map(({ id }) => queueOf(id)))
 
@@ -50,7 +50,7 @@ export class FoundShards {
       for (const engine of new Set([usual, ...engines])) {
         const listed = yield* Effect.either(engine.list)
         if (listed._tag === "Right") {
-          for (const id of listed.right) if (id.topic.startsWith(anyPrefix)) all.push({ engine, id })
+          for (const id of listed.right) if (isOfQueue(id)) all.push({ engine, id })
         } else if (engine === usual) return yield* listed.left
         else this.unlisted.add(engine)
       }
