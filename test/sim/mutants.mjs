@@ -292,9 +292,9 @@ export const mutants = {
   "a member that loads its snapshot forgets which commands were carried out": {
     suite: "metadata",
     path: metadataMachine,
-    find: "const before = this.replica.image\n        this.replica.replace(content)",
+    find: "this.replica.replace(content)",
     replace:
-      "const before = this.replica.image\n        this.replica.replace({ ...content, image: { ...content.image, recentCommands: before.recentCommands } })",
+      "this.replica.replace({ ...content, image: { ...content.image, recentCommands: this.replica.image.recentCommands } })",
     seed: 5
   },
   "a write that failed counts as done": {
