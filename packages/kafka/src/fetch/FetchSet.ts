@@ -5,6 +5,7 @@
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
 import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { elementBytes, limits } from "../internal/limits.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
 
@@ -55,6 +56,15 @@ export class FetchEntry implements PartitionWatcher {
   drop(): void {
     this.partition?.unwatch(this)
     this.partition = undefined
+  }
+}
+
+const dropsPerStep = 128
+
+function* dropAll(entries: ReadonlyArray<FetchEntry>): Generator<void> {
+  for (let at = 0; at < entries.length; at++) {
+    entries[at].drop()
+    if ((at + 1) % dropsPerStep === 0) yield
   }
 }
 
@@ -130,7 +140,7 @@ export class FetchSet {
   }
 
   close(): void {
-    for (const entry of this.entriesByKey.values()) entry.drop()
+    runInSteps(dropAll([...this.entriesByKey.values()]))
     this.entriesByKey.clear()
     this.ready.clear()
     this.memory.give(this.heldBytes)
