@@ -10,6 +10,9 @@ import * as packets from "./packets.mjs"
 
 const shared = Buffer.allocUnsafe(1024 * 1024)
 
+/** What most TLS clients offer first. It is named, because the default follows the machine's OpenSSL configuration and decides most of a handshake's cost. */
+export const keyExchange = "X25519"
+
 export class RawClient {
   onBytes = () => {}
   onDrain = () => {}
@@ -34,6 +37,7 @@ export class RawClient {
         options.dial?.(port) ??
         (options.isTls ? connectTls : connectSocket)({
           rejectUnauthorized: false,
+          ecdhCurve: keyExchange,
           port,
           host: "127.0.0.1",
           localAddress: options.localAddress,

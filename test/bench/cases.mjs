@@ -128,6 +128,16 @@ export const cases = {
     runsMax: 3,
     must: { factor: 1 }
   },
+  "storm-tls": {
+    kind: "storm",
+    title: "3,000 devices reconnect at once over TLS, and offer their sessions",
+    unit: "connects/s",
+    higherIsBetter: true,
+    connections: 3000,
+    isTls: true,
+    among: beside,
+    must: { factor: 1 }
+  },
   routing: {
     kind: "routing",
     title: "route of a publish, 1 million wildcard subscriptions, 10,000 topics, one match (in process)",

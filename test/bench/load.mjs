@@ -6,11 +6,12 @@ import { fill } from "./fill.mjs"
 import { fleetLeaves, fleetReturns, roundTrips } from "./fleet.mjs"
 import { idle } from "./idle.mjs"
 import { latency } from "./latency.mjs"
+import { storm } from "./storm.mjs"
 import { throughput } from "./throughput.mjs"
 
 const options = JSON.parse(process.argv[2])
 const { dial } = options.isQuic ? await import("./quic/dial.mjs") : {}
-const kinds = { throughput, latency, idle, fill, fleetLeaves, fleetReturns, roundTrips }
+const kinds = { throughput, latency, idle, storm, fill, fleetLeaves, fleetReturns, roundTrips }
 
 /** Opens many clients, some at a time. */
 const openAll = async (count, open, atOnce = 100) => {

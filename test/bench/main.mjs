@@ -31,6 +31,7 @@ const others = {
   protocols: async () => (await import("./protocols.mjs")).benchProtocols,
   mqtt: async () => (await import("./mqtt.mjs")).benchMqtt,
   replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
+  bounds: async () => (await import("./bounds/main.mjs")).benchBounds,
   client: async () => (await import("./client.mjs")).benchClient,
   cluster: async () => (await import("./cluster/main.mjs")).benchCluster,
   amqp: async () => (await import("./amqp/main.mjs")).benchAmqp,
@@ -56,14 +57,14 @@ const others = {
 const benchmarksByOption = {
   write: ["protocols", "scale", "simulation", "sizing"],
   peers: ["amqp", "amqp-http", "cluster", "kafka", "mqtt", "protocols", "replication", "rocketmq"],
-  before: ["amqp", "mqtt"],
-  list: ["mqtt", "rocketmq", "scale", "simulation", "size"],
+  before: ["amqp", "bounds", "mqtt"],
+  list: ["bounds", "mqtt", "rocketmq", "scale", "simulation", "size"],
   sizes: ["scale", "size"],
-  scale: ["s3-requests", "scale", "size"],
+  scale: ["bounds", "s3-requests", "scale", "size"],
   slow: ["scale"],
   processes: ["scale"],
   "per-node": ["scale"],
-  set: ["scale", "size"]
+  set: ["bounds", "scale", "size"]
 }
 const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
 if (!Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {

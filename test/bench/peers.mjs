@@ -25,8 +25,9 @@ const bin = here("../../services/cli/bin/effectmq.js")
 const temporaryFolder = () => mkdtempSync(join(tmpdir(), "effectmq-bench-"))
 const remove = (folder) => rmSync(folder, { recursive: true, force: true })
 
-const certFile = here("../../packages/network/test/fixtures/server.pem")
-const keyFile = here("../../packages/network/test/fixtures/server.key.pem")
+export const fixtureFile = (name) => here(`../../packages/network/test/fixtures/${name}`)
+export const certFile = fixtureFile("server.pem")
+export const keyFile = fixtureFile("server.key.pem")
 
 const mosquittoConf = (port, noDelay, isTls) => `listener ${port} 127.0.0.1
 ${isTls ? `certfile ${certFile}\nkeyfile ${keyFile}` : ""}

@@ -71,6 +71,7 @@ const parts = {
       mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
+      { ...mqttRate("storm-tls", "3,000 devices reconnect over TLS", "TLS reconnects"), unit: "connects/s" },
       time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm", "p99"),
       time("latency-qos0", "the same, first 3 seconds", "p99 of the first seconds", "at first"),
       size("idle", "memory per idle connection, of 15,000", "memory per connection", "KiB")
@@ -86,6 +87,8 @@ const parts = {
       kafkaRate("produce-small", "produce 100-byte records, default batching", "producing small records"),
       kafkaRate("consume-large", "consume 1 KiB records", "consuming 1 KiB records"),
       kafkaRate("consume-small", "consume 100-byte records", "consuming small records"),
+      kafkaRate("produce-keyed", "produce 256-byte records with keys and lz4 to 24 partitions", "producing keyed records"),
+      kafkaRate("consume-keyed", "consume those records", "consuming keyed records"),
       kafkaRate("share-group", "a share group of 10, 100-byte records", "share groups"),
       kafkaRate("transactions", "transactions of 100 records", "transactions", "per second"),
       time("latency", "p99, one record at a time", "p99"),

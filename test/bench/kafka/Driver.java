@@ -7,11 +7,13 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Random;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
@@ -52,6 +54,7 @@ public class Driver {
     switch (command) {
       case "create", "delete" -> administer(command, args);
       case "latency" -> latency(args[0], args[1], Integer.parseInt(args[2]));
+      case "keyed" -> keyed(args[0], args[1], Integer.parseInt(args[2]));
       case "transactions" -> transactions(args[0], args[1], Integer.parseInt(args[2]));
       case "shares" -> shares(args[0], args[1], Integer.parseInt(args[2]));
       case "touch" -> touch(args[0], args[1]);
@@ -126,6 +129,29 @@ public class Driver {
       }
       Arrays.sort(nanos);
       System.out.println(nanos[count * 99 / 100] / 1e6);
+    }
+  }
+
+  /** How many JSON events with keys of their own an idempotent producer sends in a second, with lz4. ProducerPerformance sends no keys. */
+  static void keyed(String server, String topic, int count) throws Exception {
+    var random = new Random(1);
+    var events = new byte[4096][];
+    for (int index = 0; index < events.length; index++) {
+      var text = new StringBuilder();
+      while (text.length() < 240) text.append("{\"order\":").append(random.nextInt(1_000_000_000)).append(",\"state\":\"shipped\"},");
+      events[index] = text.substring(0, 240).getBytes();
+    }
+    var failure = new AtomicReference<Exception>();
+    try (var producer = producer(server, "acks", "all", "enable.idempotence", "true", "compression.type", "lz4")) {
+      producer.partitionsFor(topic);
+      long begin = System.nanoTime();
+      for (int index = 0; index < count; index++) {
+        var key = Long.toHexString(random.nextLong()).getBytes();
+        producer.send(new ProducerRecord<>(topic, key, events[index % events.length]), (sent, error) -> failure.compareAndSet(null, error));
+      }
+      producer.flush();
+      if (failure.get() != null) throw failure.get();
+      System.out.println(count / ((System.nanoTime() - begin) / 1e9));
     }
   }
 

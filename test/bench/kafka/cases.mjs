@@ -81,6 +81,21 @@ export const cases = {
     fill: produce(750_000, 100),
     measure: consume(750_000)
   },
+  "produce-keyed": {
+    title: "produce 256-byte records with keys, lz4 and idempotence to 24 partitions",
+    unit: "records/s",
+    must: 1,
+    partitions: 24,
+    measure: loop("keyed", 150_000)
+  },
+  "consume-keyed": {
+    title: "consume those records",
+    unit: "records/s",
+    must: 1,
+    partitions: 24,
+    fill: loop("keyed", 500_000),
+    measure: consume(500_000)
+  },
   latency: {
     title: "from producer to consumer, one record at a time, p99",
     unit: "ms",

@@ -37,12 +37,18 @@ const zigzag = (value) => {
   return Buffer.from([...bytes, rest])
 }
 
-/** One batch of `count` records of `size` bytes, compressed with lz4 or zstd where that is said. */
-export const batchOf = (count, size, { lz4 = false, zstd = false, timestampMs = Date.now(), value = undefined } = {}) => {
+/**
+ * One batch of `count` records of `size` bytes, compressed with lz4 or zstd where that is said. `keyOf()` and `payloadOf(size)` give each record
+ * a key and a value of its own.
+ */
+export const batchOf = (count, size, options = {}) => {
+  const { lz4 = false, zstd = false, timestampMs = Date.now(), value, keyOf, payloadOf } = options
   const records = []
   const filler = value ?? Buffer.from(Array.from({ length: size }, (_, index) => 32 + ((index * 7) % 90)))
+  const sized = (bytes) => (bytes === undefined ? [zigzag(-1)] : [zigzag(bytes.length), bytes])
   for (let index = 0; index < count; index++) {
-    const body = Buffer.concat([Buffer.from([0]), zigzag(0), zigzag(index), zigzag(-1), zigzag(filler.length), filler, zigzag(0)])
+    const fields = [...sized(keyOf?.()), ...sized(payloadOf?.(size) ?? filler)]
+    const body = Buffer.concat([Buffer.from([0]), zigzag(0), zigzag(index), ...fields, zigzag(0)])
     records.push(zigzag(body.length), body)
   }
   const plain = Buffer.concat(records)
@@ -95,6 +101,9 @@ export const createOf = (topic, partitions, configs) =>
   )
 
 export const metadataOf = (topics) => frame(header(3, 1), int32(topics.length), Buffer.concat(topics.map(text)))
+
+/** InitProducerId 1 of a producer without transactions. */
+export const initProducerOf = () => frame(header(22, 1), int16(-1), int32(60_000))
 
 /** The same batch to every partition that is named. */
 export const produceOf = (topic, partitions, batch) =>

@@ -23,7 +23,7 @@ const measureCase = async (name, running, { folder, run, runs, say, scale }) => 
       const topic = one.fill === undefined ? `${name}-${round + warmUpRuns}` : name
       const context = { folder, run, scale, server, topic }
       if (one.fill === undefined || round === -warmUpRuns) {
-        await run("create", server, topic, 1, 1)
+        await run("create", server, topic, one.partitions ?? 1, 1)
         await one.fill?.(context)
       }
       // Nobody is measured while the system writes what the other left in its cache.

@@ -42,8 +42,8 @@ export class Cluster {
   nodes = []
   pids = []
 
-  /** Starts `size` nodes or, with `processes`, one node with `size` processes. */
-  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false }) {
+  /** Starts `size` nodes or, with `processes`, one node with `size` processes. `broker` has further options of `startEffectmq`. */
+  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false, broker: options = {} }) {
     const cluster = new Cluster(size, processes)
     const plans = []
     for (const index of range(processes ? 1 : size)) {
@@ -63,7 +63,8 @@ export class Cluster {
         processes: processes ? size : 1,
         isPinned: false,
         nodeFlags: ["--expose-gc", "--require", probe],
-        env
+        env,
+        ...options
       })
       return { ...broker, mqtt: broker.port, kafka, amqp }
     }

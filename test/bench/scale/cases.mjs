@@ -2,61 +2,33 @@
  * The cases of `npm run bench -- scale`, in rounds. Every round has new brokers, so that memory is measured before another workload has
  * filled a cache.
  */
-import { once } from "node:events"
-import { createConnection } from "node:net"
-import { batchOf, produceErrorAt, produceOf } from "../kafka/frames.mjs"
+import { createTopic, distinctBatches, initProducer, PartitionProducer, sendAll } from "../kafka/producers.mjs"
 import { sleep } from "../processes.mjs"
 import { devices, fleet, pairs, shared, state } from "./mqttWorkloads.mjs"
 import { pooled, range, until } from "./tasks.mjs"
 
 const mebibyte = 2 ** 20
 
-/** Sends one Produce request `count` times, with `window` in flight. */
-const produce = async (port, { topic, request, count, window }) => {
-  const socket = createConnection({ port, host: "127.0.0.1", noDelay: true })
-  await once(socket, "connect")
-  let [sent, answered, held] = [0, 0, Buffer.alloc(0)]
-  const fill = () => {
-    for (; sent < count && sent - answered < window; sent++) socket.write(request)
-  }
-  fill()
-  for await (const chunk of socket) {
-    held = Buffer.concat([held, chunk])
-    for (; held.length >= 4 && held.length >= 4 + held.readInt32BE(0); held = held.subarray(4 + held.readInt32BE(0))) {
-      const code = held.readInt16BE(4 + produceErrorAt(topic))
-      if (code !== 0) throw new Error(`Produce was answered with error ${code}`)
-      if (++answered === count) return
-    }
-    fill()
-  }
-  throw new Error("the broker closed a connection")
-}
-
-/** Records of 1 KiB with acks=all to 18 partitions with up to three replicas, over one connection for each partition. */
+/**
+ * Records of 1 KiB with keys from an idempotent producer, with acks=all, to 24 partitions with up to three replicas. They are not compressed,
+ * because the costs are given per MiB.
+ */
 const kafka =
   (name, { records, window }) =>
   async ({ cluster, scaled, measure }) => {
-    const { Kafka, logLevel } = (await import("kafkajs")).default
-    const bootstrap = [`127.0.0.1:${cluster.port(0, "kafka")}`]
-    const admin = new Kafka({ brokers: bootstrap, logLevel: logLevel.NOTHING, connectionTimeout: 20_000 }).admin()
-    const topic = `scale-${records}`
-    await admin.connect()
-    const replicationFactor = Math.min(3, cluster.nodes.length)
-    await admin.createTopics({ timeout: 30_000, topics: [{ topic, numPartitions: 18, replicationFactor }] })
-    const { brokers } = await admin.describeCluster()
-    const [{ partitions }] = (await admin.fetchTopicMetadata({ topics: [topic] })).topics
-    await admin.disconnect()
-    const batch = batchOf(records, 1024)
+    const [topic, port] = [`scale-${records}`, cluster.port(0, "kafka")]
+    const leaders = await createTopic(port, { topic, partitions: 24, replicas: Math.min(3, cluster.nodes.length) })
+    const producer = await initProducer(port)
+    const producers = leaders.map((leader, partition) => {
+      const batches = distinctBatches(window, { records, recordBytes: 1024, isKeyed: true })
+      return new PartitionProducer({ port: leader, topic, partition, batches, producer })
+    })
     const send = (mebibytes) => async () => {
-      const count = Math.ceil((mebibytes * mebibyte) / batch.length / partitions.length)
-      const toLeader = ({ partitionId, leader }) => {
-        const { port } = brokers.find(({ nodeId }) => nodeId === leader)
-        return produce(port, { topic, request: produceOf(topic, [partitionId], batch), count, window })
-      }
-      await Promise.all(partitions.map(toLeader))
+      const count = Math.ceil((mebibytes * mebibyte) / producers[0].batches[0].length / producers.length)
+      await sendAll(producers, count, window)
       // The slowest replica is still writing.
       await sleep(4000)
-      return (count * partitions.length * records) / 1024
+      return (count * producers.length * records) / 1024
     }
     // Each node fills several files of its write-ahead log, so that the writes to segments are counted too.
     const mebibytes = scaled(192 * Math.max(1, cluster.nodes.length / 3))

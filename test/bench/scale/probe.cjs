@@ -81,6 +81,16 @@ const turns = {
   }
 }
 
+/** Counted from the first request for them. */
+let fullCollections
+const countFullCollections = () => {
+  const { constants, PerformanceObserver } = require("node:perf_hooks")
+  fullCollections = 0
+  new PerformanceObserver((list) => {
+    fullCollections += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length
+  }).observe({ type: "gc" })
+}
+
 let inspector
 const startProfile = () => {
   inspector = new (require("node:inspector").Session)()
@@ -99,6 +109,10 @@ const requests = {
   longestTurn: (tickMs) => {
     turns.tick()
     setTimeout(() => setImmediate(() => answer(turns.restart(tickMs))), 1)
+  },
+  fullCollections: () => {
+    if (fullCollections === undefined) countFullCollections()
+    answer(fullCollections)
   },
   startProfile: () => {
     if (inspector === undefined) startProfile()

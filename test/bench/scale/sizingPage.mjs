@@ -22,14 +22,13 @@ const bySize = (sizes, cells) =>
 const casesBySection = {
   idle: ["idle"],
   devices: ["idle", "fleet", "state", "sessions"],
-  capacity: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
+  costs: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
 }
 
 /** The sections that a run of these cases fills in. */
 export const sectionsOf = (chosen, isPerNode) => {
   if (isPerNode) return ["capacity-per-node"]
-  const filled = Object.keys(casesBySection).filter((section) => casesBySection[section].every((name) => chosen.includes(name)))
-  return filled.includes("capacity") ? [...filled, "costs"] : filled
+  return Object.keys(casesBySection).filter((section) => casesBySection[section].every((name) => chosen.includes(name)))
 }
 
 /** Returns how to make each table, by the name of its section. */
@@ -69,7 +68,6 @@ const sizingTables = ({ costs, notes, sizes }) => {
           "s"
         )
       }),
-    capacity,
     "capacity-per-node": capacity,
     costs: () => ofCosts((name, size) => `${number(micros(name, size))} / ${number(find(costs, name, size).writtenBytes)}`)
   }
