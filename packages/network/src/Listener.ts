@@ -27,6 +27,7 @@ import { carryWebSocket } from "./internal/WebSocketCarrier.js"
 import { WebSocketStage } from "./internal/WebSocketStage.js"
 import { ListenError, type ListenErrorReason, listenErrorOf, listenPlace } from "./ListenError.js"
 import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type AnyListenOptions } from "./ListenOptions.js"
+import { type TicketSeedKeeper, TicketSeeds } from "./TicketSeeds.js"
 import { whenChanged } from "./TlsCertificates.js"
 import type { TlsOptions } from "./TlsOptions.js"
 import { defaultWebSocketOptions, type WebSocketOptions } from "./WebSocketOptions.js"
@@ -64,7 +65,8 @@ const makeLog = (runtime: Runtime.Runtime<never>): LogLine => {
 const makeStages = (
   options: AnyListenOptions,
   home: ConnectionHome,
-  context: SecureContextOptions | undefined
+  context: SecureContextOptions | undefined,
+  seeds: TicketSeedKeeper
 ): { readonly first: Stage; readonly tls: TlsStage | undefined; readonly webSocket: WebSocketStage | undefined } => {
   const carry: Stage = (socket, arrival) => {
     arrival.gate.arrived(arrival)
@@ -79,7 +81,7 @@ const makeStages = (
   const inner = webSocket?.stage ?? carry
   const tls =
     (options.kind === "tls" || options.kind === "wss") && context !== undefined
-      ? new TlsStage(context, options.tls, options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs, inner)
+      ? new TlsStage(context, options.tls, options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs, inner, seeds)
       : undefined
   const placed: Stage = (socket, arrival) => {
     if (arrival.gate.place(arrival)) (tls?.stage ?? inner)(socket, arrival)
@@ -95,6 +97,7 @@ export const listen = (
   Effect.gen(function* () {
     const limits = yield* ConnectionLimits
     const meters = yield* Meters
+    const seeds = yield* TicketSeeds
     const log = makeLog(yield* Effect.runtime<never>())
     const { exclusive = false, host, kind, port, rate, reusePort = false } = options
     const at = { kind, host, port, backlog: options.backlog ?? defaultBacklog, exclusive: exclusive || reusePort, reusePort }
@@ -132,7 +135,7 @@ export const listen = (
       },
       limits.memory
     )
-    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates))
+    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds))
 
     const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)
     const quic =

@@ -15,6 +15,7 @@ import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
 import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopies.js"
 import { ShareRpcs, shareChannel } from "../../src/rpc/ShareRpcs.js"
+import { TicketRpcs, ticketChannel } from "../../src/rpc/TicketRpcs.js"
 import { TransactionRpcs, transactionChannel } from "../../src/rpc/TransactionRpcs.js"
 
 const groupsByChannel = {
@@ -25,7 +26,8 @@ const groupsByChannel = {
   [kafkaTraceChannel]: KafkaTraceRpcs,
   [loadChannel]: LoadRpcs,
   [shareChannel]: ShareRpcs,
-  [transactionChannel]: TransactionRpcs
+  [transactionChannel]: TransactionRpcs,
+  [ticketChannel]: TicketRpcs
 }
 
 const tenant = "acme"
@@ -36,11 +38,13 @@ const producer = { tenant, producerId: 2 ** 33 + 1, producerEpoch: 4 }
 const participants = [{ topic: "orders", partition: 1 }, { groupId: "billing" }]
 const request = { method: "PUT", url: "/api/v1/topics/t", body: "{}" }
 const addresses = [{ listener: "mqtt.tcp", host: "node-4", port: 1883 }]
+const seed = { createdAtMs: 1_700_000_000_000, secret: "ab".repeat(32) }
 const copy = { tenant, name: "orders", topicId: 7, partition: 1, epoch: 2 }
 
 const samplesByCall: Readonly<
   Record<string, { readonly payloads: ReadonlyArray<unknown>; readonly results: ReadonlyArray<unknown> }>
 > = {
+  ExchangeTicketSeed: { payloads: [seed], results: [seed] },
   PrepareBackup: { payloads: [{ backupId: "b" }], results: [[7]] },
   PauseCommits: { payloads: [{ pauseId: "p", nodeIds: [1, 2] }], results: [[{ groupId: 3, epoch: 4, caughtUp: [1] }]] },
   CaptureBackup: { payloads: [{ backupId: "b", pauseId: "p" }], results: [] },

@@ -38,6 +38,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
 import * as Encryption from "./Encryption.js"
+import { shareTicketSeed } from "./internal/shareTicketSeed.js"
 import * as Machine from "./Machine.js"
 import { damagedRaftFolder, witnessPath } from "./Storage.js"
 import { NodeState } from "@effectmq/admin/NodeState"
@@ -234,7 +235,13 @@ const memberParts = (
   const belonging = new Belonging()
   const known = new KnownNodes(contacts)
   const guard = rollbackGuard(settings, waits, storeId)
-  return Layer.mergeAll(MetadataMember.ready, belonging.layerCluster, known.layer, guard.layerMetadata).pipe(
+  return Layer.mergeAll(
+    MetadataMember.ready,
+    belonging.layerCluster,
+    known.layer,
+    guard.layerMetadata,
+    shareTicketSeed(settings)
+  ).pipe(
     Layer.provideMerge(
       MetadataMember.layer({
         node: { ...nodeOf(settings), rpcAddress: address },
@@ -261,7 +268,13 @@ const observer = (settings: Settings) => {
   const belonging = new Belonging()
   const known = new KnownNodes(membersOf(settings["cluster.nodes"]))
   const guard = rollbackGuard(settings, waits)
-  return Layer.mergeAll(MetadataMember.ready, belonging.layerCluster, known.layer, guard.layerMetadata).pipe(
+  return Layer.mergeAll(
+    MetadataMember.ready,
+    belonging.layerCluster,
+    known.layer,
+    guard.layerMetadata,
+    shareTicketSeed(settings)
+  ).pipe(
     Layer.provideMerge(
       ObserverMetadata.layer({
         node: { ...nodeOf(settings), rpcAddress: addressOf(settings) },
