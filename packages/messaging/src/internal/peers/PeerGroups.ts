@@ -7,6 +7,7 @@
  */
 import { keeperAmong, type Peer } from "../../BrokerNodes.js"
 import { Barrier } from "../../core/Barrier.js"
+import { RouteBatches } from "../../core/RouteBatches.js"
 import { Slices } from "../../core/Slices.js"
 import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
@@ -54,8 +55,6 @@ interface Waiter {
 const tellMsMax = 10_000
 const joinMsMax = 10_000
 const restoreMsMax = 30_000
-/** How long changes of routes wait for the confirmation of the previous change. */
-const gatherMsMax = 20
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
@@ -83,7 +82,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   private readonly slices: Slices
   private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
   private isMarked = false
-  private stopGathering: (() => void) | undefined
+  private readonly batches: RouteBatches
   private readonly waiters: Array<Waiter> = []
   /** Online groups whose routes this one has lacked since it was activated or came back. undefined while it is offline. */
   private missing: Set<number> | undefined
@@ -97,6 +96,8 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.start = parts.start
     this.router = parts.router
     this.slices = new Slices((task) => time.afterTick(task))
+    const processCount = () => this.feedsByRouter.size
+    this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
     this.outage = new OwnOutage(time, () => this.tenants())
     this.gate = new PublishGate(parts, this.outage, () => this.look())
     // Without a protocol that keeps sessions, nothing calls `restored`.
@@ -348,7 +349,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   whenTold(goOn: () => void): void {
     const number = this.routeNumber + this.changedRoutes.size
     if (this.waiters.at(-1)?.number !== number && this.isConfirmed(number)) goOn()
-    else this.waiters.push({ number, goOn, dueMs: this.uptimeMs() + tellMsMax })
+    else if (this.waiters.push({ number, goOn, dueMs: this.uptimeMs() + tellMsMax }) > 1) this.batches.overlapped()
   }
 
   /** A group has confirmed a change, or no longer needs to. */
@@ -361,7 +362,7 @@ export class PeerGroups implements TenantHost, RouterMember {
       known = number
     }
     if (count > 0) for (const { goOn } of waiters.splice(0, count)) goOn()
-    if (this.stopGathering !== undefined) this.mark()
+    if (this.batches.isGathering) this.mark()
   }
 
   private isConfirmed(number: number): boolean {
@@ -395,15 +396,12 @@ export class PeerGroups implements TenantHost, RouterMember {
       }
     }
     if (changedWills.size > 0) changedWills.clear()
-    // A change goes to every process, so changes are gathered while the previous one is unconfirmed.
-    if (changedRoutes.size > 0 && this.isConfirmed(this.routeNumber)) this.sendRoutes()
-    else if (changedRoutes.size > 0) this.stopGathering ??= this.parts.time.after(gatherMsMax, () => this.sendRoutes())
+    if (changedRoutes.size > 0) this.batches.offer(this.isConfirmed(this.routeNumber))
     for (const group of groupsById.values()) group.flush()
   }
 
   private sendRoutes(): void {
-    this.stopGathering?.()
-    this.stopGathering = undefined
+    this.batches.sent()
     for (const { own, space } of this.changedRoutes) {
       const change = encodeMessage({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
       for (const feed of this.feedsByRouter.values()) feed.send(change)
@@ -482,7 +480,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   stop(): void {
     this.router.leave(this)
-    this.stopGathering?.()
+    this.batches.stop()
     for (const group of this.groupsById.values()) group.end()
     for (const tenant of this.tenants()) tenant.stop()
     this.barrier.release()
