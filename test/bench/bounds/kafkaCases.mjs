@@ -26,7 +26,7 @@ const workload = (topic, { partitions = 1, each = batchesEach, isIdempotent = fa
     const batchBytes = batchesByPartition[0][0].length
     return {
       batchBytes,
-      warmUp: () => sendAll(producers, Math.ceil(warmUpBytes / batchBytes / partitions), 10),
+      warmUp: (bytes = warmUpBytes) => sendAll(producers, Math.ceil(bytes / batchBytes / partitions), 10),
       measureWith: ({ measure, scaled }, label, relativeTo) => {
         const countEach = Math.ceil(scaled(8192) / partitions)
         return measure(label, countEach * partitions, () => sendAll(producers, countEach), relativeTo)
@@ -43,7 +43,7 @@ const produce = (label, shape) => {
   const open = workload("bounds", shape)
   return async (target, context) => {
     const load = await open(target)
-    await load.warmUp()
+    await load.warmUp(Math.min(warmUpBytes, context.scaled(warmUpBytes)))
     return () => load.measureWith(context, label)
   }
 }

@@ -22,8 +22,8 @@ const startersOf = (one, { roots, settings }) => [
   ...(one.peers ?? []).filter((name) => peers[name].version() !== undefined).map((name) => [name, () => startPeer(name, one)])
 ]
 
-/** Returns one sample for each round, target and operation. */
-const runCase = async (one, { profiles, runs, scale, ...options }) => {
+/** After each round, adds one sample for each target and operation to `finished`. */
+const runCase = async (one, finished, { profiles, runs, scale, ...options }) => {
   const [targets, samples] = [[], []]
   let round = -warmUpRounds
   const contextOf = (target) => ({
@@ -43,14 +43,20 @@ const runCase = async (one, { profiles, runs, scale, ...options }) => {
     }
   })
   try {
-    for (const [name, begin] of startersOf(one, options)) targets.push({ name, ...(await begin()) })
+    const started = await Promise.allSettled(
+      startersOf(one, options).map(async ([name, begin]) => ({ name, ...(await begin()) }))
+    )
+    targets.push(...started.flatMap(({ value }) => value ?? []))
+    for (const { reason, status } of started) if (status === "rejected") throw reason
     const steps = []
     for (const target of targets) steps.push(await one.prepare(target, contextOf(target)))
-    for (; round < runs; round++) for (const step of steps) await step()
+    for (; round < runs; round++) {
+      for (const step of steps) await step()
+      finished.push(...samples.splice(0))
+    }
   } finally {
     await Promise.all(targets.map((target) => target.stop()))
   }
-  return samples
 }
 
 /** A ratio is the median of the rounds' ratios. It is to the bare program, or to the operation that `relativeTo` names. */
@@ -98,6 +104,15 @@ export const benchBounds = async ({ chosen = Object.keys(cases), flags, list, ma
   // Every server removes its files at the exit, in case the run is interrupted.
   process.setMaxListeners(0)
   say(`${machine}; medians of ${runs} rounds, for one operation`)
-  for (const name of chosen) say(`\n${table(rowsOf(await runCase(cases[name], { profiles, roots, runs, scale, settings })))}`)
+  const samples = []
+  const report = () => samples.length > 0 && say(`\n${table(rowsOf(samples.splice(0)))}`)
+  process.prependListener("exit", () => {
+    if (samples.length > 0) say("\nThe run was interrupted. This table has only the rounds that were finished.")
+    report()
+  })
+  for (const name of chosen) {
+    await runCase(cases[name], samples, { profiles, roots, runs, scale, settings })
+    report()
+  }
   return 0
 }
