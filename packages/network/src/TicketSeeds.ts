@@ -2,8 +2,7 @@
  * The random seed from which TLS listeners derive the keys of their session tickets. Nodes that use the same seed resume each other's sessions.
  *
  * Invariants
- * - A seed is used only during the UTC day on which it was created, and is never stored. Recorded traffic of an earlier day therefore stays
- *   secret even if the private key and the disk are stolen.
+ * - A seed is used only during the UTC day on which it was created, and is never stored. A stolen disk therefore reveals no ticket key.
  * - Of two seeds of the same day, every node prefers the older one. A node that restarts thus learns the seed that clients have tickets of.
  */
 import { randomBytes } from "node:crypto"

@@ -1,5 +1,7 @@
-import { X509Certificate } from "node:crypto"
-import { type ConnectionOptions, connect } from "node:tls"
+import { createPrivateKey, X509Certificate } from "node:crypto"
+import { once } from "node:events"
+import type { AddressInfo } from "node:net"
+import { type ConnectionOptions, connect, createServer } from "node:tls"
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
@@ -9,6 +11,8 @@ import { TicketSeedKeeper, TicketSeeds, ticketSeedLifeMs } from "@effectmq/netwo
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { readCertificates } from "../src/internal/Certificates.js"
+import { resumptionOptions } from "../src/internal/resumptionOptions.js"
 import { describeCertificate } from "../src/internal/TlsStage.js"
 import { fixture } from "./support/Clients.js"
 import { serverTls } from "./support/Harness.js"
@@ -50,6 +54,28 @@ const start = (seeds: TicketSeedKeeper, tls: Partial<TlsOptions> = {}) =>
       })
     return { peers, reloadCertificates, visit }
   })
+
+/** A listener usually ends a refused connection before its ticket leaves. This server has the same ticket key, and lets the ticket leave. */
+const ticketOfLenientServer = async (seeds: TicketSeedKeeper, tls: TlsOptions, client: ConnectionOptions): Promise<Buffer> => {
+  const context = await readCertificates(tls)
+  const options = {
+    ...resumptionOptions(seeds.current(), context, tls),
+    ...context,
+    requestCert: true,
+    rejectUnauthorized: false
+  }
+  const server = createServer(options, (socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1")
+  await once(server, "listening")
+  const { port } = server.address() as AddressInfo
+  const socket = connect({ port, host: "127.0.0.1", rejectUnauthorized: false, ...client })
+  try {
+    const [session] = await once(socket.resume(), "session")
+    return session as Buffer
+  } finally {
+    socket.destroy()
+    server.close()
+  }
+}
 
 const agreeing = (nowMs = () => noonMs): readonly [TicketSeedKeeper, TicketSeedKeeper] => {
   const [one, other] = [new TicketSeedKeeper(nowMs), new TicketSeedKeeper(nowMs)]
@@ -103,6 +129,20 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
+  it.scopedLive("keeps the verdict on an untrusted certificate", () =>
+    Effect.gen(function* () {
+      const seeds = new TicketSeedKeeper(() => noonMs)
+      const stranger = { maxVersion, ...identityOf("stranger") }
+      const session = yield* Effect.promise(() => ticketOfLenientServer(seeds, { ...serverTls, ...trust }, stranger))
+      const { peers, visit } = yield* start(seeds, trust)
+      expect(yield* visit(stranger, { isResumed: false, isServed: false, session })).toMatchObject({
+        isResumed: true,
+        isServed: false
+      })
+      expect(peers).toHaveLength(0)
+    }).pipe(Effect.provide(services))
+  )
+
   it.scopedLive("ends with the day of its seed, however often it was resumed", () =>
     Effect.gen(function* () {
       let nowMs = noonMs
@@ -134,6 +174,16 @@ describe("ticket seeds", () => {
     const seed = one.current()
     expect(other.current()).toEqual(seed)
     for (const days of [-1, 1]) expect(one.offer({ createdAtMs: noonMs + days * ticketSeedLifeMs, secret: "0" })).toBe(seed)
+  })
+
+  it("yield no ticket key from an encrypted key file without its passphrase", () => {
+    const seed = new TicketSeedKeeper().current()
+    const key = createPrivateKey(fixture("server.key.pem"))
+      .export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "right" })
+      .toString()
+    const keysWith = (passphrase: string) => resumptionOptions(seed, { key, passphrase }, serverTls).ticketKeys
+    expect(keysWith("right")).toEqual(keysWith("right"))
+    expect(keysWith("guessed")).not.toEqual(keysWith("right"))
   })
 
   it("are not shown when their keeper is printed", () => {

@@ -15,9 +15,10 @@ import type { TlsOptions } from "../TlsOptions.js"
 const ticketKeysBytes = 48
 
 export const resumptionOptions = (seed: TicketSeed, context: SecureContextOptions, options: TlsOptions): SecureContextOptions => {
-  const { ca, cert, crl, key, minVersion } = context
+  const { ca, cert, crl, key, minVersion, passphrase } = context
   const { applicationProtocols = [], clientCertificate = "none" } = options
-  const trust = JSON.stringify([key, cert, ca, crl, minVersion, clientCertificate, applicationProtocols])
+  // The file of an encrypted key is no secret without its passphrase.
+  const trust = JSON.stringify([key, passphrase, cert, ca, crl, minVersion, clientCertificate, applicationProtocols])
   const salt = createHash("sha256").update(trust).digest()
   return {
     ticketKeys: Buffer.from(hkdfSync("sha256", seed.secret, salt, "effectmq session tickets 1", ticketKeysBytes)),
