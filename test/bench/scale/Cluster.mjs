@@ -42,8 +42,8 @@ export class Cluster {
   nodes = []
   pids = []
 
-  /** Starts `size` nodes or, with `processes`, one node with `size` processes. */
-  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false, program, nodeFlags = [] }) {
+  /** Starts `size` nodes or, with `processes`, one node with `size` processes. `broker` has further options of `startEffectmq`. */
+  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false, program, nodeFlags = [], broker: options = {} }) {
     const cluster = new Cluster(size, processes)
     const plans = []
     for (const index of range(processes ? 1 : size)) {
@@ -64,7 +64,8 @@ export class Cluster {
         isPinned: false,
         program,
         nodeFlags: ["--expose-gc", "--require", probe, ...nodeFlags],
-        env
+        env,
+        ...options
       })
       return { ...broker, mqtt: broker.port, kafka, amqp }
     }

@@ -82,6 +82,16 @@ const turns = {
   }
 }
 
+/** Counted from the first request for them. */
+let fullCollections
+const countFullCollections = () => {
+  const { constants, PerformanceObserver } = require("node:perf_hooks")
+  fullCollections = 0
+  new PerformanceObserver((list) => {
+    fullCollections += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length
+  }).observe({ type: "gc" })
+}
+
 let inspector
 const startProfile = () => {
   inspector = new (require("node:inspector").Session)()
@@ -103,6 +113,10 @@ const requests = {
   },
   /** Of the last measurement: each long turn, with the time since the start of the process. */
   longTurns: () => answer(turns.ended.map((turn) => ({ ms: turn.ms, ownMs: turn.ownMs, atSeconds: turn.atSeconds }))),
+  fullCollections: () => {
+    if (fullCollections === undefined) countFullCollections()
+    answer(fullCollections)
+  },
   startProfile: () => {
     if (inspector === undefined) startProfile()
     answer(true)

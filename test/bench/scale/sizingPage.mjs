@@ -19,14 +19,13 @@ const bySize = (sizes, cells) =>
 const casesBySection = {
   idle: ["idle"],
   devices: ["fleet", "state"],
-  capacity: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
+  costs: ["connect", "qos0", "qos1", "single", "shared", "stored", "sessions", "amqp", "local", "state", "kafka16k", "kafka1m"]
 }
 
 /** The sections that a run of these cases fills in. */
 export const sectionsOf = (chosen, isPerNode) => {
   if (isPerNode) return ["capacity-per-node"]
-  const filled = Object.keys(casesBySection).filter((section) => casesBySection[section].every((name) => chosen.includes(name)))
-  return filled.includes("capacity") ? [...filled, "costs"] : filled
+  return Object.keys(casesBySection).filter((section) => casesBySection[section].every((name) => chosen.includes(name)))
 }
 
 /** Returns how to make each table, by the name of its section. */
@@ -53,7 +52,6 @@ const sizingTables = ({ costs, notes, sizes }) => {
         "live memory of 50,000 filters on that node": shown(noted("memory of 50,000 filters"), "MiB"),
         "live memory of 50,000 retained messages on that node": shown(noted("memory of 50,000 retained messages"), "MiB")
       }),
-    capacity,
     "capacity-per-node": capacity,
     costs: () => ofCosts((name, size) => `${number(micros(name, size))} / ${number(find(costs, name, size).writtenBytes)}`)
   }
