@@ -1,6 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { apply } from "@effectmq/metadata/core/apply"
+import type { Delta } from "@effectmq/metadata/core/Delta"
 import { changed, implicitGroup } from "@effectmq/metadata/core/Groups"
 import { historyOf, recordHistories } from "@effectmq/metadata/core/histories"
 import { emptyImage, type Image, topicOf } from "@effectmq/metadata/core/Image"
@@ -73,6 +74,24 @@ it.live("removes what was deleted while the node was down, and nothing else", ()
     const again = yield* declare("again")
     expect(yield* running(Effect.void)).toEqual(["kept", "of-a-program"])
     expect(yield* during(recordsOf(again))).toBe(0)
+  }).pipe(Effect.provide(services))
+)
+
+it.live("gives a new topic nothing of one that was deleted before the start had recorded it", () =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    yield* create("orders")
+    const deltas: Array<Delta> = []
+    const stop = metadata.onChange((delta) => void deltas.push(delta))
+    yield* remove("orders")
+    stop()
+    // The deletion arrives as soon as the start listens for changes.
+    const onChange: typeof metadata.onChange = (listener) => {
+      for (const delta of deltas.splice(0)) listener(delta)
+      return metadata.onChange(listener)
+    }
+    const records = during(Effect.flatMap(declare("orders"), recordsOf))
+    expect(yield* Effect.provideService(records, Metadata, { ...metadata, onChange })).toBe(0)
   }).pipe(Effect.provide(services))
 )
 

@@ -15,7 +15,7 @@ export const replayShard = (
   fromOffset: number,
   visit: (batch: Uint8Array, fromOffset: number) => void,
   /** A shorter replay never pauses. */
-  unpausedBytes = 1024 * 1024
+  unpausedBytes = 256 * 1024
 ): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {
     const pause = makePause()

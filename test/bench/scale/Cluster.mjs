@@ -43,7 +43,16 @@ export class Cluster {
   pids = []
 
   /** Starts `size` nodes or, with `processes`, one node with `size` processes. `broker` has further options of `startEffectmq`. */
-  static async start({ size, processes = false, slow = 1, settings = {}, watchesStalls = false, program, nodeFlags = [], broker: options = {} }) {
+  static async start({
+    size,
+    processes = false,
+    slow = 1,
+    settings = {},
+    watchesStalls = false,
+    program,
+    nodeFlags = [],
+    broker: options = {}
+  }) {
     const cluster = new Cluster(size, processes)
     const plans = []
     for (const index of range(processes ? 1 : size)) {

@@ -39,6 +39,7 @@ const follow = (groupId: number, owners: NameOwners) =>
     yield* Effect.orDie(removeReplacedTenants(metadata.image(), groupId, owners, engines))
     const stop = metadata.onChange(({ after, before, tenants, topics }) => {
       const isNewHistory = haveGroupsChanged(before, after) && historyOf(before, groupId) !== historyOf(after, groupId)
+      if (!isNewHistory) guard.recordDeleted(before, topics.removed.keys())
       guard.record((isNewHistory ? after.topicsByName : topics.added).keys())
       if (topics.added.size > 0) fork(retriedLater(guard.settle([...topics.added.keys()])))
       const isNewCluster = isNewHistory || sharesPartitions(before) !== sharesPartitions(after)

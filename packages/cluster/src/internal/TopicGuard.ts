@@ -77,6 +77,12 @@ export class TopicGuard {
     this.owners.set([...keys].flatMap((key) => (this.isStale(key) ? [] : [[key, this.ownerOf(image, key)] as const])))
   }
 
+  /** Records the topics that were deleted before the start had recorded them, so that a successor does not get their shards. */
+  recordDeleted(before: Image, keys: Iterable<string>): void {
+    const unrecorded = [...keys].filter((key) => !this.owners.byKey.has(key))
+    if (unrecorded.length > 0) this.owners.set(unrecorded.map((key) => [key, this.ownerOf(before, key)]))
+  }
+
   /** Removes the shards of deleted topics under these names, and gives each name to the topic that has it now. */
   settle(keys: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
     const settleNow = Effect.gen(this, function* () {
