@@ -89,6 +89,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       const id = shardIdFromString(name)
       if (id === undefined) continue
       upkeep.leave(id, stored.leftovers)
+      for (const object of stored.abandoned) upkeep.abandon(id, object)
       if (names.has(name)) continue
       yield* upkeep.forget(id, stored.runs)
       stored.runs = []

@@ -26,7 +26,7 @@ it("writes and reads the golden records", () => {
       shard.commit()
       return [linesOf(shard), [...load(golden)]]
     })
-    .toEqual([golden, [[name, { startOffset: 4, runs: [one], leftovers: ["three"] }]]])
+    .toEqual([golden, [[name, { startOffset: 4, runs: [one], leftovers: ["three"], abandoned: [] }]]])
 })
 
 it("does not take an object in an unknown state for one that may be removed", () => {

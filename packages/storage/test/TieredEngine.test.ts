@@ -8,6 +8,7 @@ import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { takeSweepRequest } from "@effectmq/storage/DamagedFiles"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import { addTierWriter, markAsCopy } from "@effectmq/storage/TierWriters"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -216,6 +217,42 @@ it("takes writes while the tier is away, and moves them once it is back; nothing
   await run(running.engine.remove(idOf("a")))
   await clean()
   expect(await objects()).toEqual([])
+})
+
+it.each([false, true])("deletes a failed upload that arrives after its cleanup; restarted: %s", async (isRestarted) => {
+  const late: Array<Effect.Effect<unknown, unknown>> = []
+  const putLarge: ObjectStoreService["putLarge"] = (key, source) =>
+    Effect.suspend(() => {
+      if (late.length > 0) return memory.putLarge(key, source)
+      late.push(memory.putLarge(key, source))
+      return Effect.fail(new ObjectStoreError({ reason: "unreachable", message: "no answer" }))
+    })
+  const deleted: Array<string> = []
+  const deleteMany: ObjectStoreService["deleteMany"] = (keys) => Effect.tap(memory.deleteMany(keys), () => deleted.push(...keys))
+  let nowMs = Date.now()
+  const clock = Layer.setClock(Object.assign(Clock.make(), { unsafeCurrentTimeMillis: () => nowMs }))
+  const restart = async () => {
+    await running.close()
+    nowMs += 1000
+    running = await start(Layer.provide(tieredLayer({ ...store(), putLarge, deleteMany }, disk), clock))
+  }
+  await restart()
+  await fill("a", 20)
+  await clean()
+  if (isRestarted) await restart()
+  await running.open("a", tiered)
+  await clean()
+  const used = await objects()
+  await run(Effect.all(late))
+  expect([deleted.length, (await objects()).length]).toEqual([1, used.length + 1])
+
+  nowMs += 24 * 3_600_000
+  await clean()
+  expect(await objects()).toEqual(used)
+  await restart()
+  await clean()
+  expect(deleted).toEqual([deleted[0], deleted[0]])
+  expect(await readAll(await running.open("a", tiered))).toHaveLength(20)
 })
 
 it("applies the retention of the topic to both parts, and its own to the disk", async () => {

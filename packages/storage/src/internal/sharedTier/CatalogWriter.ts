@@ -17,6 +17,7 @@ import { definiteError } from "../../WriteOutcome.js"
 import { objectKey } from "../objects/ObjectNames.js"
 import { hasReason } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
+import { abandonedMs } from "../tier/tierPolicy.js"
 import type { SharedShard } from "./SharedShard.js"
 import {
   belongsTo,
@@ -35,8 +36,6 @@ import type { TierNode, TierReplica } from "./TierReplica.js"
 
 const changesPerBatch = 1000
 const keepersMax = 64
-/** How long the upload of a paused primary may be late and still be deleted. */
-const abandonedMs = 24 * 3_600_000
 
 export class CatalogWriter {
   isClosed = false

@@ -19,6 +19,8 @@ export interface KnownShard {
   runs: ReadonlyArray<Run>
   /** Objects that are to be removed. */
   readonly leftovers: Array<string>
+  /** Objects whose upload has not been recorded as finished. They are to be removed too, but may still arrive. */
+  readonly abandoned: Array<string>
 }
 
 interface Change {
@@ -72,12 +74,13 @@ export class TierJournal {
       for (const [key, text] of rows) {
         const at = key.lastIndexOf("@")
         const name = key.slice(0, at)
-        const known = shards.get(name) ?? { startOffset: 0, runs: [], leftovers: [] }
+        const known = shards.get(name) ?? { startOffset: 0, runs: [], leftovers: [], abandoned: [] }
         shards.set(name, known)
         if (at === key.length - 1) known.startOffset = parseChecked(TierStart, text)
         else {
           const [state, ...row] = parseChecked(TierObject, text)
           if (state === "there") known.runs.push(runOf(row))
+          else if (state === "coming") known.abandoned.push(row[0])
           else known.leftovers.push(row[0])
         }
       }

@@ -16,7 +16,7 @@ import { bytesOf, type SegmentBuilder } from "../objects/Segment.js"
 import { gatherSegment } from "./gatherSegment.js"
 import { forget, put, start, type TierJournal } from "./TierJournal.js"
 import type { TieredShard } from "./TieredShard.js"
-import { cutOf, localCutOf, retainPauseMs, retainPauseMsMax, type TierLimits } from "./tierPolicy.js"
+import { abandonedMs, cutOf, localCutOf, retainPauseMs, retainPauseMsMax, type TierLimits } from "./tierPolicy.js"
 
 type Failure = StorageError | ObjectStoreError | OffsetOutOfRange
 
@@ -24,6 +24,15 @@ interface Leftover {
   readonly shard: string
   readonly object: string
 }
+
+interface Abandoned {
+  readonly id: ShardId
+  readonly object: string
+  readonly sinceMs: number
+}
+
+/** The name of an object begins with the time at which its upload started. */
+const uploadedAtMs = (object: string): number => Number.parseInt(object, 36) || 0
 
 const sweptAtOnceMax = 1000
 
@@ -33,6 +42,8 @@ export class TierUpkeep {
   private readonly left = new Map<string, Leftover>()
   /** Leftovers that this data directory has not written. The original of a copied directory may still need them. */
   private readonly inherited = new Map<string, Leftover>()
+  /** Uploads that may still arrive, by their keys. The journal keeps their names until they have been deleted for the second time. */
+  private readonly abandoned = new Map<string, Abandoned>()
   private hasWarnedOfInherited = false
 
   constructor(
@@ -98,8 +109,7 @@ export class TierUpkeep {
       const source = { sizeBytes, read: (from: number, to: number) => Effect.sync(() => bytesOf(pieces, from, to)) }
       const stored = yield* Effect.either(this.store.putLarge(key, source))
       if (stored._tag === "Left") {
-        // It may be there in spite of that.
-        this.leave(id, [run.object])
+        this.abandon(id, run.object, this.now())
         return yield* Effect.fail(stored.left)
       }
       return run
@@ -196,8 +206,19 @@ export class TierUpkeep {
     }
   }
 
+  /** An upload with an unknown outcome. The next sweep removes its object, and so does the first sweep after `abandonedMs`. */
+  abandon(id: ShardId, object: string, sinceMs = uploadedAtMs(object)): void {
+    this.abandoned.set(objectKey(id, object), { id, object, sinceMs })
+    this.leave(id, [object])
+  }
+
   get sweep(): Effect.Effect<void, Failure> {
     return Effect.gen(this, function* () {
+      for (const [key, { id, object, sinceMs }] of this.abandoned) {
+        if (Math.abs(this.now() - sinceMs) < abandonedMs) continue
+        this.abandoned.delete(key)
+        this.leave(id, [object])
+      }
       yield* this.deleteSome(this.left)
       if (this.mayDeleteInherited) return yield* this.deleteSome(this.inherited)
       if (this.inherited.size === 0 || this.hasWarnedOfInherited) return
@@ -213,7 +234,8 @@ export class TierUpkeep {
       const some = [...leftovers].slice(0, sweptAtOnceMax)
       if (some.length === 0) return
       yield* this.store.deleteMany(some.map(([key]) => key))
-      yield* this.journal.write(some.map(([, { object, shard }]) => forget(shard, object)))
+      const gone = some.filter(([key]) => !this.abandoned.has(key))
+      yield* this.journal.write(gone.map(([, { object, shard }]) => forget(shard, object)))
       for (const [key] of some) leftovers.delete(key)
     })
   }

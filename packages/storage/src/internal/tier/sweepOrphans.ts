@@ -15,10 +15,10 @@ import type { TierJournal } from "./TierJournal.js"
 export const sweepOrphans = (store: ObjectStoreService, journal: TierJournal, writerIds: ReadonlySet<string>) =>
   Effect.gen(function* () {
     const named = new Set<string>()
-    for (const [name, { leftovers, runs }] of yield* journal.load) {
+    for (const [name, { abandoned, leftovers, runs }] of yield* journal.load) {
       const id = shardIdFromString(name)
       if (id !== undefined)
-        for (const object of [...leftovers, ...runs.map(({ object }) => object)]) named.add(objectKey(id, object))
+        for (const object of [...abandoned, ...leftovers, ...runs.map(({ object }) => object)]) named.add(objectKey(id, object))
     }
     let count = 0
     let unmarkedCount = 0

@@ -68,3 +68,6 @@ export const localCutOf = (
 /** The pause between two checks of a shard's retention. A check costs a read of its index. */
 export const retainPauseMs = ({ retentionMs = 0 }: ShardOptions): number =>
   Math.min(retainPauseMsMax, Math.max(10_000, retentionMs / 20))
+
+/** How late an upload that has failed or was interrupted may arrive, and still be deleted. */
+export const abandonedMs = 24 * 3_600_000
