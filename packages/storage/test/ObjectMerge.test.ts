@@ -69,6 +69,21 @@ simulated("reads each log object once, and writes one sorted object and no manif
   expect([values.length, values]).toEqual([160, [...values].sort()])
 })
 
+simulated("writes only full log objects under a steady load that fills one just before it is due", async () => {
+  const { node, shards } = await started(["a"], { gatherMs: 100, groupBytes: 8500 })
+  const waitedMs = await node.run(async () => {
+    const appends: Array<Promise<number>> = []
+    for (let count = 0; count < 80; count++) {
+      const beganMs = Date.now()
+      appends.push(append(shards[0], [{ key: "k", value: "v".repeat(930) }]).then(() => Date.now() - beganMs))
+      await node.process.sleep(11)
+    }
+    return Promise.all(appends)
+  })
+  expect(keysOf("put", logObjects)).toHaveLength(10)
+  expect(Math.max(...waitedMs)).toBeLessThan(115)
+})
+
 simulated("lets a new owner read a whole topic with one request for each page", async () => {
   const options = { cacheBytes: 1_000_000, mergeRunsMax: 20, mergeBytes: 1_000_000, ownSegmentBytes: 6000 }
   const { node, shards } = await started(twenty, options)

@@ -119,8 +119,17 @@ export class GroupWriter {
     const bytes = entry.batch?.length ?? 0
     this.pendingBytes += bytes
     this.waitingBytes += bytes
-    if (this.pendingBytes >= this.options().groupBytes) this.flush()
+    if (this.pendingBytes >= this.options().groupBytes) this.flushFull()
     else this.wait()
+  }
+
+  /** If all earlier entries leave, their timer ends too. It would put a nearly empty object soon after the full one. */
+  private flushFull(): void {
+    this.flush()
+    if (this.pending.length > 1) return
+    clearTimeout(this.timer)
+    this.timer = undefined
+    if (this.pending.length === 1) this.wait()
   }
 
   private wait(): void {
