@@ -32,6 +32,15 @@ it("nothing that was acknowledged is lost, clients get on after the faults, and 
   if (isFull) expect(sum("wrongClock")).toBeGreaterThan(0)
 })
 
+it("topics in a bucket lose no record and leak no object, whatever happens during their merges", {
+  timeout: sized({ test: 900_000, full: 3_600_000 })
+}, async () => {
+  // Seed 4 is short, and has each of these faults.
+  const { sum } = await expectSeedsToPass("s3", sized({ test: 1, full: 25 }), 4)
+  for (const name of ["at merging", "bucketOutage", "topics deleted during a merge", "objects in the tier"])
+    expect(sum(name), name).toBeGreaterThan(0)
+})
+
 it.runIf(isFull)("a seed runs the same way again", async () => {
   const [first, second] = await Promise.all([1, 2].map(() => runSimulation("--suite", "server", "--seed", "1")))
   expect(second?.ran[0]?.traceHash).toBe(first?.ran[0]?.traceHash)

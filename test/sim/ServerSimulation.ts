@@ -1,9 +1,13 @@
 /**
  * `ClusterSimulation` of the server, by seed. Every fourth seed, from 2 on, also runs real client libraries with faults of their own.
  * Every tenth seed, from 9 on, has a large cluster. In every eighth, from 3 on, all disks fill up after the other faults.
+ * Every eighth, from 5 on, also has topics in a bucket, and faults that are aimed at their merges.
  */
+import * as Presets from "@effectmq/server/Presets"
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
-import { type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
+import { type Fault, type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
+import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { Composition } from "@effectmq/testing/SimulatedMachine"
 import { server } from "./server.example.js"
 
 /** Three voters, and further nodes that follow the metadata. */
@@ -26,6 +30,33 @@ export const formerOwnerScenarioOf = (seed: number): Scenario => ({
   ]
 })
 
+/** Inserts a crash and a pause during merges, and an outage of the bucket. The longer pauses outlast a takeover. */
+const withBucketFaults = (scenario: Scenario): Scenario => {
+  const random = new SeededRandom(scenario.seed, 31)
+  const faults = [...scenario.faults]
+  const insert = (fault: Pick<Fault, "kind" | "durationMs" | "at">) =>
+    faults.splice(random.int(0, faults.length), 0, { ...fault, afterMs: 2_500, node: random.int(0, scenario.nodes.length - 1) })
+  insert({ kind: "kill", at: "merging", durationMs: random.pick([20, 3_000, 7_000]) })
+  insert({ kind: "pause", at: "merging", durationMs: random.pick([3_000, 7_000, 12_000]) })
+  insert({ kind: "bucketOutage", at: "merging", durationMs: random.pick([500, 7_000, 18_000]) })
+  return { ...scenario, faults }
+}
+
+/** The simulated machine provides the bucket, so its address is never used. */
+const serverWithBucket = (seed: number): Composition =>
+  Presets.simulated({
+    settings: {
+      "storage.s3.bucket": "simulated",
+      "storage.s3.endpoint": "http://bucket.invalid",
+      "storage.s3.gatherMs": 50,
+      "storage.tier.store": "s3",
+      "storage.tier.shared": new SeededRandom(seed, 32).chance(0.7),
+      "storage.tier.allTopics": false,
+      "storage.tier.afterSeconds": 2,
+      "storage.tier.localSeconds": 0
+    }
+  })
+
 export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol>, scenario = serverScenarioOf(seed)) => {
   const acknowledged: Record<string, number> = {}
   const onAcknowledged = (name: string) => {
@@ -33,7 +64,10 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
   }
   const hasRealClients = only === undefined && seed % 4 === 2
   const application = hasRealClients ? (await import("./realClients.js")).realClients({ onAcknowledged }) : undefined
-  const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp", "hops"] as const) }
-  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, scenario, options)
+  const usual: ReadonlyArray<Protocol> = ["mqtt", "kafka", "amqp", "hops"]
+  const protocols = only ?? (seed % 8 === 5 ? [...usual, "s3" as const] : usual)
+  const { counts, simulatedMs, violations, ...traced } = await (protocols.includes("s3")
+    ? simulateCluster(serverWithBucket(seed), withBucketFaults(scenario), { application, protocols })
+    : simulateCluster(server, scenario, { application, protocols }))
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
 }

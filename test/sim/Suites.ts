@@ -3,6 +3,7 @@
  */
 import { simulateJournal } from "./journal/JournalSimulation.js"
 import process from "node:process"
+import { scenarioOf } from "@effectmq/testing/Scenario"
 import { planOf as planOfCluster } from "./cluster/ClusterPlan.js"
 import { simulateCluster } from "./cluster/ClusterSimulation.js"
 import { planOf as planOfMetadata } from "./metadata/MetadataPlan.js"
@@ -42,6 +43,8 @@ export const suites = {
   transactions: (seed: number) => simulateServer(seed, ["transactions"]),
   /** The server's cluster, whose former owners are still asked by Kafka and AMQP clients. */
   owners: (seed: number) => simulateServer(seed, ["kafka", "amqp"], formerOwnerScenarioOf(seed)),
+  /** The server's cluster with only the clients of topics in a bucket. */
+  s3: (seed: number) => simulateServer(seed, ["s3"], scenarioOf(seed)),
   /** A replicated shard group. */
   journal: simulateJournal,
   /** A Raft group. */
@@ -60,6 +63,7 @@ export type SuiteName = keyof typeof suites
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
+  if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0

@@ -31,11 +31,11 @@ export const runSimulation = async (
   }
 }
 
-/** Runs the seeds from 1 to `count` and expects all of them to pass. `sum` adds up one statistic over the seeds. */
-export const expectSeedsToPass = async (suite: SuiteName, count: number) => {
+/** Runs `count` seeds, beginning with `from`, and expects all of them to pass. `sum` adds up one statistic over the seeds. */
+export const expectSeedsToPass = async (suite: SuiteName, count: number, from = 1) => {
   // Each process runs its first seeds slowly, so a few seeds cost least in one process.
   const jobs = isFull ? [] : ["--jobs", "1"]
-  const { output, ran } = await runSimulation("--suite", suite, "--seeds", String(count), ...jobs)
+  const { output, ran } = await runSimulation("--suite", suite, "--from", String(from), "--seeds", String(count), ...jobs)
   expect(ran.flatMap(({ seed, faults }) => (faults.length > 0 ? [seed] : [])).join(" "), output).toBe("")
   expect(ran.length).toBe(count)
   return { ran, sum: (name: string) => ran.reduce((total, { stats }) => total + Number(stats[name] ?? 0), 0) }

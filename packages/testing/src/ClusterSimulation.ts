@@ -14,6 +14,7 @@ import { mqttWorkload } from "./internal/cluster/mqttWorkload.js"
 import { Nemesis } from "./internal/cluster/Nemesis.js"
 import { unsettledGroups } from "./internal/cluster/operator.js"
 import { Run } from "./internal/cluster/Run.js"
+import { s3Workload } from "./internal/cluster/s3Workload.js"
 import { transactionWorkload } from "./internal/cluster/transactionWorkload.js"
 import { type ApplicationScenario, processFaultsOf } from "./ProcessFault.js"
 import type { Scenario } from "./Scenario.js"
@@ -24,7 +25,8 @@ const workloads = {
   kafka: kafkaWorkload,
   amqp: amqpWorkload,
   transactions: transactionWorkload,
-  hops: hopWorkload
+  hops: hopWorkload,
+  s3: s3Workload
 }
 
 export type Protocol = keyof typeof workloads
@@ -33,6 +35,7 @@ export interface ClusterSimulationOptions {
   /**
    * The protocols for which the simulation runs its own clients. Default: MQTT, Kafka and AMQP, or none with an `application`.
    * `transactions` adds transactional Kafka clients. `hops` adds dead letters and delayed messages of AMQP and Kafka.
+   * `s3` adds a bucket, and Kafka clients of topics in it. The composition must set `storage.s3.bucket`, `storage.s3.endpoint` and a tier.
    */
   readonly protocols?: ReadonlyArray<Protocol> | undefined
   /** Your own processes, with their invariants and goals. */
@@ -52,6 +55,9 @@ export interface ClusterOutcome {
 }
 
 const afterGoalsMs = 2_000
+const bucketFailureChance = 0.02
+/** If the owner of a deleted topic has crashed, another node removes its partitions after two minutes. */
+const cleanupExtraMs = 120_000
 
 const drive = async (
   run: Run,
@@ -59,7 +65,7 @@ const drive = async (
   protocols: ReadonlyArray<Protocol>,
   application: ApplicationRun | undefined
 ): Promise<void> => {
-  const { world } = run
+  const { bucket, world } = run
   const nemesis = new Nemesis(run)
   const clients = () => run.clients.filter(({ successes }) => successes < 2).map(({ name }) => name)
   await run.until("the nodes start", () => run.nodes.flatMap((node) => node.problem ?? []))
@@ -68,8 +74,10 @@ const drive = async (
   await run.until("the clients begin", clients)
   await application?.start()
   const processFaults = application?.injectFaults()
+  if (bucket !== undefined) bucket.failureChance = bucketFailureChance
   for (const fault of scenario.faults) await nemesis.inject(fault)
   await run.until("the faults end", () => nemesis.troubles())
+  if (bucket !== undefined) bucket.failureChance = 0
   await processFaults
   application?.endFaults()
   world.note("--- faults have stopped")
@@ -79,6 +87,8 @@ const drive = async (
   await run.until("the groups reach their targets", () => unsettledGroups(run))
   run.isWriting = false
   await run.until("all that was acknowledged arrives", () => running.flatMap((one) => one.missing()))
+  if (bucket !== undefined)
+    await run.until("unused objects are deleted", () => running.flatMap((one) => one.leaks?.() ?? []), cleanupExtraMs)
   await application?.reachGoals()
   // Duplicates would come now. A test of an application alone does not pay for reading every replica.
   await (application !== undefined && protocols.length === 0 ? world.sleep(afterGoalsMs) : compareReplicas(run))

@@ -43,9 +43,13 @@ export const moments = [
   "sealed"
 ] as const
 
-/** `scenarioOf` never chooses `fillDisks`, which needs a composition with Kafka and a disk reserve. In a scenario with it, all disks are small. */
-export type FaultKind = (typeof faultKinds)[number] | "fillDisks"
-export type Moment = (typeof moments)[number]
+/**
+ * `scenarioOf` never chooses the last two. `fillDisks` needs a composition with Kafka and a disk reserve, and in a scenario with it all disks
+ * are small. `bucketOutage` needs the protocol `s3`.
+ */
+export type FaultKind = (typeof faultKinds)[number] | "fillDisks" | "bucketOutage"
+/** `merging` needs the protocol `s3`: a node has sent a request of a merge to the bucket. */
+export type Moment = (typeof moments)[number] | "merging"
 
 export interface Fault {
   readonly kind: FaultKind

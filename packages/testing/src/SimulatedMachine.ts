@@ -13,6 +13,8 @@ import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Ballast } from "@effectmq/storage/Ballast"
 import type { Disk } from "@effectmq/storage/Disk"
+import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
+import type { ObjectStore } from "@effectmq/storage/ObjectStore"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type * as Layer from "effect/Layer"
 
@@ -24,6 +26,10 @@ export interface SimulatedMachine {
   readonly network: Layer.Layer<Network, never, ConnectionLimits | Meters>
   nodeTransport(): Layer.Layer<NodeTransport>
   raftStore(options?: { readonly ballast?: Ballast | undefined }): Layer.Layer<RaftStore>
+  /** Only in runs with the protocol `s3`. `store` gives a folder of the bucket that all nodes share. */
+  readonly bucket?:
+    | { readonly engineOptions?: Partial<ObjectEngineOptions> | undefined; store(folder: string): Layer.Layer<ObjectStore> }
+    | undefined
   /** For `import()`, which takes real time. */
   load<A>(module: () => Promise<A>): Promise<A>
 }

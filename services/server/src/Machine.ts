@@ -11,6 +11,8 @@ import type { RaftStore, RaftStoreError } from "@effectmq/raft/RaftStore"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import type { Disk } from "@effectmq/storage/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
+import type { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -23,6 +25,10 @@ export interface MachineService {
   readonly network: Layer.Layer<Network.Network, never, ConnectionLimits | Meters>
   nodeTransport(options: SocketNodeTransport.SocketNodeTransportOptions): Layer.Layer<NodeTransport, ListenError, Meters>
   raftStore(options: SqliteRaftStore.SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError>
+  /** Takes the place of the bucket of `storage.s3.*`. `store` gives a folder of it, and `engineOptions` override those of engine s3. */
+  readonly bucket?:
+    | { readonly engineOptions?: Partial<ObjectEngineOptions> | undefined; store(folder: string): Layer.Layer<ObjectStore> }
+    | undefined
   /** Runs an `import()`. */
   load<A>(module: () => Promise<A>): Promise<A>
 }

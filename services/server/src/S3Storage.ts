@@ -13,6 +13,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Machine from "./Machine.js"
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -51,11 +52,10 @@ export const credentialsOf = (settings: Settings, environment: Environment): S3C
 const refused = (error: ObjectStoreError): StorageError =>
   definiteError({ reason: "io", message: `the S3 bucket cannot be used: ${error.message}`, cause: error })
 
-/** A folder of the bucket; undefined where no bucket is set. */
-export const store = (
+const remoteStore = (
   settings: Settings,
   folder: string,
-  environment: Environment = process.env
+  environment: Environment
 ): Layer.Layer<ObjectStore, StorageError> | undefined => {
   const bucket = settings["storage.s3.bucket"]
   const endpoint = settings["storage.s3.endpoint"]
@@ -83,20 +83,33 @@ export const store = (
   ).pipe(Layer.mapError(refused))
 }
 
+/** A folder of the bucket; undefined where no bucket is set. */
+export const store = (
+  settings: Settings,
+  folder: string,
+  environment: Environment = process.env
+): Layer.Layer<ObjectStore, StorageError> | undefined => {
+  const remote = remoteStore(settings, folder, environment)
+  return remote && Machine.adapter(({ bucket }) => bucket?.store(folder) ?? remote)
+}
+
 /** undefined where no bucket is set. All nodes use one folder. */
 export const layer = (settings: Settings, sharing: Sharing): Layer.Layer<ShardEngine, StorageError> | undefined => {
   const objects = store(settings, "topics")
   if (objects === undefined) return undefined
   const diskCacheBytes = settings["storage.s3.diskCacheBytes"]
   const directory = join(settings["data.dir"], "s3-cache")
-  return ShardEngines.lazy(async () => {
-    const { layer } = await import("@effectmq/storage/ObjectEngine")
-    return layer({
-      name: "s3",
-      sharing,
-      gatherMs: settings["storage.s3.gatherMs"],
-      cacheBytes: settings["storage.s3.memoryCacheBytes"],
-      diskCache: { directory, bytesMax: diskCacheBytes }
-    }).pipe(Layer.provide(objects))
-  })
+  return Machine.adapter((machine) =>
+    ShardEngines.lazy(async () => {
+      const { layerStore } = await machine.load(() => import("@effectmq/storage/ObjectEngine"))
+      return layerStore({
+        name: "s3",
+        sharing,
+        gatherMs: settings["storage.s3.gatherMs"],
+        cacheBytes: settings["storage.s3.memoryCacheBytes"],
+        diskCache: { directory, bytesMax: diskCacheBytes },
+        ...machine.bucket?.engineOptions
+      }).pipe(Layer.provide([objects, machine.disk]))
+    })
+  )
 }

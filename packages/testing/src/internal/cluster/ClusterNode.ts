@@ -22,11 +22,13 @@ import * as SimulatedRaftStore from "../../SimulatedRaftStore.js"
 import { SlowDisk } from "../../SlowDisk.js"
 import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { VirtualWorld } from "../../VirtualWorld.js"
+import type { SimulatedBucket } from "./SimulatedBucket.js"
 import { watchMoments } from "./watchMoments.js"
 
 export interface NodeSurroundings {
   readonly world: VirtualWorld
   readonly links: SimulatedNodes
+  readonly bucket?: SimulatedBucket | undefined
   readonly composition: Composition
   readonly founders: ReadonlyArray<Member>
   readonly scenario: Pick<Scenario, "faults">
@@ -195,6 +197,7 @@ export class ClusterNode {
         if (sized !== undefined) raftFaults.takeSpace = takeSpace
         return SimulatedRaftStore.layer(this.raftContents, raftFaults, random)
       },
+      bucket: around.bucket?.forNode(nodeId, process),
       load: (module) => around.world.outside(module)
     }
   }

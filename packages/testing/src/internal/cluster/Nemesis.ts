@@ -81,6 +81,7 @@ export class Nemesis {
   private victimsOf(kind: FaultKind, victim: ClusterNode): ReadonlyArray<ClusterNode> {
     const { nodes } = this.run
     if (kind === "blackout" || kind === "starve") return nodes
+    if (kind === "bucketOutage") return [[victim, ...nodes].find((one) => !this.troubled.has(one)) ?? victim]
     if (kind !== "loseQuorum") return [victim]
     const storing = nodes.filter(({ roles }) => roles.includes("journal"))
     const from = Math.max(0, storing.indexOf(victim))
@@ -166,6 +167,8 @@ export class Nemesis {
         await lasts()
         node.isFull = false
         return
+      case "bucketOutage":
+        return run.bucket?.outage(node.nodeId, lasts) ?? run.violation('the fault bucketOutage needs the protocol "s3"')
       case "wrongClock":
         return this.wrongClock(node, lasts)
       case "loseShards":

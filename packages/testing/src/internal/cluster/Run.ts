@@ -10,10 +10,13 @@ import { VirtualWorld } from "../../VirtualWorld.js"
 import { ClientSocket, Disconnected, type FrameSize } from "./ClientSocket.js"
 import { ClusterNode, memberOf, type NodeSurroundings } from "./ClusterNode.js"
 import { Ledger } from "./Ledger.js"
+import { SimulatedBucket } from "./SimulatedBucket.js"
 
 export interface Workload {
   /** What was acknowledged and has not arrived yet. */
   missing(): ReadonlyArray<string>
+  /** Stored data that the cluster must delete by itself once all has arrived. */
+  leaks?(): ReadonlyArray<string>
   /** At the end. */
   judge(): void
 }
@@ -44,6 +47,7 @@ export class Run implements NodeSurroundings {
   readonly random: SeededRandom
   readonly network: SimulatedNetwork
   readonly links: SimulatedNodes
+  readonly bucket: SimulatedBucket | undefined
   readonly founders
   readonly nodes: Array<ClusterNode>
   readonly clients: Array<Client> = []
@@ -65,6 +69,8 @@ export class Run implements NodeSurroundings {
     this.random = new SeededRandom(seed, 11)
     this.network = new SimulatedNetwork(this.world)
     this.links = new SimulatedNodes(this.world, this.network)
+    this.bucket = protocols.includes("s3") ? new SimulatedBucket(this.world) : undefined
+    this.bucket?.mergeListeners.add(({ nodeId }) => void this.onMoment("merging", [nodeId, nodeId]))
     this.ledger = new Ledger(this.world, (text) => this.violation(text))
     this.founders = nodes.flatMap((roles, at) => (roles.includes("meta") ? [memberOf(at + 1)] : []))
     this.nodes = nodes.map((roles, at) => new ClusterNode(at + 1, roles, this))

@@ -22,19 +22,21 @@ const offsetOutOfRange = 1
 const writerPatiencesMs = [1_500, 5_000]
 const observerPausesMs = [300, 700, 1500]
 
-interface Topic {
+export interface Topic {
   readonly name: string
   readonly partitions: number
   readonly replicas: number
+  readonly settings?: ReadonlyArray<{ readonly key: string; readonly value: string }>
   exists: boolean
 }
 
 const ensure = async (client: Client, topic: Topic): Promise<void> => {
-  if (!topic.exists) await new KafkaConnection(client).createTopic(topic.name, topic.partitions, topic.replicas)
+  const { name, partitions, replicas, settings = [] } = topic
+  if (!topic.exists) await new KafkaConnection(client).createTopicWith(name, partitions, replicas, settings)
   topic.exists = true
 }
 
-class PartitionClients {
+export class PartitionClients {
   private readonly name: string
   private readonly partition: Partition
   private epoch = -1
