@@ -2,11 +2,11 @@
  * An object store that counts requests as S3 bills them, and takes simulated time for each.
  *
  * All batches of a run are copies of one batch. The store keeps only their offsets, so a simulated hour fits into memory.
+ * An object is kept as one string, because each buffer would take several hundred bytes that `heldBytes` does not count.
  */
 import { ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import * as Effect from "effect/Effect"
 
-const partBytes = 8 * 2 ** 20
 const isLogObject = (key) => /^log\/.*\/\d{12}$/.test(key)
 const failure = (reason, key) => Effect.fail(new ObjectStoreError({ reason, message: key }))
 
@@ -21,7 +21,7 @@ export class CountingStore {
   #objects = new Map()
   #lastVersion = 0
 
-  constructor(batch, delayMs) {
+  constructor({ batch, delayMs, partBytes }) {
     this.batch = batch
     const after = (count, run) =>
       Effect.suspend(() => {
@@ -70,7 +70,7 @@ export class CountingStore {
     const held = this.#objects.get(key)
     if (held === undefined) return
     this.#noteAge(key, held)
-    this.heldBytes -= held.head.length + held.offsets.byteLength + held.tail.length
+    this.heldBytes -= held.packed.length
     this.#objects.delete(key)
   }
 
@@ -83,15 +83,18 @@ export class CountingStore {
     const start = isSegment ? 0 : line === null ? bytes.length : line[0].length + Number(line[1]) + 1
     const end = isSegment ? bytes.lastIndexOf("effectmq index") : bytes.length
     const { length } = this.batch
-    const offsets = new Uint32Array((end - start) / length).map((_, index) => bytes.readUInt32BE(start + index * length + 4))
-    const [head, tail] = [Buffer.from(bytes.subarray(0, start)), Buffer.from(bytes.subarray(end))]
+    const batchCount = (end - start) / length
+    const offsets = Buffer.allocUnsafe(4 * batchCount)
+    for (let index = 0; index < batchCount; index++)
+      offsets.writeUInt32BE(bytes.readUInt32BE(start + index * length + 4), 4 * index)
+    const packed = Buffer.concat([bytes.subarray(0, start), offsets, bytes.subarray(end)]).toString("latin1")
     const version = String(++this.#lastVersion)
-    this.#objects.set(key, { head, offsets, tail, version, sizeBytes: bytes.length, modifiedMs: Date.now() })
-    this.heldBytes += head.length + offsets.byteLength + tail.length
+    this.#objects.set(key, { packed, headBytes: start, batchCount, version, sizeBytes: bytes.length, modifiedMs: Date.now() })
+    this.heldBytes += packed.length
     return Effect.succeed(version)
   }
 
-  #read(key, { head, offsets, sizeBytes, tail }, { start, end: wantedEnd } = { start: 0, end: sizeBytes }) {
+  #read(key, { batchCount, headBytes, packed, sizeBytes }, { start, end: wantedEnd } = { start: 0, end: sizeBytes }) {
     this.readsByRange?.set(`${key}@${start}`, (this.readsByRange.get(`${key}@${start}`) ?? 0) + 1)
     const end = Math.min(wantedEnd, sizeBytes)
     const bytes = Buffer.allocUnsafe(end - start)
@@ -99,11 +102,13 @@ export class CountingStore {
       if (at < end && at + piece.length > start) piece.copy(bytes, Math.max(0, at - start), Math.max(0, start - at))
     }
     const batch = Buffer.from(this.batch)
+    const all = Buffer.from(packed, "latin1")
+    const [head, tail] = [all.subarray(0, headBytes), all.subarray(headBytes + 4 * batchCount)]
     place(head, 0)
-    for (let index = Math.max(0, Math.floor((start - head.length) / batch.length)); index < offsets.length; index++) {
+    for (let index = Math.max(0, Math.floor((start - head.length) / batch.length)); index < batchCount; index++) {
       const at = head.length + index * batch.length
       if (at >= end) break
-      batch.writeUInt32BE(offsets[index], 4)
+      batch.writeUInt32BE(all.readUInt32BE(headBytes + 4 * index), 4)
       place(batch, at)
     }
     place(tail, sizeBytes - tail.length)
