@@ -31,8 +31,11 @@ export interface Topic {
 }
 
 const ensure = async (client: Client, topic: Topic): Promise<void> => {
-  const { name, partitions, replicas, settings = [] } = topic
-  if (!topic.exists) await new KafkaConnection(client).createTopicWith(name, partitions, replicas, settings)
+  if (topic.exists) return
+  const { name, partitions, replicas, settings } = topic
+  const connection = new KafkaConnection(client)
+  if (settings === undefined) await connection.createTopic(name, partitions, replicas)
+  else await connection.createTopicWith(name, partitions, replicas, settings)
   topic.exists = true
 }
 
