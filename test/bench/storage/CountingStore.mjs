@@ -2,8 +2,8 @@
  * An object store that counts requests as S3 bills them, and takes simulated time for each.
  *
  * All batches of a run are copies of one batch. The store keeps only their offsets, so a simulated hour fits into memory.
- * An object is kept as one string, because each buffer would take several hundred bytes that `heldBytes` does not count.
  */
+import { deserialize, serialize } from "node:v8"
 import { ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import * as Effect from "effect/Effect"
 
@@ -15,8 +15,6 @@ export class CountingStore {
   counts = { puts: 0, gets: 0 }
   /** How often each range was read. */
   readsByRange = undefined
-  /** The memory that the stored objects take here. */
-  heldBytes = 0
   #logAgeMsMax = 0
   #objects = new Map()
   #lastVersion = 0
@@ -62,6 +60,23 @@ export class CountingStore {
     return this.#logAgeMsMax
   }
 
+  /** The bytes that the process uses apart from this store. The objects are kept in one buffer meanwhile, whose size is known exactly. */
+  memoryOutside(collectGarbage) {
+    const parked = this.#park()
+    // V8 frees dead buffers in the background after a collection. The second collection waits for that.
+    collectGarbage()
+    collectGarbage()
+    const { external, heapUsed } = process.memoryUsage()
+    this.#objects = deserialize(parked)
+    return external + heapUsed - parked.length
+  }
+
+  #park() {
+    const parked = serialize(this.#objects)
+    this.#objects = new Map()
+    return parked
+  }
+
   #noteAge(key, { modifiedMs }) {
     if (isLogObject(key)) this.#logAgeMsMax = Math.max(this.#logAgeMsMax, Date.now() - modifiedMs)
   }
@@ -70,7 +85,6 @@ export class CountingStore {
     const held = this.#objects.get(key)
     if (held === undefined) return
     this.#noteAge(key, held)
-    this.heldBytes -= held.packed.length
     this.#objects.delete(key)
   }
 
@@ -90,7 +104,6 @@ export class CountingStore {
     const packed = Buffer.concat([bytes.subarray(0, start), offsets, bytes.subarray(end)]).toString("latin1")
     const version = String(++this.#lastVersion)
     this.#objects.set(key, { packed, headBytes: start, batchCount, version, sizeBytes: bytes.length, modifiedMs: Date.now() })
-    this.heldBytes += packed.length
     return Effect.succeed(version)
   }
 

@@ -123,13 +123,10 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
           for (let at = 0; at < bytes.length; at += batch.length)
             shards[appended++ % partitions].append(bytes.subarray(at, at + batch.length), done)
           await world.sleep(roundMs)
-          if ((round * roundMs) % 600_000 === 0) say(`  minute ${(round * roundMs) / 60_000}: ${store.counts.puts} PUTs`)
-          if (round % sampleRounds !== 0) continue
-          // V8 frees dead buffers in the background after a collection. The second collection waits for that.
-          collectGarbage()
-          collectGarbage()
-          const { external, heapUsed } = process.memoryUsage()
-          memory.push((external + heapUsed - store.heldBytes) / mebibyte)
+          if (round % sampleRounds === 0) memory.push(store.memoryOutside(collectGarbage) / mebibyte)
+          if ((round * roundMs) % 600_000 !== 0) continue
+          const samples = memory.slice(-10).map((sample) => sample.toFixed(1))
+          say(`  minute ${(round * roundMs) / 60_000}: ${store.counts.puts} PUTs; MiB of memory: ${samples.join(" ")}`)
         }
         await world.sleep(roundMs + 2 * delayMs)
       })
@@ -140,6 +137,7 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
     const taking = await counted(() => startNode(world, store, partitions, { cleanIntervalMs: 3_600_000 }))
     store.readsByRange = new Map()
     const reading = readsCold ? await counted(() => taking.result.run(readAll)) : undefined
+    taking.result.node.kill()
     const mib = (appended * batch.length * shrink) / mebibyte
     const cost = (writing.puts + getPrice * writing.gets) / mib
     const repeated = [...store.readsByRange.values()].reduce((sum, count) => sum + count - 1, 0)
@@ -154,7 +152,7 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
       "with GETs": cost.toFixed(2),
       goal: putsMax,
       "longest in the log": `${logSeconds} s`,
-      "mean MiB of memory in each sixth": `${means.map(Math.round).join(" ")} (peak ${Math.round(Math.max(...memory))})`,
+      "mean MiB of memory in each sixth": `${means.map((mean) => mean.toFixed(1)).join(" ")} (peak ${Math.round(Math.max(...memory))})`,
       "takeover, beside 2 requests a partition": taking.puts + taking.gets - 2 * partitions,
       "cold read": reading === undefined ? "" : `${(reading.gets / mib).toFixed(2)} GETs per MiB, ${repeated} repeated`,
       met: cost <= putsMax && logSeconds <= 120 && refused + slowed === 0 && isRead && isFlat ? "yes" : "no"
