@@ -3,6 +3,7 @@
  * Every tenth seed, from 9 on, has a large cluster. In every eighth, from 3 on, all disks fill up after the other faults.
  */
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
+import { mirrorScenarioOf, simulateMirror } from "@effectmq/testing/MirrorSimulation"
 import { type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
 import { server } from "./server.example.js"
 
@@ -36,4 +37,9 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
   const options = { application, protocols: only ?? (["mqtt", "kafka", "amqp", "hops"] as const) }
   const { counts, simulatedMs, violations, ...traced } = await simulateCluster(server, scenario, options)
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
+}
+
+export const simulateMirrorOfServer = async (seed: number) => {
+  const { counts, simulatedMs, violations, ...traced } = await simulateMirror(server, mirrorScenarioOf(seed))
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }

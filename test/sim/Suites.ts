@@ -1,6 +1,7 @@
 /**
  * The simulations, each a function from a seed to what happened.
  */
+import { mirrorScenarioOf } from "@effectmq/testing/MirrorSimulation"
 import { simulateJournal } from "./journal/JournalSimulation.js"
 import process from "node:process"
 import { planOf as planOfCluster } from "./cluster/ClusterPlan.js"
@@ -10,7 +11,7 @@ import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
-import { formerOwnerScenarioOf, serverScenarioOf, simulateServer } from "./ServerSimulation.js"
+import { formerOwnerScenarioOf, serverScenarioOf, simulateServer, simulateMirrorOfServer } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
 
 export interface Ran {
@@ -42,6 +43,8 @@ export const suites = {
   transactions: (seed: number) => simulateServer(seed, ["transactions"]),
   /** The server's cluster, whose former owners are still asked by Kafka and AMQP clients. */
   owners: (seed: number) => simulateServer(seed, ["kafka", "amqp"], formerOwnerScenarioOf(seed)),
+  /** Two of the server's clusters, one of which mirrors the other. */
+  mirror: simulateMirrorOfServer,
   /** A replicated shard group. */
   journal: simulateJournal,
   /** A Raft group. */
@@ -60,6 +63,7 @@ export type SuiteName = keyof typeof suites
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
+  if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count
   if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3
   const { nodes, nodesMax, observers } = suite === "cluster" ? { ...planOfCluster(seed), observers: 0 } : planOfMetadata(seed)
   return nodes === count && nodesMax === count && observers === 0

@@ -70,6 +70,7 @@ export const extended = [
   "test/conformance/kafka/cluster.test.ts",
   "test/conformance/kafka/fuzz.test.ts",
   "test/conformance/kafka/transactions.test.ts",
+  "test/conformance/mirror/",
   "test/conformance/registry.test.ts",
   "test/conformance/schemas.test.ts",
   "test/conformance/sinks.test.ts",
@@ -91,6 +92,7 @@ export const essential = [
   "test/clients/rocketmq/grpc.test.ts",
   "test/conformance/amqp10/clients.test.ts",
   "test/conformance/betweenProtocols.test.ts",
+  "test/sim/Mirror.test.ts",
   "test/sim/Queue.test.ts"
 ]
 

@@ -99,6 +99,7 @@ describe("calls", () => {
       "packages/admin/src/AuditResource.ts": "AuditReader",
       "packages/admin/src/EncryptionResource.ts": "KeyRotation",
       "packages/admin/src/RecordsResource.ts": "BrokerPublisher",
+      "packages/kafka/src/ClusterMirrors.ts": "KafkaServer",
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
       "packages/admin/src/internal/backup/prepareEngines.ts": "Keyring",

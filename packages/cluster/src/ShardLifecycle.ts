@@ -1,6 +1,6 @@
 /**
  * Keeps the shards of each group as the metadata say, whether or not a client uses them: removes those of deleted topics, applies retention, moves them
- * between engines, records where their histories diverge, and stores topic definitions beside their data.
+ * between engines, records where their histories diverge, keeps mirrored topics read-only, and stores topic definitions beside their data.
  *
  * Provide it below the protocols. They must use its `ShardEngines`, which tell a topic from a deleted one of the same name.
  */
@@ -12,6 +12,7 @@ import * as Layer from "effect/Layer"
 import * as DeletedTopics from "./internal/DeletedTopics.js"
 import * as IdlePartitions from "./internal/IdlePartitions.js"
 import * as PartitionHistories from "./internal/PartitionHistories.js"
+import * as ReadOnlyTopics from "./internal/ReadOnlyTopics.js"
 import * as TopicMoves from "./internal/TopicMoves.js"
 import { type ActiveGroup, areMoving, register } from "./ShardGroups.js"
 import * as TopicKeeper from "./TopicKeeper.js"
@@ -20,7 +21,7 @@ const ofGroup = (group: ActiveGroup) => {
   const { groupId } = group
   return Layer.provideMerge(
     Layer.mergeAll(TopicMoves.layer(groupId), IdlePartitions.layer(groupId), TopicKeeper.layer(groupId)),
-    Layer.provide(PartitionHistories.layer(group), DeletedTopics.layer(groupId))
+    Layer.provide(ReadOnlyTopics.layer, Layer.provide(PartitionHistories.layer(group), DeletedTopics.layer(groupId)))
   )
 }
 

@@ -7,6 +7,7 @@
 import { listenForClients } from "@effectmq/cluster/listenForClients"
 import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
+import type { KafkaParts } from "./internal/mirror/MirrorHost.js"
 import * as Shares from "./internal/shares/Shares.js"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -72,6 +73,8 @@ export interface KafkaServerService {
   groups(tenant: string): Effect.Effect<GroupOperations, StorageError | OffsetOutOfRange>
   /** Those of a tenant that are connected to this node. */
   clients?(tenant: string): Iterable<ConnectedClient>
+  /** For `ClusterMirrors`. */
+  readonly parts?: KafkaParts
 }
 
 export class KafkaServer extends Context.Tag("@effectmq/kafka/KafkaServer")<KafkaServer, KafkaServerService>() {}
@@ -174,5 +177,6 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     yield* advertise(listeners)
     yield* FixedPlacement.start(options.current.nodeId)
     const operations = (tenant: string) => groups.operations(tenant, (groupId) => pendingOf(transactions, tenant, groupId))
-    return { listeners, groups: operations, clients: login.clients }
+    const parts: KafkaParts = { options, groups, topics: yield* Topics.Topics, maker: yield* TopicMaker.TopicMaker }
+    return { listeners, groups: operations, clients: login.clients, parts }
   })

@@ -78,6 +78,30 @@ export const register = (
     )
   })
 
+class ImportingCatalog extends SubjectCatalog {
+  override config(subject: string | undefined): ReturnType<SubjectCatalog["config"]> {
+    return { ...super.config(subject), mode: "IMPORT", normalize: false }
+  }
+}
+
+/** Adds a version of another registry with its id, whatever the subject's mode. Fails if the version or the id means another schema here. */
+export const importVersion = (
+  tenant: string,
+  subject: string,
+  input: SchemaInput & { readonly id: number; readonly version: number }
+): Change<Registered> =>
+  changeBy<Registered>(tenant, ({ image }, lastId) =>
+    Effect.gen(function* () {
+      const catalog = new ImportingCatalog(image, tenant)
+      registration.checkSubject(subject)
+      const candidate = yield* registration.candidateOf(catalog, subject, input)
+      const known = catalog.allVersions(subject).find(({ id, version }) => id === input.id && version === input.version)
+      if (known !== undefined && catalog.schema(known.id).guid === candidate.stored.guid)
+        return { result: { subject, ...known }, steps: [] }
+      return yield* registration.register(catalog, subject, input, candidate, lastId)
+    }).pipe(withRefusals)
+  )
+
 /** The version of the subject that has this schema, by this node's image. */
 export const find = (tenant: string, subject: string, input: SchemaInput, withDeleted = false) =>
   Effect.flatMap(Metadata, (metadata) =>

@@ -6,6 +6,7 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
+import type { Dial } from "@effectmq/network/Dial"
 import type { Network } from "@effectmq/network/Network"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
@@ -24,6 +25,8 @@ export interface SimulatedMachine {
   readonly network: Layer.Layer<Network, never, ConnectionLimits | Meters>
   nodeTransport(): Layer.Layer<NodeTransport>
   raftStore(options?: { readonly ballast?: Ballast | undefined }): Layer.Layer<RaftStore>
+  /** Reaches the Kafka listeners of another simulated cluster. Only `simulateMirror` provides it. */
+  readonly dial?: Dial
   /** For `import()`, which takes real time. */
   load<A>(module: () => Promise<A>): Promise<A>
 }

@@ -19,6 +19,7 @@ import { group } from "./commands/Group.js"
 import { mcp } from "./commands/Mcp.js"
 import { rocketmq } from "./commands/RocketMq.js"
 import { delayed, retained } from "./commands/Message.js"
+import { mirror } from "./commands/Mirror.js"
 import { pub } from "./commands/Pub.js"
 import { role } from "./commands/Role.js"
 import { route } from "./commands/Route.js"
@@ -53,6 +54,7 @@ export const commands = [
   definitions,
   rule,
   connector,
+  mirror,
   tenant,
   user,
   acl,

@@ -82,6 +82,11 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "connector pause": ["notify"],
   "connector resume": ["notify"],
   "connector delete": ["notify"],
+  "mirror create": ["old kafka://kafka.example.com:9092 --topic 'orders*' --topic payments"],
+  "mirror status": ["old"],
+  "mirror promote": ["old"],
+  "mirror failover": ["old"],
+  "mirror delete": ["old"],
 
   "tenant create": ["shop --connections-max 100 --bytes-per-second-max 10MiB"],
   "tenant list": [""],

@@ -4,6 +4,7 @@
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { ListenError } from "@effectmq/network/ListenError"
+import { type Dial, dialSocket } from "@effectmq/network/Dial"
 import * as Network from "@effectmq/network/Network"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
@@ -23,6 +24,8 @@ export interface MachineService {
   readonly network: Layer.Layer<Network.Network, never, ConnectionLimits | Meters>
   nodeTransport(options: SocketNodeTransport.SocketNodeTransportOptions): Layer.Layer<NodeTransport, ListenError, Meters>
   raftStore(options: SqliteRaftStore.SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError>
+  /** For the connections of mirrors. A simulated machine without it reaches no other cluster. */
+  readonly dial?: Dial
   /** Runs an `import()`. */
   load<A>(module: () => Promise<A>): Promise<A>
 }
@@ -33,6 +36,7 @@ export class Machine extends Context.Reference<Machine>()("@effectmq/server/Mach
     network: Network.layer,
     nodeTransport: SocketNodeTransport.layer,
     raftStore: SqliteRaftStore.layer,
+    dial: dialSocket,
     load: (module) => module()
   })
 }) {}

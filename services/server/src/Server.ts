@@ -7,6 +7,7 @@ import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/NameReuse"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./Groups.js"
+import * as Mirrors from "./internal/Mirrors.js"
 import { resolve } from "node:path"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as NodePublisher from "@effectmq/messaging/publisher/NodePublisher"
@@ -146,7 +147,7 @@ const roles = (
         Security.reported
       )
     ),
-    Layer.provideMerge(Layer.merge(NodePublisher.started, Rules.admin)),
+    Layer.provideMerge(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer))),
     Layer.provideMerge(Layer.provide(Protocols.layer(protocols), [Machine.network, SchemaValidation.deadLetters])),
     Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
     Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),

@@ -13,7 +13,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CopyEnd, type CopyRequest, copiesChannel } from "@effectmq/schemas/rpc/PartitionCopies"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import type { Shard } from "@effectmq/storage/Shard"
+import { asCopy } from "@effectmq/storage/CopiedWrites"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
@@ -44,11 +45,12 @@ const connect = (from: number, copy: Shard | undefined) =>
           const release = stream.hold()
           unstored++
           round.bytes += frame.length
-          ;(copy.appendStored ?? copy.append).call(copy, frame, (error) => {
+          const done: AppendCallback = (error) => {
             problem ??= error?.message
             release()
             if (--unstored === 0) changed.wake()
-          })
+          }
+          asCopy(() => (copy.appendStored ?? copy.append).call(copy, frame, done))
           return
         }
         changed.wake()
@@ -101,8 +103,8 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
     group.gate.departed.delete(shardIdToString(id))
     copiedIn = epoch
     const latest = () => topicOf(metadata.image(), tenant, name) ?? topic
-    const asCopy = { ...latest(), durability: "fsync", formerEngines: undefined } as const
-    const copy = engine.isShared === true ? undefined : yield* openPartitionIn(engine, asCopy, partition)
+    const durable = { ...latest(), durability: "fsync", formerEngines: undefined } as const
+    const copy = engine.isShared === true ? undefined : yield* openPartitionIn(engine, durable, partition)
     const round = yield* connect(from, copy)
     const request = { tenant, name, topicId, partition, epoch }
     for (let rounds = 1; rounds <= roundsMax; rounds++) {
@@ -117,7 +119,7 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
       copiedIn = undefined
       return yield* Effect.fail({ message: `the copy ends at offset ${copy.committedOffset()}, the partition at ${endOffset}` })
     }
-    if (copy !== undefined) yield* copy.trim(startOffset)
+    if (copy !== undefined) yield* asCopy(() => copy.trim(startOffset))
     for (const [part, state] of group.carried)
       yield* state.load(latest(), partition, states.find((one) => one.name === part)?.bytes)
     yield* advance(group, topic, partition, "finish", sealedAt)

@@ -10,7 +10,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, optional, since, string, tagged } from "../codec/Field.js"
 import { featuresOf } from "../internal/features.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: apiVersionsKey,
   name: "ApiVersions",
   versions: [0, 4],

@@ -65,6 +65,8 @@ const trim = (
     return refuse(ErrorCode.unknownTopicOrPartition)
   }
   if (!client.topics.leads(topic, partitionIndex)) return refuse(ErrorCode.notLeaderOrFollower)
+  const readOnlyReason = client.topics.readOnlyReason(topic)
+  if (readOnlyReason !== undefined) return refuse(ErrorCode.policyViolation, readOnlyReason)
   // Its newest records are what it is there for.
   if (compacts(topic.cleanup) && !retains(topic.cleanup))
     return refuse(ErrorCode.policyViolation, "cannot delete records of a compact-only topic")

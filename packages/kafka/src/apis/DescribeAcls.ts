@@ -17,7 +17,7 @@ import {
 } from "../internal/admin/aclBindings.js"
 import { logged } from "../internal/logged.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 29,
   name: "DescribeAcls",
   versions: [1, 3],

@@ -1,6 +1,7 @@
 /**
  * DescribeConfigs: the configs of topics and groups, and what this broker is set to.
  */
+import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -12,8 +13,9 @@ import { answerList } from "../internal/answerList.js"
 import { missingTopicCode } from "../internal/missingTopicCode.js"
 import { resource, type ShownConfig, showTopicConfigs, source } from "../topics/describeConfigs.js"
 import { isRefusedByName, maySee, maySeeConfigs } from "../topics/rights.js"
+import { originConfigName, showOrigin } from "../internal/mirror/origin.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 32,
   name: "DescribeConfigs",
   // Kafka 4 has dropped 0, with which older versions of Sarama list topics.
@@ -66,13 +68,16 @@ const refusal = (errorCode: number, errorMessage: string): Refusal => ({ errorCo
 
 export const describeConfigs = api(
   table,
-  Effect.zipWith(Broker, resourceConfigs, ({ options }, others): Handler<typeof table> => {
+  Effect.map(Effect.all([Broker, resourceConfigs, Metadata]), ([{ options }, others, metadata]): Handler<typeof table> => {
     const configsOf = (wanted: Wanted, call: Call): ReadonlyArray<ShownConfig> | Refusal => {
       if (wanted.resourceType !== resource.topic) return others.show(wanted, call)
       const { client } = call
       const name = wanted.resourceName
       const topic = client.topics.get(name)
-      if (topic !== undefined && maySeeConfigs(client, topic)) return showTopicConfigs(topic, options.current)
+      if (topic !== undefined && maySeeConfigs(client, topic)) {
+        const origin = wanted.configurationKeys?.includes(originConfigName) === true ? showOrigin(metadata.image(), topic) : []
+        return [...showTopicConfigs(topic, options.current), ...origin]
+      }
       return isRefusedByName(client, "describe-configs", name) || (topic !== undefined && maySee(client, topic))
         ? refusal(ErrorCode.topicAuthorizationFailed, "not authorized to describe the configs of this topic")
         : refusal(missingTopicCode(name), "unknown topic")

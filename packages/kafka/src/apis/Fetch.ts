@@ -38,7 +38,7 @@ import { traceFetch } from "../internal/observeConsumer.js"
 import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
 import { charge, nextTurn } from "../internal/turns.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 1,
   name: "Fetch",
   versions: [4, 18],

@@ -11,7 +11,7 @@ import { mayOnCluster, quietly } from "../topics/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
 import { modernStateName } from "../internal/groups/describeModern.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 16,
   name: "ListGroups",
   versions: [0, 5],

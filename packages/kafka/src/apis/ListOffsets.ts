@@ -16,7 +16,7 @@ import { maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 import { TimestampSearch } from "../topics/timestamps.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 2,
   name: "ListOffsets",
   versions: [1, 11],

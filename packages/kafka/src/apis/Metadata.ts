@@ -28,7 +28,7 @@ import { authorizedOperations, clusterOperations, notAsked } from "../topics/aut
 import { isRefusedByName, mayCreate, mayLocate, maySee, quietly } from "../topics/rights.js"
 import { errorCodeOf, TopicMaker, topicNameProblem } from "../topics/TopicMaker.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 3,
   name: "Metadata",
   versions: [0, 13],

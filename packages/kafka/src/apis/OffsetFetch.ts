@@ -24,7 +24,7 @@ import { answerList } from "../internal/answerList.js"
 import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
 import { isRefusedByName, maySeeOffsets, quietly } from "../topics/rights.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 9,
   name: "OffsetFetch",
   versions: [1, 10],
@@ -111,7 +111,8 @@ const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client,
       return {
         partitionIndex,
         committedOffset: committed?.offset ?? -1,
-        committedLeaderEpoch: committed?.leaderEpoch ?? -1,
+        // A lower number marks an offset that a mirror has copied.
+        committedLeaderEpoch: Math.max(committed?.leaderEpoch ?? -1, -1),
         metadata: committed?.metadata ?? "",
         errorCode
       }

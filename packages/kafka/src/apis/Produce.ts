@@ -231,6 +231,11 @@ class Production {
       this.refuse(attempt, typeof partition === "number" ? partition : ErrorCode.invalidRecord)
       return true
     }
+    const readOnlyReason = this.call.client.topics.readOnlyReason(topic)
+    if (readOnlyReason !== undefined) {
+      this.refuse(attempt, ErrorCode.policyViolation, readOnlyReason)
+      return true
+    }
     // A repeated batch takes no space, and its producer must learn that it is stored.
     if (isAtReserve(partition.shard) && this.isNext(partition, attempt)) {
       this.refuse(attempt, storageErrorCode(reserveReached), reserveReached.message)

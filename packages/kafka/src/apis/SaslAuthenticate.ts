@@ -8,7 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { bytes, int16, int64, nullable, optional, since, string } from "../codec/Field.js"
 import { Sasl } from "../Sasl.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 36,
   name: "SaslAuthenticate",
   versions: [0, 2],

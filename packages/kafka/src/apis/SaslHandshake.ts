@@ -7,7 +7,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, string } from "../codec/Field.js"
 import { mechanisms as usual, Sasl } from "../Sasl.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 17,
   name: "SaslHandshake",
   versions: [0, 1],

@@ -6,8 +6,9 @@
  * (`ProducerStore`).
  */
 import { type BatchHeader, readBatchHeader, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
-import { markerBatch, type TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
+import { isAbortMarker, markerBatch, type TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { asCopy } from "@effectmq/storage/CopiedWrites"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
@@ -57,8 +58,10 @@ export class ProducerTable {
   private readonly waitingByOffset = new Map<number, Array<ProducedCallback>>()
   /** The producers that have enlisted the partition since it was opened, and have had no marker since. */
   private readonly writersById = new Map<number, { readonly producerEpoch: number; readonly transactionalId: string }>()
-  /** Of markers that are on their way, in order. */
+  /** Of markers, and of transactional batches from another cluster, that are on their way, in order. */
   private readonly markerOffsets = new Set<number>()
+  /** Only those of `appendCopy`. */
+  private readonly copiedOffsets = new Set<number>()
   /** A write has failed with an unknown outcome. The shard takes no more, and the table no longer knows which sequence is next. */
   private uncertainty: StorageError | undefined
 
@@ -103,7 +106,8 @@ export class ProducerTable {
 
   /** Every transaction before this offset has ended. */
   get firstUnstableOffset(): number {
-    return Math.min(this.transactions.firstOpenOffset, this.unrecoveredOffset ?? Number.POSITIVE_INFINITY)
+    const known = Math.min(this.transactions.firstOpenOffset, this.unrecoveredOffset ?? Number.POSITIVE_INFINITY)
+    return this.copiedOffsets.size === 0 ? known : Math.min(known, this.settledOffset)
   }
 
   /**
@@ -226,6 +230,40 @@ export class ProducerTable {
     if (given < 0) return
     this.markerOffsets.add(given)
     this.uncover(given)
+  }
+
+  /**
+   * Stores a batch of another cluster as it is, without a check of its sequence. The index takes it in once it is durable, because the
+   * next transaction of its producer may be appended before the marker of the last one has been answered.
+   */
+  appendCopy(batch: Uint8Array, done: AppendCallback): number {
+    const { shard } = this
+    const { control, producerId, transactional } = readBatchHeader(batch)
+    const isAbort = control && isAbortMarker(batch)
+    this.bytesSinceSnapshot += batch.length
+    if (transactional && !this.isKept) this.host.begins(this)
+    const stored: AppendCallback = (error, offset) => {
+      if (transactional && error === undefined) {
+        if (control) this.transactions.end(producerId, offset, isAbort)
+        else this.transactions.begin(producerId, offset)
+      }
+      if (this.copiedOffsets.delete(given)) this.markerOffsets.delete(given)
+      done(error, offset)
+    }
+    const given: number = asCopy(() => (shard.appendStored ?? shard.append).call(shard, batch, stored))
+    if (transactional && given >= 0) for (const offsets of [this.copiedOffsets, this.markerOffsets]) offsets.add(given)
+    return given
+  }
+
+  /**
+   * Forgets all producers and their open transactions, and begins a snapshot, so that no recovery replays the batches so far. The ids of
+   * another cluster's producers can equal those that this cluster gives out.
+   */
+  forgetProducers(): void {
+    this.sequences.producersById.trim(0)
+    this.transactions.firstOffsetsByProducer.clear()
+    this.writersById.clear()
+    this.host.begins(this)
   }
 
   private answered(timestampMs: number): void {

@@ -3,6 +3,7 @@
  */
 import { type Confirmed, type Ownership, soleOwnership } from "@effectmq/cluster/Ownership"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchIsTransactional, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
 import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
@@ -54,6 +55,16 @@ export class Partition {
   appendMarker(marker: TransactionMarker, done: AppendCallback): void {
     this.producers.appendMarker(marker, this.batchEpoch, (error, offset) => {
       if (error === undefined) this.tell()
+      done(error, offset)
+    })
+  }
+
+  /** See `ProducerTable.appendCopy`. The other cluster's leader epoch is replaced, because a client would wait for this one to reach it. */
+  appendCopy(batch: Uint8Array, done: AppendCallback): number {
+    const isTransactional = batchIsTransactional(batch)
+    setPartitionLeaderEpoch(batch, this.batchEpoch)
+    return this.producers.appendCopy(batch, (error, offset) => {
+      if (isTransactional) this.tell()
       done(error, offset)
     })
   }

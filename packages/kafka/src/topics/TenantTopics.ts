@@ -14,6 +14,7 @@ import { topicOf, topicWithId } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { readOnlyReasonOf } from "@effectmq/metadata/MirroredTopics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -98,6 +99,11 @@ export class TenantTopics {
       wanted === 1 ||
       wanted <= acknowledgingOf(topic.engine, groupOf(this.metadata.image(), topic.owners?.[index])?.replicas.length ?? 1)
     )
+  }
+
+  /** Why a mirror keeps the topic from taking writes. Storage enforces that, and Kafka's APIs ask first to give a precise error. */
+  readOnlyReason(topic: Topic): string | undefined {
+    return readOnlyReasonOf(this.metadata.image(), topic)
   }
 
   leaderEpoch(topic: Topic, index: number): number {

@@ -41,6 +41,8 @@ export interface TopicWish extends PartitionsWish {
   readonly owners?: ReadonlyArray<number> | undefined
   /** Configs by name, without problems; the others are as the defaults. */
   readonly configs?: ReadonlyMap<string, string>
+  /** Settings that are not configs of Kafka. */
+  readonly settings?: Topic["settings"]
 }
 
 export interface TopicMakerService {
@@ -128,7 +130,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
         Effect.gen(function* () {
           const { current } = options
           const { configs = new Map(), owners, partitions = current.partitions } = wish
-          const fields = fieldsOf(configs, current)
+          const fields = fieldsOf(configs, current, wish.settings)
           const placed = yield* assigned(wish)
           const replicas = wish.replicas ?? wish.assignment?.[0]?.length
           const storage = yield* storageOfTopic(metadata.image(), engines, { engine: fields.engine ?? current.engine, replicas })

@@ -49,6 +49,8 @@ const settlePartition = (
     Effect.async((resume) => {
       if (partition.isClosed || !isLeader()) resume(Effect.succeed(elsewhere))
       else if (!fence.admitsMarker(call.producerId, call.serial)) resume(Effect.succeed(null))
+      // The transactions of a mirrored topic are ended by the source's markers, or by its promotion.
+      else if (topics.readOnlyReason(partition.topic) !== undefined) resume(Effect.succeed(null))
       else partition.appendMarker(call, (error) => resume(Effect.succeed(error?.message ?? null)))
     })
   )

@@ -1,0 +1,85 @@
+/**
+ * Cluster mirrors on a node: they copy topics from another Kafka-compatible cluster at equal offsets. The layer stands above the protocols
+ * and adds `/mirrors` to their resources. It needs `ShardLifecycle` below them, which keeps mirrored topics read-only.
+ *
+ * The engine is loaded with the first mirror.
+ */
+import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import type { Controller } from "@effectmq/metadata/Controller"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Alarms } from "@effectmq/metrics/Alarms"
+import { Meters, type MetersService } from "@effectmq/metrics/Meters"
+import type { Dial } from "@effectmq/network/Dial"
+import type { MirroredTopicView } from "@effectmq/schemas/admin/Mirrors"
+import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
+import { actorPorts } from "@effectmq/security/Actor"
+import type { Authenticator } from "@effectmq/security/Authenticator"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { Scope } from "effect/Scope"
+import { mirrorResources } from "./internal/mirror/admin/MirrorsResource.js"
+import type { MirrorEngine } from "./internal/mirror/MirrorEngine.js"
+import type { CopySchemas } from "./internal/mirror/MirrorHost.js"
+import { KafkaServer } from "./KafkaServer.js"
+
+export interface ClusterMirrorsOptions {
+  readonly dial: Dial
+  readonly copySchemas: CopySchemas
+  /** Runs an `import()`. */
+  load<A>(module: () => Promise<A>): Promise<A>
+}
+
+type EngineNeeds = Alarms | Controller | Metadata | Meters
+
+const addGauges = (meters: MetersService, views: MirrorEngine["views"]): void => {
+  const add = (name: string, help: string, read: (topics: ReadonlyArray<MirroredTopicView>) => number) =>
+    meters.gauges?.(name, help, () =>
+      views().map(({ tenant, view }) => ({ labels: { tenant, name: view.name }, value: read(view.topics) }))
+    )
+  add("effectmq_mirror_lag", "Offsets that a mirror has yet to copy", (topics) => topics.reduce((sum, { lag }) => sum + lag, 0))
+  add("effectmq_mirror_lag_seconds", "How far a mirror's slowest partition is behind its source", (topics) =>
+    topics.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds), 0)
+  )
+  add(
+    "effectmq_mirror_stopped_topics",
+    "Topics whose history differs from that of their source",
+    (topics) => topics.filter(({ state }) => state === "stopped").length
+  )
+}
+
+const make = ({ copySchemas, dial, load }: ClusterMirrorsOptions) =>
+  Effect.gen(function* () {
+    const served = yield* ServedProtocols
+    const kafka = Option.getOrUndefined(yield* Effect.serviceOption(KafkaServer))?.parts
+    if (kafka === undefined) return served
+    const [metadata, rights, { atStart }] = [yield* Metadata, yield* actorPorts, yield* ServerSettings]
+    const context = yield* Effect.context<EngineNeeds | Scope>()
+    const run = yield* FiberSet.makeRuntime<never>()
+    const meters = yield* Meters
+    const copiedBytes = meters.counter("effectmq_mirror_bytes_total", "Bytes of records that mirrors have fetched")
+    let loaded: MirrorEngine | undefined
+    addGauges(meters, () => loaded?.views() ?? [])
+    const engine = yield* Effect.promise(() => load(() => import("./internal/mirror/MirrorEngine.js"))).pipe(
+      Effect.flatMap(({ start }) =>
+        start({ ...kafka, metadata, rights, dial, copySchemas, copiedBytes, nodeSettings: atStart.settings })
+      ),
+      Effect.tap((started) => (loaded = started)),
+      Effect.provide(context),
+      Effect.cached,
+      Effect.map(Effect.uninterruptible)
+    )
+    const stop = Definitions.follow(metadata, clusterMirrors, () => void run(engine))
+    yield* Effect.addFinalizer(() => Effect.sync(stop))
+    return new Map([...served, ["mirrors", { resources: mirrorResources(engine, rights) }]])
+  })
+
+/** On a node that does not serve Kafka, it does nothing. */
+export const layer = (
+  options: ClusterMirrorsOptions
+): Layer.Layer<ServedProtocols, never, EngineNeeds | Authenticator | Authorizer | ServedProtocols | ServerSettings> =>
+  Layer.scoped(ServedProtocols, make(options))

@@ -1,0 +1,233 @@
+/**
+ * Fetches the partitions that this node owns, with one loop for each broker of the source.
+ *
+ * A loop has one response in memory, and sends its next request only when that response is durable. The loops of a mirror share one
+ * budget of bytes and one rate.
+ */
+import { mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Permissions } from "@effectmq/security/Authorizer"
+import { table as fetchTable } from "../../apis/Fetch.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import { zeroUuid } from "../../codec/Field.js"
+import type { BrokerAddress } from "./core/options.js"
+import { type CopiedTopic, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
+import { messageOf } from "./MirrorHost.js"
+import { Diverged, type FetchedPartition, PartitionCopy } from "./PartitionCopy.js"
+import { Pauses } from "./Pauses.js"
+import { addressKey, groupBy, type SourceMetadata } from "./source/SourceCluster.js"
+import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
+
+interface Assignment {
+  readonly copy: PartitionCopy
+  readonly sourceTopicId: string
+  readonly leader: BrokerAddress
+  readonly leaderEpoch: number
+}
+
+const mebibyte = 1024 * 1024
+const budgetBytes = 32 * mebibyte
+const responseBytesMax = 8 * mebibyte
+const partitionBytesMax = 4 * mebibyte
+const waitMs = 500
+const retryMs = 500
+/** After a smaller response the loop pauses briefly, so that a trickle of records is not fetched one by one. */
+const smallResponseBytes = 256 * 1024
+const fetchByIdSince = 13
+
+/** The records of a bound topic reach the subscribers of its filter. */
+export const mayCopyInto = (permissions: Permissions, topic: Topic): boolean =>
+  mayWriteTopic(permissions, topic) && (topic.mqttFilter === undefined || permissions.publishesAll?.(topic.mqttFilter) === true)
+
+export const copyKey = ({ topicId }: Topic, partition: number): string => `${topicId}/${partition}`
+
+export class Fetchers {
+  /** By topic id, why a topic must be stopped, until the metadata say so. */
+  readonly stopsByTopicId = new Map<number, string>()
+  /** A fetch has failed, perhaps because the source's leaders have changed. */
+  needsMetadata = false
+  private assignmentsByBroker = new Map<string, Array<Assignment>>()
+  private readonly fetchingBrokers = new Set<string>()
+  private readonly pauses = new Pauses()
+  /** The rate limit allows no fetch before this time. */
+  private notBeforeMs = 0
+
+  constructor(
+    private readonly context: MirrorContext,
+    /** By `copyKey`. */
+    readonly copiesByKey: Map<string, PartitionCopy> = new Map()
+  ) {}
+
+  /** Opens the partitions that this node has gained, and forgets those that it has lost. */
+  async openPartitions(): Promise<void> {
+    const { context, copiesByKey } = this
+    for (const [key, { partition }] of copiesByKey) if (partition.isClosed) copiesByKey.delete(key)
+    let failure: unknown
+    for (const { topic } of context.copiedTopics().values()) {
+      for (let index = 0; index < topic.partitions && context.isCopying; index++) {
+        if (copiesByKey.has(copyKey(topic, index)) || !context.topics.leads(topic, index)) continue
+        try {
+          copiesByKey.set(
+            copyKey(topic, index),
+            new PartitionCopy(context, await context.host.run(context.topics.open(topic, index)))
+          )
+        } catch (error) {
+          failure ??= error
+        }
+      }
+    }
+    if (failure !== undefined) throw failure
+  }
+
+  /** Gives each partition to the loop of its leader. */
+  assign(source: SourceMetadata): void {
+    const copied = this.context.copiedTopics()
+    const assignments: Array<Assignment> = []
+    for (const copy of this.copiesByKey.values()) {
+      const local = copied.get(copy.partition.topic.name)
+      const assignment = local && isCopyable(local.state) ? this.assignmentOf(copy, local, source) : undefined
+      if (assignment !== undefined) assignments.push(assignment)
+    }
+    this.assignmentsByBroker = groupBy(assignments, ({ leader }) => addressKey(leader))
+    for (const key of this.assignmentsByBroker.keys()) if (!this.fetchingBrokers.has(key)) void this.fetchFrom(key)
+  }
+
+  close(): void {
+    this.pauses.wakeAll()
+  }
+
+  private assignmentOf(copy: PartitionCopy, local: CopiedTopic, source: SourceMetadata): Assignment | undefined {
+    const replacement = replacementOf(local, source)
+    if (replacement !== undefined) this.stopsByTopicId.set(local.topic.topicId, replacement)
+    const remote = source.topicsByName.get(local.topic.name)
+    const { leader, leaderEpoch = -1 } = remote?.partitions[copy.partition.index] ?? {}
+    if (remote !== undefined && leader !== undefined) return { copy, sourceTopicId: remote.topicId, leader, leaderEpoch }
+    copy.distrust()
+    if (remote === undefined) copy.problem = "the source does not have the topic, or does not show it to the mirror"
+    else if (copy.partition.index >= remote.partitions.length) copy.problem = "the source does not have this partition"
+    else copy.problem = "it has no leader in the source"
+    return undefined
+  }
+
+  private async fetchFrom(brokerKey: string): Promise<void> {
+    const { context } = this
+    this.fetchingBrokers.add(brokerKey)
+    for (let round = 0; context.isCopying; round++) {
+      const all = this.assignmentsByBroker.get(brokerKey)
+      if (all === undefined) break
+      const nowMs = performance.now()
+      const due = nowMs < this.notBeforeMs ? [] : this.dueOf(all, nowMs)
+      if (due.length === 0) {
+        await this.pauses.sleep(Math.min(Math.max(this.notBeforeMs - nowMs, 0) || 100, 1000))
+        continue
+      }
+      // The first partitions of a request can fill the response, so they take turns.
+      const first = Math.floor(((round * 0.618) % 1) * due.length)
+      for (const { copy } of due) copy.isBusy = true
+      const bytes = await this.fetch([...due.slice(first), ...due.slice(0, first)]).catch((error) => {
+        for (const { copy } of due) this.fail(copy, error)
+        return 0
+      })
+      for (const { copy } of due) copy.isBusy = false
+      const { bytesPerSecondMax = Number.POSITIVE_INFINITY } = context.options
+      this.notBeforeMs = Math.max(this.notBeforeMs, nowMs) + (1000 * bytes) / bytesPerSecondMax
+      if (bytes < smallResponseBytes && context.isCopying) await this.pauses.sleep(10 + due.length / 10)
+    }
+    this.fetchingBrokers.delete(brokerKey)
+  }
+
+  private dueOf(all: ReadonlyArray<Assignment>, nowMs: number): ReadonlyArray<Assignment> {
+    return all.filter(({ copy }) => {
+      const { isClosed, topic } = copy.partition
+      if (copy.isBusy || isClosed || copy.retryAtMs > nowMs || this.stopsByTopicId.has(topic.topicId)) return false
+      const state = this.context.copiedTopics().get(topic.name)?.state
+      if (state === undefined || !isCopyable(state)) return false
+      const refusal = this.context.refusalTo(`write the topic ${topic.name}`, (permissions) => mayCopyInto(permissions, topic))
+      if (refusal !== undefined) this.fail(copy, new Error(refusal))
+      return refusal === undefined
+    })
+  }
+
+  /** Returns the bytes of the records in the response. */
+  private async fetch(due: ReadonlyArray<Assignment>): Promise<number> {
+    const { host, options, source } = this.context
+    const connection = await source.connectionTo(due[0].leader, "fetch")
+    const wanted: Array<Assignment & { readonly fetchOffset: number }> = []
+    for (const assignment of due) {
+      try {
+        wanted.push({ ...assignment, fetchOffset: await assignment.copy.nextOffset(connection, assignment.leaderEpoch) })
+      } catch (error) {
+        this.fail(assignment.copy, error)
+      }
+    }
+    if (wanted.length === 0) return 0
+    const hasIds = wanted.every(({ sourceTopicId }) => sourceTopicId !== zeroUuid)
+    const version = connection.versionOf(fetchTable, [5, hasIds ? fetchByIdSince : fetchByIdSince - 1])
+    const keyOf = (name: string, topicId: string) => (version >= fetchByIdSince ? topicId : name)
+    const byTopic = groupBy(wanted, ({ copy, sourceTopicId }) => keyOf(copy.partition.topic.name, sourceTopicId))
+    const share = Math.min(budgetBytes, options.bytesPerSecondMax ?? budgetBytes) / Math.max(this.fetchingBrokers.size, 1)
+    const maxBytes = Math.ceil(Math.min(responseBytesMax, share))
+    const { errorCode, responses } = await connection.call(fetchTable, [version, version], {
+      maxWaitMs: waitMs,
+      minBytes: 1,
+      maxBytes,
+      isolationLevel: 0,
+      sessionId: 0,
+      topics: Array.from(byTopic.values(), (some) => ({
+        topic: some[0].copy.partition.topic.name,
+        topicId: some[0].sourceTopicId,
+        partitions: some.map(({ copy, fetchOffset, leaderEpoch }) => ({
+          partition: copy.partition.index,
+          currentLeaderEpoch: leaderEpoch,
+          fetchOffset,
+          logStartOffset: -1,
+          partitionMaxBytes: Math.min(partitionBytesMax, maxBytes)
+        }))
+      })),
+      forgottenTopicsData: [],
+      rackId: ""
+    })
+    if (errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, errorCode)
+    const copies = new Map(
+      [...byTopic].flatMap(([key, some]) => some.map(({ copy }) => [`${key}/${copy.partition.index}`, copy]))
+    )
+    let bytes = 0
+    const taking = responses.flatMap(({ partitions, topic, topicId }) =>
+      partitions.map((answer) => {
+        const key = `${keyOf(topic, topicId)}/${answer.partitionIndex}`
+        const copy = copies.get(key)
+        copies.delete(key)
+        bytes += answer.records?.length ?? 0
+        return copy && this.take(copy, answer, connection).catch((error) => this.fail(copy, error))
+      })
+    )
+    await Promise.all(taking)
+    host.copiedBytes.value += bytes
+    return bytes
+  }
+
+  private async take(
+    copy: PartitionCopy,
+    answer: FetchedPartition & { readonly errorCode: number },
+    connection: SourceConnection
+  ) {
+    if (answer.errorCode === ErrorCode.offsetOutOfRange) {
+      const names = [{ topic: copy.partition.topic.name, partition: copy.partition.index }]
+      const [startOffset] = await this.context.source.offsets(connection, names, "start")
+      const [endOffset] = await this.context.source.offsets(connection, names, "end")
+      return copy.takeRange(startOffset, endOffset)
+    }
+    if (answer.errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, answer.errorCode)
+    await copy.take(answer)
+    copy.problem = undefined
+  }
+
+  private fail(copy: PartitionCopy, error: unknown): void {
+    const { index, topic } = copy.partition
+    copy.distrust()
+    copy.problem = messageOf(error)
+    copy.retryAtMs = performance.now() + retryMs
+    this.needsMetadata = true
+    if (error instanceof Diverged) this.stopsByTopicId.set(topic.topicId, `partition ${index}: ${error.message}`)
+  }
+}

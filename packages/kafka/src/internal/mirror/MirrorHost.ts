@@ -1,0 +1,56 @@
+/**
+ * What the mirrors of a node use of that node.
+ */
+import type { Controller } from "@effectmq/metadata/Controller"
+import type { Metadata, MetadataService } from "@effectmq/metadata/Metadata"
+import type { Counter } from "@effectmq/metrics/Meters"
+import type { Dial } from "@effectmq/network/Dial"
+import type { Live } from "@effectmq/schemas/config/Live"
+import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { RightsPorts } from "@effectmq/security/Rights"
+import type * as Effect from "effect/Effect"
+import type { GroupsService } from "../../groups/Groups.js"
+import type { KafkaOptions } from "../../KafkaOptions.js"
+import type { TopicMakerService } from "../../topics/TopicMaker.js"
+import type { TopicsService } from "../../topics/Topics.js"
+
+export interface KafkaParts {
+  readonly options: Live<KafkaOptions>
+  readonly topics: TopicsService
+  readonly groups: GroupsService
+  readonly maker: TopicMakerService
+}
+
+export interface RegistrySource {
+  readonly tenant: string
+  /** The JSON at a path of the source's registry, or undefined for status 404. */
+  get(path: string): Promise<unknown>
+  mayWrite(subject: string): boolean
+  /** The versions that have been compared with the source's. The same set is given to every round. */
+  readonly compared: Set<string>
+}
+
+/** Copies the subjects of another schema registry with their ids, and returns what could not be copied. */
+export type CopySchemas = (source: RegistrySource) => Effect.Effect<ReadonlyArray<string>, Error, Metadata | Controller>
+
+export interface MirrorHost extends KafkaParts {
+  readonly metadata: MetadataService
+  readonly nodeSettings: Settings
+  readonly rights: RightsPorts
+  readonly dial: Dial
+  readonly copySchemas: CopySchemas
+  readonly copiedBytes: Counter
+  /** Rejects with the effect's own error. */
+  run<A, E>(effect: Effect.Effect<A, E, Metadata | Controller>): Promise<A>
+  log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void
+}
+
+export const messageOf = (error: unknown): string => {
+  if (!(error instanceof Error)) return String(error)
+  if (error instanceof AggregateError) return messageOf(error.errors[0])
+  const message = error.message || error.name
+  return (error.name === "TypeError" && error.cause !== undefined ? `${message}: ${messageOf(error.cause)}` : message).slice(
+    0,
+    500
+  )
+}

@@ -1,0 +1,177 @@
+/**
+ * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  pathPart,
+  tenant
+} from "@effectmq/admin/AdminRequest"
+import type { Resources } from "@effectmq/admin/Protocol"
+import { TenantQuery as query } from "@effectmq/admin/Queries"
+import { administrator, type Routes, viewer } from "@effectmq/admin/Routes"
+import { randomId } from "@effectmq/metadata/Controller"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { MirrorView, PromoteMirrorBody } from "@effectmq/schemas/admin/Mirrors"
+import { type ClusterMirror, clusterMirrors, clusterMirrorsSince, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
+import type { RightsPorts } from "@effectmq/security/Rights"
+import * as Effect from "effect/Effect"
+import * as ParseResult from "effect/ParseResult"
+import * as Schema from "effect/Schema"
+import type { MirrorEngine } from "../MirrorEngine.js"
+import { sumViews } from "./sumViews.js"
+
+type Mirror = Definitions.Defined<ClusterMirror>
+
+const routes: Routes = {
+  "GET /mirrors": viewer("Mirrors of other clusters, with their lag", { query, answer: Schema.Array(MirrorView) }),
+  "GET /mirrors/:name": viewer("One mirror, without its secrets", { query, answer: MirrorView }),
+  "PUT /mirrors/:name": administrator("Creates a mirror, or replaces its options", {
+    scope: "cluster",
+    query,
+    body: MirrorOptions,
+    answer: MirrorView
+  }),
+  "POST /mirrors/:name/promote": administrator("Makes its topics writable, if the source is quiet and fully copied", {
+    query,
+    body: PromoteMirrorBody,
+    answer: MirrorView
+  }),
+  "POST /mirrors/:name/failover": administrator("Makes its topics writable without the source", { query, answer: MirrorView }),
+  "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", { query })
+}
+
+const promoteSecondsDefault = 20
+/** A partition whose shard group is offline is sealed later. The answer then has the state `promoting`. */
+const sealMsMax = 8000
+
+const conflict = (message: string) => new AdminError({ status: 409, error: "Conflict", message })
+
+const found = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) =>
+    Effect.mapError(Effect.fromNullable(Definitions.get(metadata.image(), clusterMirrors, tenantId, name)), () =>
+      notFound(`there is no mirror ${name} in tenant ${tenantId}`)
+    )
+  )
+
+const named = Effect.flatMap(Effect.all([tenant, pathPart("name")]), ([tenantId, name]) => found(tenantId, name))
+
+/** Schema's own messages repeat the values, which may be secrets. */
+const optionsInBody = Effect.flatMap(body(Schema.Unknown), (given) =>
+  Effect.mapError(Schema.decodeUnknown(MirrorOptions, { onExcessProperty: "error" })(given), (error) => {
+    const paths = new Set(ParseResult.ArrayFormatter.formatErrorSync(error).map(({ path }) => path.join(".") || "the body"))
+    return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
+  })
+)
+
+/** `change` gets the mirror as it is now, and returns null to remove it. */
+const update = (
+  { name, tenant: tenantId }: Pick<Mirror, "name" | "tenant">,
+  change: (current: Mirror | undefined, version: number) => ClusterMirror | null | AdminError
+) =>
+  Definitions.update(tenantId, (image) => {
+    const current = Definitions.get(image, clusterMirrors, tenantId, name)
+    const changed = change(current, image.version)
+    if (changed instanceof AdminError) return Effect.fail(changed)
+    const { revision = 0 } = current ?? {}
+    const step =
+      changed === null
+        ? Definitions.remove(clusterMirrors, name, revision)
+        : Definitions.put(clusterMirrors, name, changed, revision)
+    return Effect.succeed({ steps: [step], result: undefined })
+  }).pipe(Effect.mapError((error) => (error instanceof AdminError ? error : ofMetadata(error))))
+
+export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticator }: RightsPorts): Resources => {
+  const viewOf = (mirror: Mirror) => Effect.map(load, (engine) => engine.viewOf(mirror))
+
+  const put = Effect.gen(function* () {
+    const [tenantId, name, options] = [yield* tenant, yield* pathPart("name"), yield* optionsInBody]
+    const mustBeNew = (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*"
+    const { user } = options
+    if (!jobNamePattern.test(name)) return yield* badRequest("a name has 1 to 100 letters, digits, - and _")
+    if (user !== undefined && authenticator.holds?.({ tenant: tenantId, user, superuser: false }) === false)
+      return yield* badRequest(`there is no user ${user} in tenant ${tenantId}`)
+    if (!isEveryNodeAtLeast((yield* Metadata).image(), clusterMirrorsSince))
+      return yield* conflict(
+        `an older node would let clients write to mirrored topics: upgrade all nodes to ${clusterMirrorsSince} first`
+      )
+    const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
+    yield* update({ tenant: tenantId, name }, (current, version) => {
+      if (current === undefined) return { id: randomId(), createdAtVersion: version, sourceClusterId, options }
+      if (mustBeNew) return new AdminError({ status: 412, error: "Exists", message: `the mirror ${name} exists` })
+      if (current.value.ending !== undefined) return conflict(`the mirror ${name} has ended: delete it first`)
+      if (current.value.sourceClusterId !== sourceClusterId)
+        return conflict(`the mirror ${name} copies another cluster than this source`)
+      return { ...current.value, options, offsetSync: undefined }
+    })
+    yield* audited(tenantId, "mirror-put", name, options.brokers.join())
+    return ok(yield* Effect.flatMap(found(tenantId, name), viewOf))
+  })
+
+  const afterEnd = (mirror: Mirror, warnings: ReadonlyArray<string>) =>
+    Effect.gen(function* () {
+      yield* (yield* load).awaitEnd(mirror, sealMsMax)
+      const view = yield* Effect.flatMap(found(mirror.tenant, mirror.name), viewOf)
+      return ok({ ...view, warnings: [...view.warnings, ...warnings] })
+    })
+
+  const promote = Effect.gen(function* () {
+    const mirror = yield* named
+    const { timeoutSeconds = promoteSecondsDefault } = yield* body(PromoteMirrorBody)
+    if (mirror.value.ending !== undefined) return yield* afterEnd(mirror, [])
+    const warnings = yield* Effect.mapError((yield* load).promote(mirror, timeoutSeconds * 1000), (reason) =>
+      conflict(`the mirror was not promoted: ${reason}`)
+    )
+    yield* audited(mirror.tenant, "mirror-promote", mirror.name)
+    return yield* afterEnd(mirror, warnings)
+  })
+
+  const failover = Effect.gen(function* () {
+    const mirror = yield* named
+    yield* update(mirror, (current) =>
+      current === undefined
+        ? notFound(`the mirror ${mirror.name} was deleted`)
+        : { ...current.value, ending: current.value.ending ?? "failover" }
+    )
+    yield* audited(mirror.tenant, "mirror-failover", mirror.name)
+    return yield* afterEnd(mirror, [])
+  })
+
+  const remove = Effect.gen(function* () {
+    const mirror = yield* named
+    yield* update(mirror, (current) =>
+      current === undefined || current.value.isPromoted === true ? null : { ...current.value, ending: "delete" }
+    )
+    yield* audited(mirror.tenant, "mirror-delete", mirror.name)
+    yield* (yield* load).awaitEnd(mirror, sealMsMax)
+    const left = Definitions.get((yield* Metadata).image(), clusterMirrors, mirror.tenant, mirror.name)
+    if (left?.value.id !== mirror.value.id) return done
+    const message = "the mirror has stopped copying, and is deleted as soon as all its partitions are online"
+    return yield* new AdminError({ status: 503, error: "NodeUnavailable", message })
+  })
+
+  const list = Effect.gen(function* () {
+    return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), clusterMirrors, yield* tenant), viewOf))
+  })
+
+  const router = HttpRouter.empty.pipe(
+    HttpRouter.get("/mirrors", list),
+    HttpRouter.get("/mirrors/:name", Effect.map(Effect.flatMap(named, viewOf), ok)),
+    HttpRouter.put("/mirrors/:name", put),
+    HttpRouter.post("/mirrors/:name/promote", promote),
+    HttpRouter.post("/mirrors/:name/failover", failover),
+    HttpRouter.del("/mirrors/:name", remove)
+  )
+  return { routes, router, lists: { mirrors: { sum: sumViews } } }
+}

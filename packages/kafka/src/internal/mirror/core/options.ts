@@ -1,0 +1,58 @@
+/**
+ * Checks a mirror's options, and finds their secrets. A secret may be a reference to a file or a variable of the broker, `${file:NAME}` or
+ * `${env:NAME}`, as for a connector.
+ */
+import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
+import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+
+export interface BrokerAddress {
+  readonly host: string
+  readonly port: number
+}
+
+export const parseAddress = (text: string): BrokerAddress | undefined => {
+  const [, host, port] = /^(\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})$/i.exec(text) ?? []
+  return Number(port) >= 1 && Number(port) <= 65_535 ? { host: host.replace(/^\[|\]$/g, ""), port: Number(port) } : undefined
+}
+
+export const referenceIn = (text: string): { readonly source: "env" | "file"; readonly name: string } | undefined => {
+  const [, source, name] = /^\$\{(env|file):([^}]*)\}$/.exec(text) ?? []
+  return source === "env" || source === "file" ? { source, name } : undefined
+}
+
+export const withoutSecrets = (options: MirrorOptions): MirrorOptions => {
+  const hide = (text: string) => (referenceIn(text) === undefined ? "***" : text)
+  const { sasl, schemaRegistry, tls } = options
+  return {
+    ...options,
+    ...(tls?.key !== undefined && { tls: { ...tls, key: hide(tls.key) } }),
+    ...(sasl !== undefined && { sasl: { ...sasl, password: hide(sasl.password) } }),
+    ...(schemaRegistry?.password !== undefined && {
+      schemaRegistry: { ...schemaRegistry, password: hide(schemaRegistry.password) }
+    })
+  }
+}
+
+/** URLs are shown, so they must have no place for a secret. */
+const isPlainUrl = (text: string): boolean => {
+  const url = URL.canParse(text) ? new URL(text) : undefined
+  return url !== undefined && /^https?:$/.test(url.protocol) && url.username + url.password + url.search + url.hash === ""
+}
+
+/** No message repeats a value, which could be a misplaced secret. */
+export const optionsProblem = ({ brokers, sasl, schemaRegistry, tls }: MirrorOptions): string | undefined => {
+  if (brokers.some((broker) => parseAddress(broker) === undefined)) return "brokers: expected host:port"
+  if ((tls?.certificate === undefined) !== (tls?.key === undefined)) return "tls: a client certificate and its key go together"
+  if (schemaRegistry !== undefined && !isPlainUrl(schemaRegistry.url))
+    return "schemaRegistry.url: expected an HTTP URL without a login or a query"
+  if (schemaRegistry?.username !== undefined && schemaRegistry.password === undefined)
+    return "schemaRegistry: the password is missing"
+  if (sasl === undefined) return undefined
+  const { mechanism, scope, tokenUrl, username } = sasl
+  if (tokenUrl !== undefined && mechanism !== "OAUTHBEARER") return "sasl.tokenUrl needs the mechanism OAUTHBEARER"
+  if (tokenUrl !== undefined && !(isPlainUrl(tokenUrl) && isPrivateUrl(tokenUrl)))
+    return "sasl.tokenUrl: expected an https URL without a login or a query"
+  if (scope !== undefined && tokenUrl === undefined) return "sasl.scope needs sasl.tokenUrl"
+  if (username === undefined && (mechanism !== "OAUTHBEARER" || tokenUrl !== undefined)) return "sasl: the user name is missing"
+  return undefined
+}

@@ -1,0 +1,200 @@
+/**
+ * The source cluster of a mirror: its connections, and what it says of its topics.
+ */
+import type { Dial } from "@effectmq/network/Dial"
+import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { table as describeConfigs } from "../../../apis/DescribeConfigs.js"
+import { table as listOffsets } from "../../../apis/ListOffsets.js"
+import { table as metadataTable } from "../../../apis/Metadata.js"
+import { ErrorCode } from "../../../codec/ErrorCode.js"
+import { zeroUuid } from "../../../codec/Field.js"
+import { resource } from "../../../topics/describeConfigs.js"
+import type { SourceConfig } from "../core/copiedConfigs.js"
+import { type BrokerAddress, parseAddress } from "../core/options.js"
+import { logIn } from "./logIn.js"
+import { SourceConnection, sourceError } from "./SourceConnection.js"
+
+export interface SourcePartition {
+  /** Undefined while it has none. */
+  readonly leader: BrokerAddress | undefined
+  /** -1 if the source does not say. */
+  readonly leaderEpoch: number
+}
+
+export interface SourceTopic {
+  readonly name: string
+  readonly topicId: string
+  readonly partitions: ReadonlyArray<SourcePartition>
+}
+
+export interface SourceMetadata {
+  readonly clusterId: string
+  readonly brokers: ReadonlyArray<BrokerAddress>
+  readonly topicsByName: ReadonlyMap<string, SourceTopic>
+}
+
+export interface PartitionName {
+  readonly topic: string
+  readonly partition: number
+}
+
+export const addressKey = ({ host, port }: BrokerAddress): string => `${host}:${port}`
+
+export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K, Array<A>> => {
+  const groups = new Map<K, Array<A>>()
+  for (const item of items) {
+    const group = groups.get(keyOf(item))
+    if (group === undefined) groups.set(keyOf(item), [item])
+    else group.push(item)
+  }
+  return groups
+}
+
+const timestampByEnd = { start: -2, end: -1, stable: -1 } as const
+
+interface Link {
+  readonly ready: Promise<SourceConnection>
+  connection?: SourceConnection
+  hasFailed?: boolean
+}
+
+export class SourceCluster {
+  private readonly linksByKey = new Map<string, Link>()
+  private knownBrokers: ReadonlyArray<BrokerAddress> = []
+  /** The broker that answered the last request for metadata. */
+  private preferred: BrokerAddress | undefined
+  private isClosed = false
+
+  /** @param resolve returns the value of a secret, which may be a reference. It is called for each connection, so secrets can be rotated. */
+  constructor(
+    private readonly dial: Dial,
+    private readonly clientId: string,
+    private readonly options: MirrorOptions,
+    private readonly resolve: (secret: string) => Promise<string>
+  ) {}
+
+  /** A fetch waits at the broker, so it has a connection of its own. */
+  connectionTo(address: BrokerAddress, use: "fetch" | "control" = "control"): Promise<SourceConnection> {
+    const key = `${use} ${addressKey(address)}`
+    const known = this.linksByKey.get(key)
+    if (known !== undefined && known.hasFailed !== true && known.connection?.isUsable !== false) return known.ready
+    known?.connection?.close("the login has expired")
+    const link: Link = { ready: this.connect(address, (connection) => (link.connection = connection)) }
+    this.linksByKey.set(key, link)
+    link.ready.catch(() => {
+      link.hasFailed = true
+      link.connection?.close("the login has failed")
+    })
+    return link.ready
+  }
+
+  /** The last broker that answered, or else the first of all others that accepts a connection. */
+  async anyConnection(): Promise<SourceConnection> {
+    const connection = this.preferred && (await this.connectionTo(this.preferred).catch(() => undefined))
+    if (connection !== undefined) return connection
+    const addresses = [...this.options.brokers.flatMap((broker) => parseAddress(broker) ?? []), ...this.knownBrokers]
+    const [address, first] = await Promise.any(addresses.map(async (one) => [one, await this.connectionTo(one)] as const))
+    this.preferred = address
+    return first
+  }
+
+  /** Without `names`, of all topics that the login may see. */
+  async metadata(names?: ReadonlyArray<string>): Promise<SourceMetadata> {
+    const answer = await (await this.anyConnection())
+      .call(metadataTable, [4, 12], {
+        topics: names?.map((name) => ({ name, topicId: zeroUuid })) ?? null,
+        allowAutoTopicCreation: false,
+        includeClusterAuthorizedOperations: false,
+        includeTopicAuthorizedOperations: false
+      })
+      .catch((error) => {
+        this.preferred = undefined
+        throw error
+      })
+    if (!answer.clusterId) throw new Error("the source has not told its cluster id")
+    const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
+    const topicsByName = new Map<string, SourceTopic>()
+    for (const { errorCode, name, partitions, topicId } of answer.topics) {
+      if (errorCode !== ErrorCode.none || name === null || partitions.length === 0) continue
+      const inOrder = partitions.toSorted((left, right) => left.partitionIndex - right.partitionIndex)
+      if (inOrder.some(({ partitionIndex }, index) => partitionIndex !== index)) continue
+      const leaders = inOrder.map(({ leaderEpoch, leaderId }) => ({ leader: brokersById.get(leaderId), leaderEpoch }))
+      topicsByName.set(name, { name, topicId, partitions: leaders })
+    }
+    this.knownBrokers = [...brokersById.values()]
+    // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
+    if ([...topicsByName.values()].some(({ partitions }) => partitions.some(({ leader }) => leader === undefined)))
+      this.distrust()
+    return { clusterId: answer.clusterId, brokers: this.knownBrokers, topicsByName }
+  }
+
+  /** The next request for metadata goes to another broker. */
+  distrust(): void {
+    const { knownBrokers, preferred } = this
+    const at = knownBrokers.findIndex((broker) => preferred !== undefined && addressKey(broker) === addressKey(preferred))
+    if (knownBrokers.length > 1) this.preferred = knownBrokers[(at + 1) % knownBrokers.length]
+  }
+
+  /** One offset for each partition, in their order. The broker must lead them all. */
+  async offsets(
+    connection: SourceConnection,
+    partitions: ReadonlyArray<PartitionName>,
+    which: keyof typeof timestampByEnd
+  ): Promise<ReadonlyArray<number>> {
+    const topics = Array.from(
+      groupBy(partitions, ({ topic }) => topic),
+      ([name, some]) => ({
+        name,
+        partitions: some.map(({ partition }) => ({ partitionIndex: partition, timestamp: timestampByEnd[which] }))
+      })
+    )
+    const request = { replicaId: -1, isolationLevel: which === "stable" ? 1 : 0, topics, timeoutMs: 0 }
+    const answer = await connection.call(listOffsets, [2, 7], request)
+    const answers = new Map(
+      answer.topics.flatMap(({ name, partitions }) => partitions.map((one) => [`${name}/${one.partitionIndex}`, one]))
+    )
+    return partitions.map(({ partition, topic }) => {
+      const { errorCode = ErrorCode.unknownTopicOrPartition, offset = -1 } = answers.get(`${topic}/${partition}`) ?? {}
+      if (errorCode !== ErrorCode.none || offset < 0)
+        throw sourceError(`ListOffsets for partition ${partition} of ${topic}`, errorCode)
+      return offset
+    })
+  }
+
+  /** By topic, its configs or why the source does not show them. Without `keys`, all configs. */
+  async configs(
+    names: ReadonlyArray<string>,
+    keys: ReadonlyArray<string> | null = null
+  ): Promise<ReadonlyMap<string, ReadonlyArray<SourceConfig> | Error>> {
+    if (names.length === 0) return new Map()
+    const resources = names.map((resourceName) => ({ resourceType: resource.topic, resourceName, configurationKeys: keys }))
+    const request = { resources, includeSynonyms: false, includeDocumentation: false }
+    const { results } = await (await this.anyConnection()).call(describeConfigs, [1, 4], request)
+    return new Map(
+      results.map(({ configs, errorCode, resourceName }) => [
+        resourceName,
+        errorCode === ErrorCode.none ? configs : sourceError(describeConfigs.name, errorCode)
+      ])
+    )
+  }
+
+  close(): void {
+    this.isClosed = true
+    for (const { connection } of this.linksByKey.values()) connection?.close("the mirror has stopped")
+    this.linksByKey.clear()
+  }
+
+  private async connect(address: BrokerAddress, onDialed: (connection: SourceConnection) => void): Promise<SourceConnection> {
+    const { sasl, tls } = this.options
+    const resolved = async (text: string | undefined) => text && (await this.resolve(text))
+    const [ca, certificate, key, password = ""] = await Promise.all(
+      [tls?.ca, tls?.certificate, tls?.key, sasl?.password].map(resolved)
+    )
+    if (this.isClosed) throw new Error("the mirror has stopped")
+    const connection = new SourceConnection(this.dial, { ...address, tls: tls && { ca, certificate, key } }, this.clientId)
+    onDialed(connection)
+    await connection.negotiateVersions()
+    if (sasl !== undefined) await logIn(connection, { ...sasl, password })
+    return connection
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * HTTP requests to the source's schema registry and to its OAuth server. Redirects are not followed, because the requests carry secrets.
+ */
+import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
+
+const answerMsMax = 15_000
+const answerBytesMax = 16 * 1024 * 1024
+
+export const basicLogin = (username: string, password: string): string =>
+  `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`
+
+/** With `form`, the request is a POST. The result is undefined for status 404. No error quotes the answer. */
+export const requestJson = async (url: string, authorization: string | undefined, form?: URLSearchParams): Promise<unknown> => {
+  // `fetch` would refuse such a header with an error that quotes it.
+  if (/[^ -~]/.test(authorization ?? "")) throw new Error(`the token for ${url} has characters that HTTP does not allow`)
+  const response = await fetch(url, {
+    ...(form !== undefined && { method: "POST", body: form }),
+    headers: { accept: "application/json", ...(authorization !== undefined && { authorization }) },
+    redirect: "error",
+    signal: AbortSignal.timeout(answerMsMax)
+  })
+  const body = await readBody(response.body, answerBytesMax)
+  if (response.status === 404) return undefined
+  if (response.status !== 200) throw new Error(`${url} answered with status ${response.status}`)
+  try {
+    return JSON.parse(body.toString())
+  } catch {
+    throw new Error(`${url} did not answer with JSON`)
+  }
+}

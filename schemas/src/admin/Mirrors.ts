@@ -1,0 +1,44 @@
+/**
+ * `/api/v1/mirrors`.
+ */
+import * as Schema from "effect/Schema"
+import { DivergentRange, MirrorOptions, PartitionSeal } from "../metadata/ClusterMirror.js"
+
+export const MirroredTopicView = Schema.Struct({
+  name: Schema.String,
+  state: Schema.Literal("checking", "copying", "stopped", "promoting", "promoted"),
+  partitions: Schema.Int,
+  /** Partitions whose lag is not known, because their owner has not answered or has not reached the source. */
+  unknownPartitions: Schema.Int,
+  /** Offsets that the source had at the last contact, and that are not copied yet. */
+  lag: Schema.Int,
+  /** The copy has everything that the source had so long ago. */
+  lagSeconds: Schema.Int,
+  /** Offsets that the source deleted before they were copied, since the owners started. */
+  skipped: Schema.Int,
+  problem: Schema.optional(Schema.String),
+  divergent: Schema.Array(DivergentRange),
+  /** After a failover: the partitions that are known or suspected to lack records, and those with aborted transactions. */
+  losses: Schema.Array(Schema.Struct({ partition: Schema.Int, ...PartitionSeal.omit("isPending").fields })),
+  /** After a failover: records that the source received after this time may be missing. */
+  lastContactAtMs: Schema.optional(Schema.Int)
+})
+export type MirroredTopicView = typeof MirroredTopicView.Type
+
+export const MirrorView = Schema.Struct({
+  name: Schema.String,
+  state: Schema.Literal("copying", "promoting", "promoted", "deleting"),
+  /** Secrets are replaced by `***`. */
+  options: MirrorOptions,
+  /** What fails now and is retried. */
+  problems: Schema.Array(Schema.String),
+  /** What was left out or needs attention, and does not prevent a promotion. */
+  warnings: Schema.Array(Schema.String),
+  topics: Schema.Array(MirroredTopicView)
+})
+export type MirrorView = typeof MirrorView.Type
+
+export const PromoteMirrorBody = Schema.Struct({
+  /** How long to wait for the copy to catch up. Default: 20. */
+  timeoutSeconds: Schema.optional(Schema.Int.pipe(Schema.between(1, 300)))
+})

@@ -1,0 +1,117 @@
+/**
+ * Cluster mirrors, which copy topics from another Kafka-compatible cluster at equal offsets, and the state of each topic that they copy.
+ * They have nothing to do with the mirrors of an AMQP virtual host.
+ */
+import * as Schema from "effect/Schema"
+import { definitionKind } from "./Definition.js"
+
+const text = (lengthMax: number) => Schema.String.pipe(Schema.minLength(1), Schema.maxLength(lengthMax))
+
+/** Names, in which `*` stands for any text. */
+const Patterns = Schema.Array(text(255)).pipe(Schema.maxItems(1000))
+
+const secret = text(16_384)
+
+export const saslMechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"] as const
+
+export const MirrorOptions = Schema.Struct({
+  /** Bootstrap brokers of the source, as `host:port`. */
+  brokers: Schema.Array(text(300)).pipe(Schema.minItems(1), Schema.maxItems(32)),
+  /** All three are PEM. Without `ca`, the system's authorities are trusted. */
+  tls: Schema.optional(
+    Schema.Struct({ ca: Schema.optional(text(65_536)), certificate: Schema.optional(secret), key: Schema.optional(secret) })
+  ),
+  /** With OAUTHBEARER, the password is a token. With `tokenUrl` too, the user name and the password are those of an OAuth client. */
+  sasl: Schema.optional(
+    Schema.Struct({
+      mechanism: Schema.Literal(...saslMechanisms),
+      username: Schema.optional(text(1024)),
+      password: secret,
+      tokenUrl: Schema.optional(text(2048)),
+      scope: Schema.optional(text(1024))
+    })
+  ),
+  topics: Patterns.pipe(Schema.minItems(1)),
+  excludedTopics: Schema.optional(Patterns),
+  /** The consumer groups whose offsets are copied. Default: all. */
+  groups: Schema.optional(Patterns),
+  copiesAcls: Schema.optional(Schema.Boolean),
+  schemaRegistry: Schema.optional(
+    Schema.Struct({ url: text(2048), username: Schema.optional(text(1024)), password: Schema.optional(secret) })
+  ),
+  /** The local user whose rights the mirror has. Default: all rights in its tenant. */
+  user: Schema.optional(text(1024)),
+  /** For each node. Default: no limit. */
+  bytesPerSecondMax: Schema.optional(Schema.Int.pipe(Schema.greaterThanOrEqualTo(1024))),
+  /** Default: 60. */
+  lagAlarmSeconds: Schema.optional(Schema.Int.pipe(Schema.positive()))
+})
+export type MirrorOptions = typeof MirrorOptions.Type
+
+/** The command that has ended the copying. */
+export const MirrorEnding = Schema.Literal("promote", "failover", "delete")
+export type MirrorEnding = typeof MirrorEnding.Type
+
+export const ClusterMirror = Schema.Struct({
+  /** Tells the mirror from an earlier one of the same name. */
+  id: Schema.String,
+  createdAtVersion: Schema.Int,
+  sourceClusterId: Schema.String,
+  options: MirrorOptions,
+  /** A request to copy the groups' offsets once more, with the shard groups that have not done so yet. */
+  offsetSync: Schema.optional(Schema.Struct({ id: Schema.String, shardGroupIds: Schema.Array(Schema.Int) })),
+  /** Once it is set, nothing more is copied, and the owners seal their partitions. */
+  ending: Schema.optional(MirrorEnding),
+  /** Every partition is sealed, and the topics are writable. */
+  isPromoted: Schema.optional(Schema.Boolean)
+})
+export type ClusterMirror = typeof ClusterMirror.Type
+
+export const clusterMirrors = definitionKind("cluster-mirror", ClusterMirror, { countMax: 16, valueLengthMax: 256 * 1024 })
+
+/** Offsets that this cluster has and the source does not. `to` is exclusive. */
+export const DivergentRange = Schema.Struct({ partition: Schema.Int, from: Schema.Int, to: Schema.Int })
+
+export const PartitionSeal = Schema.Struct({
+  /** The end of the copied records. Abort markers and local records follow it. */
+  endOffset: Schema.Int,
+  /** The end of the source's partition at the last contact. Both are absent if the owner has not reached the source since it started. */
+  sourceEndOffset: Schema.optional(Schema.Int),
+  contactAtMs: Schema.optional(Schema.Int),
+  abortedTransactions: Schema.optional(Schema.Int),
+  /** The abort markers may not be stored yet. */
+  isPending: Schema.optional(Schema.Boolean)
+})
+export type PartitionSeal = typeof PartitionSeal.Type
+
+/** The value of `mirrorMarkSetting`. */
+export const MirrorMark = Schema.Struct({
+  mirror: Schema.String,
+  mirrorId: Schema.String,
+  sourceClusterId: Schema.String,
+  /** All zeros for a source without topic ids. */
+  sourceTopicId: Schema.String
+})
+export type MirrorMark = typeof MirrorMark.Type
+
+/** A mirror creates its topics with this setting, which makes them read-only before their definition exists. */
+export const mirrorMarkSetting = "effectmq.mirror"
+
+export const MirroredTopic = Schema.Struct({
+  topicId: Schema.Int,
+  ...MirrorMark.fields,
+  /** For a topic that had records before the mirror: the offset up to which each partition equals the source's, or null once its owner has checked it. */
+  unchecked: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
+  /** Why the topic is never copied again. */
+  stopped: Schema.optional(Schema.String),
+  divergent: Schema.optional(Schema.Array(DivergentRange)),
+  /** By partition. */
+  seals: Schema.optional(Schema.Array(Schema.NullOr(PartitionSeal)))
+})
+export type MirroredTopic = typeof MirroredTopic.Type
+
+/** By the name of the topic. The definition outlives its mirror, because a mirror in the other direction begins at its seals. */
+export const mirroredTopics = definitionKind("mirrored-topic", MirroredTopic, { countMax: 100_000, valueLengthMax: 256 * 1024 })
+
+/** The first release that keeps mirrored topics read-only. */
+export const clusterMirrorsSince = "0.7.1"

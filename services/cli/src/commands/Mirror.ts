@@ -1,0 +1,220 @@
+/**
+ * `effectmq mirror`: copies topics from another Kafka-compatible cluster at equal offsets, and switches over to the copies.
+ */
+import * as Args from "@effect/cli/Args"
+import * as Command from "@effect/cli/Command"
+import * as Options from "@effect/cli/Options"
+import { FileSystem } from "@effect/platform/FileSystem"
+import { type MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { saslMechanisms } from "@effectmq/schemas/metadata/ClusterMirror"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, call } from "../AdminClient.js"
+import { failed, usage } from "../CliFailure.js"
+import { confirmLoss, yes } from "../internal/confirmation.js"
+import * as Flags from "../internal/Flags.js"
+import { performConfirmed } from "../internal/perform.js"
+import { date, done, json, line, table } from "../Output.js"
+import { bytes, quantityOption } from "../UnitOptions.js"
+import { choice, duration, text, texts } from "./Jobs.js"
+
+const name = Flags.argument("name", "name of the mirror")
+
+/** The login is split off by hand, because it may be a reference such as `${file:NAME}`, which is not valid in a URL. */
+const splitLogin = (url: string) =>
+  Effect.try({
+    try: () => {
+      const [, scheme = "", login, rest = ""] = /^([a-z]+):\/\/(?:(.*)@)?([^@]*)$/s.exec(url) ?? []
+      const [, username, password] = /^([^:]*):(.*)$/s.exec(login ?? "") ?? []
+      if (login !== undefined && password === undefined) throw new Error("no password")
+      const decoded = (part: string | undefined) => (part ? decodeURIComponent(part) : undefined)
+      return { scheme, rest, username: decoded(username), password: decoded(password) }
+    },
+    catch: () => usage("a login in a URL is written as user:password@, with special characters percent-encoded")
+  })
+
+/** A reference is resolved by each broker. Anything else names a file on this machine. */
+const pemOf = (given: string | undefined) =>
+  given === undefined || given.startsWith("${")
+    ? Effect.succeed(given)
+    : Effect.flatMap(FileSystem, (files) =>
+        Effect.mapError(files.readFileString(given), () => usage(`cannot read the file ${given}`))
+      )
+
+const create = Command.make(
+  "create",
+  {
+    name,
+    url: Flags.argument(
+      "url",
+      "the source: kafka:// or, with TLS, kafkas://, then user:password@ if needed, then host:port,host:port"
+    ),
+    topics: texts("topic", "a topic to copy, in which * stands for any text"),
+    excludedTopics: texts("exclude", "a topic to leave out, with the same wildcard"),
+    groups: texts("group", "a consumer group whose offsets are copied, with the same wildcard; default: all"),
+    noGroups: Flags.flag("no-groups", "copy no offsets of consumer groups"),
+    copiesAcls: Flags.flag("acls", "copy the source's ACLs"),
+    registry: text(
+      "schema-registry",
+      "copy the schemas of this registry with their ids; a URL with user:password@ if needed; default: none"
+    ),
+    mechanism: choice("mechanism", saslMechanisms, "SASL mechanism; default: PLAIN, or OAUTHBEARER with --token-url"),
+    tokenUrl: text("token-url", "OAuth token endpoint, for which the URL's login is the client's id and secret; default: none"),
+    scope: text("scope", "OAuth scope; default: none"),
+    ca: text("ca-file", "PEM file with the authority of the source's certificates; default: those of the system"),
+    certificate: text("cert-file", "PEM file with a client certificate; default: none"),
+    key: text("key-file", "PEM file with its key; default: none"),
+    user: text("user", "act with this user's rights; default: all rights in the tenant"),
+    rate: quantityOption("rate", bytes, "maximum bytes per second that each node copies; default: no limit").pipe(
+      Options.optional
+    ),
+    lagAlarmSeconds: duration("lag-alarm", "raise an alarm when the copy is this far behind (a number is seconds); default: 1m"),
+    replace: Flags.flag("replace", "replace the options of an existing mirror"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const { copiesAcls, excludedTopics, groups, lagAlarmSeconds, noGroups, scope, tokenUrl, topics, user } = options
+      const { password, rest, scheme, username } = yield* splitLogin(options.url)
+      const { mechanism = tokenUrl === undefined ? "PLAIN" : "OAUTHBEARER" } = options
+      if (scheme !== "kafka" && scheme !== "kafkas") return yield* usage("the URL must begin with kafka:// or kafkas://")
+      if (topics.length === 0) return yield* usage("name at least one --topic, or --topic '*' for all")
+      if (noGroups && groups.length > 0) return yield* usage("--group and --no-groups exclude each other")
+      if (password === undefined && (options.mechanism ?? tokenUrl ?? scope) !== undefined)
+        return yield* usage("--mechanism, --token-url and --scope need a login in the URL")
+      if (scheme === "kafka" && (options.ca ?? options.certificate ?? options.key) !== undefined)
+        return yield* usage("certificates need a URL that begins with kafkas://")
+      const tls = { ca: yield* pemOf(options.ca), certificate: yield* pemOf(options.certificate), key: yield* pemOf(options.key) }
+      const registry = options.registry === undefined ? undefined : yield* splitLogin(options.registry)
+      const body = {
+        brokers: rest.split(",").map((broker) => (/:\d+$/.test(broker) ? broker : `${broker}:9092`)),
+        tls: scheme === "kafkas" ? tls : undefined,
+        sasl: password && { mechanism, username, password, tokenUrl, scope },
+        topics,
+        excludedTopics: excludedTopics.length > 0 ? excludedTopics : undefined,
+        groups: noGroups || groups.length > 0 ? groups : undefined,
+        copiesAcls,
+        schemaRegistry: registry && {
+          url: `${registry.scheme}://${registry.rest}`,
+          username: registry.username,
+          password: registry.password
+        },
+        user,
+        bytesPerSecondMax: Option.getOrUndefined(options.rate),
+        lagAlarmSeconds
+      }
+      const view = yield* call(
+        options,
+        { method: "PUT", path: ["mirrors", options.name], body, mustBeNew: !options.replace },
+        MirrorView
+      )
+      yield* done(options.json, `Mirror ${view.name} copies ${topics.join(", ")} from ${view.options.brokers.join(", ")}.`, view)
+    })
+).pipe(Command.withDescription("start to copy topics from another cluster, at equal offsets"))
+
+const findingsOf = ({ divergent, lastContactAtMs, losses, name, skipped }: MirroredTopicView): ReadonlyArray<string> => [
+  ...(skipped > 0 ? [`${name}: the source deleted ${skipped} offsets before they were copied`] : []),
+  ...divergent.map(
+    ({ from, partition, to }) => `${name}, partition ${partition}: only this cluster has offsets ${from} to ${to - 1}`
+  ),
+  ...(lastContactAtMs === undefined
+    ? []
+    : [`${name}: records that the source received after ${date(lastContactAtMs)} may be missing`]),
+  ...losses.flatMap(({ abortedTransactions, endOffset, partition, sourceEndOffset }) =>
+    [
+      sourceEndOffset === undefined && `the source's end is not known, so offsets from ${endOffset} on may be missing`,
+      sourceEndOffset !== undefined &&
+        sourceEndOffset > endOffset &&
+        `offsets ${endOffset} to ${sourceEndOffset - 1} are missing`,
+      abortedTransactions !== undefined && `open transactions aborted: ${abortedTransactions}`
+    ].flatMap((loss) => (loss === false ? [] : [`${name}, partition ${partition}: ${loss}`]))
+  )
+]
+
+const textOf = ({ name, options, problems, state, topics, warnings }: MirrorView): string => {
+  const rows = topics.map((topic) => {
+    const isCopying = topic.state === "copying"
+    const lag = topic.unknownPartitions > 0 ? "unknown" : topic.lag
+    return [
+      topic.name,
+      topic.state,
+      topic.partitions,
+      isCopying ? lag : undefined,
+      isCopying ? `${topic.lagSeconds}s` : undefined,
+      topic.problem
+    ]
+  })
+  return [
+    `Mirror ${name} of ${options.brokers.join(", ")}: ${state}`,
+    table(["topic", "state", "partitions", "lag", "behind", "problem"], rows),
+    ...topics.flatMap(findingsOf),
+    ...problems.map((problem) => `Problem: ${problem}`),
+    ...warnings.map((warning) => `Warning: ${warning}`)
+  ].join("\n")
+}
+
+const status = Command.make("status", { name: Args.optional(name), ...adminOptions }, (options) =>
+  Option.match(options.name, {
+    onSome: (one) =>
+      Effect.flatMap(call(options, { path: ["mirrors", one] }, MirrorView), (view) => done(options.json, textOf(view), view)),
+    onNone: () =>
+      Effect.flatMap(call(options, { path: ["mirrors"] }, Schema.Array(MirrorView)), (views) =>
+        options.json ? json(views) : line(views.map(textOf).join("\n\n") || "There are no mirrors.")
+      )
+  })
+).pipe(Command.withDescription("show the lag and the problems of one mirror, or of all"))
+
+const reportEnd = (asJson: boolean, view: MirrorView) =>
+  Effect.zipRight(
+    done(asJson, textOf(view), view),
+    view.state === "promoted"
+      ? Effect.void
+      : failed("the copying has ended, and the topics become writable as soon as all their partitions are online")
+  )
+
+const promote = Command.make(
+  "promote",
+  {
+    name,
+    timeoutSeconds: duration("timeout", "how long to wait for the copy to catch up (a number is seconds); default: 20s"),
+    ...adminOptions
+  },
+  ({ timeoutSeconds, ...options }) => {
+    const answerMsMax = ((timeoutSeconds ?? 20) + 60) * 1000
+    const wish = { method: "POST", path: ["mirrors", options.name, "promote"], body: { timeoutSeconds }, answerMsMax } as const
+    return Effect.flatMap(call(options, wish, MirrorView), (view) => reportEnd(options.json, view))
+  }
+).pipe(Command.withDescription("check that the source is quiet and fully copied, and make the topics writable"))
+
+const failover = Command.make("failover", { name, yes, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    yield* confirmLoss(
+      options,
+      "Records that the mirror has not copied yet will be missing here, and open transactions are aborted."
+    )
+    yield* reportEnd(
+      options.json,
+      yield* call(options, { method: "POST", path: ["mirrors", options.name, "failover"] }, MirrorView)
+    )
+  })
+).pipe(Command.withDescription("make the topics writable without the source, and report what may be lost"))
+
+const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) => {
+  const path = ["mirrors", options.name]
+  const loss = Effect.map(call(options, { path }, MirrorView), ({ state }) =>
+    state === "copying"
+      ? "The mirror is still copying. Its topics become writable with the records that they have now."
+      : undefined
+  )
+  return performConfirmed(
+    options,
+    { method: "DELETE", path },
+    { loss, sentence: `The mirror ${options.name} is deleted. Its topics remain.` }
+  )
+}).pipe(Command.withDescription("delete a mirror; its topics stay, and become writable"))
+
+export const mirror = Command.make("mirror").pipe(
+  Command.withDescription("copy topics from Kafka or another site at equal offsets, and switch over"),
+  Command.withSubcommands([create, status, promote, failover, remove])
+)
