@@ -7,10 +7,11 @@ import amqp from "amqplib"
 import { Kafka, logLevel } from "kafkajs"
 import mqtt from "mqtt"
 import type { Browser, Page } from "playwright-core"
-import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { launchBrowser, stumblingBlocks } from "../support/Browser.js"
 import { needs } from "../support/Tool.js"
+import { Broker } from "../support/MirrorSites.js"
 
 const canRun = needs("the dashboard in a browser", "chromium")
 
@@ -21,7 +22,7 @@ const paths = [
   ...["", "changes", "nodes", "topics", "topics/orders", "schemas", "schemas/<b>", "access", "tenants", "settings"],
   ...["clients", "clients/=1+1", "messages", "try", "kafka-clients", "groups", "groups/reports"],
   ...["amqp-clients", "queues", "queues/print", "exchanges", "exchanges/amq.topic", "policies", "find/r"],
-  ...["rules", "rules/hot", "connectors", "connectors/hook"]
+  ...["rules", "rules/hot", "connectors", "connectors/hook", "mirrors", "mirrors/old"]
 ]
 
 describe.runIf(canRun)("the dashboard", () => {
@@ -187,6 +188,19 @@ describe.runIf(canRun)("the dashboard", () => {
     expect(await page.content()).not.toContain("/secret")
     await open("rules/hot")
     await page.getByText("the payload is not JSON").waitFor()
+  })
+
+  it("shows the topics of a mirror, and promotes it", async () => {
+    const source = await Broker.start()
+    onTestFinished(() => source.remove())
+    await source.createTopic("moved")
+    expect((await broker.command("mirror", "create", "old", `kafka://${source.address}`, "--topic", "moved")).code).toBe(0)
+    await open("mirrors")
+    await page.getByRole("link", { name: "old", exact: true }).click()
+    await page.getByRole("link", { name: "moved" }).waitFor()
+    await page.getByRole("button", { name: "Promote" }).click()
+    await page.getByRole("dialog").getByRole("button", { name: "Promote" }).click()
+    await page.getByRole("cell", { name: "promoted" }).first().waitFor()
   })
 
   it("fits a telephone, and names everything for those who hear it", async () => {

@@ -21,6 +21,7 @@ import { Overview } from "./node/Overview.js"
 import { Settings } from "./node/Settings.js"
 import { Tenants } from "./node/Tenants.js"
 import { RouteExplorer } from "./routing/RouteExplorer.js"
+import { Mirrors } from "./stored/Mirrors.js"
 import { Connectors } from "./rules/Connectors.js"
 import { Rules } from "./rules/Rules.js"
 import { Schemas } from "./stored/Schemas.js"
@@ -59,6 +60,7 @@ export const places: ReadonlyArray<{ readonly group: string; readonly places: Re
       { path: "schemas", title: "Schemas", page: Schemas },
       { path: "rules", title: "Rules", page: Rules, changes: "administrator" },
       { path: "connectors", title: "Connectors", page: Connectors, changes: "administrator" },
+      { path: "mirrors", title: "Mirrors", page: Mirrors, changes: "administrator" },
       { path: "access", title: "Access", page: Access, changes: "administrator" },
       { path: "tenants", title: "Tenants", page: Tenants, changes: "administrator", isOfCluster: true },
       { path: "settings", title: "Settings", page: Settings, changes: "administrator", isOfCluster: true }

@@ -58,6 +58,8 @@ const sentences: Readonly<Record<string, string>> = {
   "amqp-publish": "published to exchange",
   "amqp-queue-send-back": "sent back dead letters from",
   "cluster-export": "exported the",
+  "mirror-promote": "promoted the mirror",
+  "mirror-failover": "failed over to the mirror",
   "acl-default": "ACL default set to"
 }
 

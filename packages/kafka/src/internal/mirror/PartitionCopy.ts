@@ -140,6 +140,8 @@ export class PartitionCopy {
       this.position = reached
       return
     }
+    // The source's start may be in the middle of a batch for which the response had no room.
+    if (batches.length === 0 && reached < fetched.highWatermark) return this.noteProgress(fetched.highWatermark)
     const fresh = batches.slice(known.length)
     const resumesAt = Math.min(fetched.logStartOffset, fresh.length === 0 ? reached : batchBaseOffset(fresh[0]))
     if (resumesAt > localEnd && localEnd > 0) await this.abandonBefore(resumesAt)

@@ -15,7 +15,7 @@ export type FrameSize = (bytes: Buffer) => number | undefined
 export interface Listening {
   readonly nodeId: number
   readonly process: VirtualProcess
-  listenerOf(port: number): MemoryNetworkService | undefined
+  listenerOf(port: number): Pick<MemoryNetworkService, "connect"> | undefined
 }
 
 export const answerMsMax = 5_000

@@ -15,9 +15,9 @@ export const dialFrom =
     const [from, to] = [nodes.find((node) => node.nodeId === nodeId), nodes.find((node) => hostOf(node.nodeId) === host)]
     if (from === undefined || to === undefined) throw new Error(`there is no host ${host}`)
     // A broker advertises the address that its client came to.
-    const listenerOf = (): MemoryNetworkService | undefined => {
+    const listenerOf = (): Pick<MemoryNetworkService, "connect"> | undefined => {
       const listener = to.listenerOf(port)
-      return listener && { ...listener, connect: (_, options) => listener.connect(port, { ...options, localAddress: host }) }
+      return listener && { connect: (_, options) => listener.connect(port, { ...options, localAddress: host }) }
     }
     const listening = { nodeId: to.nodeId, process: to.process, listenerOf }
     const socket = new ClientSocket(from.process, network, listening, port, ({ length }) => length || undefined)

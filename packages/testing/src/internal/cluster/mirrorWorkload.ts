@@ -80,7 +80,7 @@ export const orderWorkload = (run: TransactionRun): Workload => {
   for (const partition of orders) {
     let sequence = 0
     run.client(`producer of orders/${partition.index}`, async (client) => {
-      if (!run.isWriting) return writing.delete(partition)
+      if (!run.isWriting) return void writing.delete(partition)
       if (sequence === 0) await new Connection(client).createTopic(partition.topic, orders.length, -1)
       const [leader, coordinator] = [await leaderOf(client, partition), await coordinatorOf(client)]
       while (run.isWriting) {
@@ -107,10 +107,12 @@ const readAll = async (client: KafkaClient, partition: Partition) => {
   let stableOffset = endOffset
   for (const isCommitted of [false, true]) {
     for (let position = startOffset; position < stableOffset; ) {
-      const fetched = await (isCommitted ? leader.fetchCommitted(partition, position) : leader.fetch(partition, position))
+      const fetched: Awaited<ReturnType<Connection["fetchCommitted"]>> = isCommitted
+        ? await leader.fetchCommitted(partition, position)
+        : { ...(await leader.fetch(partition, position)), stableOffset: endOffset, aborted: [] }
       if (fetched.errorCode !== 0) throw new Disconnected(`Fetch: error ${fetched.errorCode}`)
-      if ("stableOffset" in fetched) stableOffset = Math.min(endOffset, fetched.stableOffset)
-      const coming = new Set("aborted" in fetched ? fetched.aborted : [])
+      stableOffset = Math.min(endOffset, fetched.stableOffset)
+      const coming = new Set(fetched.aborted)
       const dropped = new Set<number>()
       for (const batch of batchesOf(fetched.records)) {
         const header = readBatchHeader(batch)

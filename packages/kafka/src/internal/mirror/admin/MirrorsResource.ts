@@ -115,7 +115,7 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
         return conflict(`the mirror ${name} copies another cluster than this source`)
       return { ...current.value, options, offsetSync: undefined }
     })
-    yield* audited(tenantId, "mirror-put", name, options.brokers.join())
+    yield* audited(tenantId, "mirror-put", name, `follow ${options.brokers.join()}`)
     return ok(yield* Effect.flatMap(found(tenantId, name), viewOf))
   })
 
