@@ -40,6 +40,7 @@ const others = {
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
   encryption: async () => (await import("./encryption.mjs")).benchEncryption,
   logins: async () => (await import("./logins.mjs")).benchLogins,
+  mirror: async () => (await import("./mirror.mjs")).benchMirror,
   quic: async () => (await import("./quic/main.mjs")).benchQuic,
   simulation: async () => (await import("./simulation.mjs")).benchSimulation,
   size: async () => (await import("./size/main.mjs")).benchSize,

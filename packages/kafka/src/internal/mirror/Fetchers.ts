@@ -42,6 +42,8 @@ export const mayCopyInto = (permissions: Permissions, topic: Topic): boolean =>
 export const copyKey = ({ topicId }: Topic, partition: number): string => `${topicId}/${partition}`
 
 export class Fetchers {
+  /** By `copyKey`. */
+  readonly copiesByKey = new Map<string, PartitionCopy>()
   /** By topic id, why a topic must be stopped, until the metadata say so. */
   readonly stopsByTopicId = new Map<number, string>()
   /** A fetch has failed, perhaps because the source's leaders have changed. */
@@ -52,11 +54,7 @@ export class Fetchers {
   /** The rate limit allows no fetch before this time. */
   private notBeforeMs = 0
 
-  constructor(
-    private readonly context: MirrorContext,
-    /** By `copyKey`. */
-    readonly copiesByKey: Map<string, PartitionCopy> = new Map()
-  ) {}
+  constructor(private readonly context: MirrorContext) {}
 
   /** Opens the partitions that this node has gained, and forgets those that it has lost. */
   async openPartitions(): Promise<void> {
@@ -98,8 +96,13 @@ export class Fetchers {
 
   private assignmentOf(copy: PartitionCopy, local: CopiedTopic, source: SourceMetadata): Assignment | undefined {
     const replacement = replacementOf(local, source)
-    if (replacement !== undefined) this.stopsByTopicId.set(local.topic.topicId, replacement)
     const remote = source.topicsByName.get(local.topic.name)
+    // Metadata from before the local topic was opened may lack the source's topic, or show its predecessor.
+    if ((replacement !== undefined || remote === undefined) && source.requestedAtMs < copy.openedAtMs) {
+      this.needsMetadata = true
+      return undefined
+    }
+    if (replacement !== undefined) this.stopsByTopicId.set(local.topic.topicId, replacement)
     const { leader, leaderEpoch = -1 } = remote?.partitions[copy.partition.index] ?? {}
     if (remote !== undefined && leader !== undefined) return { copy, sourceTopicId: remote.topicId, leader, leaderEpoch }
     copy.distrust()

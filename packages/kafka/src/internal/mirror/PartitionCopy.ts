@@ -72,6 +72,7 @@ export const forgetProducers = async ({ producers }: Partition): Promise<void> =
 }
 
 export class PartitionCopy {
+  readonly openedAtMs = performance.now()
   /** A fetch or its append is under way. */
   isBusy = false
   problem: string | undefined

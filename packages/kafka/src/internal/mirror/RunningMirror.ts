@@ -44,6 +44,8 @@ export class RunningMirror {
   private source: SourceMetadata | undefined
   private sourceAtMs = Number.NEGATIVE_INFINITY
   private configsAtMs = Number.NEGATIVE_INFINITY
+  /** Of the last round that compared configs. They stay in the report until the next such round. */
+  private configFindings = nothing
   private changeCount = 0
 
   constructor(readonly context: MirrorContext) {
@@ -138,9 +140,9 @@ export class RunningMirror {
     const periodMs = catalogMs * Math.ceil(context.copiedTopics().size / topicsPerCatalogPeriod)
     const withConfigs = performance.now() - this.configsAtMs >= periodMs
     const findings = await syncTopics(context, source, withConfigs)
-    if (!withConfigs) return findings
-    this.configsAtMs = performance.now()
-    return findings
+    if (withConfigs) [this.configsAtMs, this.configFindings] = [performance.now(), findings]
+    const merged = (kind: keyof Findings) => [...new Set([...findings[kind], ...this.configFindings[kind]])]
+    return { problems: merged("problems"), warnings: merged("warnings") }
   }
 
   private async followPartitions(): Promise<Findings> {

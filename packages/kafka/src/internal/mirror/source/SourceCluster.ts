@@ -28,6 +28,8 @@ export interface SourceTopic {
 }
 
 export interface SourceMetadata {
+  /** When the request was sent, on the monotonic clock. */
+  readonly requestedAtMs: number
   readonly clusterId: string
   readonly brokers: ReadonlyArray<BrokerAddress>
   readonly topicsByName: ReadonlyMap<string, SourceTopic>
@@ -100,6 +102,7 @@ export class SourceCluster {
 
   /** Without `names`, of all topics that the login may see. */
   async metadata(names?: ReadonlyArray<string>): Promise<SourceMetadata> {
+    const requestedAtMs = performance.now()
     const answer = await (await this.anyConnection())
       .call(metadataTable, [4, 12], {
         topics: names?.map((name) => ({ name, topicId: zeroUuid })) ?? null,
@@ -125,7 +128,7 @@ export class SourceCluster {
     // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
     if ([...topicsByName.values()].some(({ partitions }) => partitions.some(({ leader }) => leader === undefined)))
       this.distrust()
-    return { clusterId: answer.clusterId, brokers: this.knownBrokers, topicsByName }
+    return { requestedAtMs, clusterId: answer.clusterId, brokers: this.knownBrokers, topicsByName }
   }
 
   /** The next request for metadata goes to another broker. */

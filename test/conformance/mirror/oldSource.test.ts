@@ -1,0 +1,136 @@
+/**
+ * A mirror of a scripted broker, for what no real one does on request: the API versions of Kafka 2.1, offsets in the billions, a response
+ * without room for a partition, a damaged batch, and a marker that compaction has removed.
+ */
+import { once } from "node:events"
+import { type AddressInfo, createServer } from "node:net"
+import { apis } from "@effectmq/kafka/Apis"
+import { WireReader } from "@effectmq/kafka/codec/WireReader"
+import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
+import { readRequestHeader } from "@effectmq/kafka/codec/RequestHeader"
+import { batchEndOffset, setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { expect, it, onTestFinished } from "vitest"
+import { type BatchPlan, buildBatch } from "../../../packages/kafka/test/support/batches.js"
+import { Broker } from "../../support/MirrorSites.js"
+import { until } from "../../support/Until.js"
+import { type Fields, tableNamed } from "../RawKafkaClient.js"
+
+const versionsByApi = {
+  ApiVersions: 2,
+  Metadata: 7,
+  Fetch: 10,
+  ListOffsets: 4,
+  DescribeConfigs: 2,
+  ListGroups: 2,
+  OffsetFetch: 5
+}
+const first = 9_000_000_000
+
+const batchAt = (offset: number, more: Partial<BatchPlan> = {}): Buffer => {
+  const batch = buildBatch({ records: [0, 1, 2].map((index) => [`key ${offset + index}`, 10, Date.now()]), ...more })
+  setBaseOffset(batch, offset)
+  return batch
+}
+
+/** It has one compacted partition, whose start is in the middle of its first batch. */
+const startSource = async () => {
+  const log = {
+    batches: [batchAt(first)],
+    startOffset: first + 1,
+    stableOffset: undefined as number | undefined,
+    emptyAnswersLeft: 2
+  }
+  const endOffset = () => batchEndOffset(log.batches[log.batches.length - 1])
+  const answers: Record<string, (request: Fields) => Fields> = {
+    ApiVersions: () => ({
+      apiKeys: Object.entries(versionsByApi).map(([name, maxVersion]) => ({ apiKey: tableNamed(name).key, maxVersion }))
+    }),
+    Metadata: () => ({
+      brokers: [{ host: "127.0.0.1", port }],
+      clusterId: "old",
+      topics: [{ name: "orders", partitions: [{}] }]
+    }),
+    DescribeConfigs: () => ({
+      results: [{ resourceName: "orders", configs: [{ name: "cleanup.policy", value: "compact", configSource: 1 }] }]
+    }),
+    ListGroups: () => ({ groups: [{ groupId: "billing" }] }),
+    OffsetFetch: () => ({ topics: [{ name: "orders", partitions: [{ committedOffset: first + 2 }] }] }),
+    ListOffsets: ({ topics }) => ({
+      topics: [
+        { name: "orders", partitions: [{ offset: topics[0].partitions[0].timestamp === -2 ? log.startOffset : endOffset() }] }
+      ]
+    }),
+    Fetch: ({ topics }) => {
+      const [{ fetchOffset }] = topics[0].partitions
+      const isInRange = fetchOffset >= log.startOffset && fetchOffset <= endOffset()
+      const records =
+        isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter((batch) => batchEndOffset(batch) > fetchOffset) : []
+      const ends = {
+        highWatermark: endOffset(),
+        lastStableOffset: log.stableOffset ?? endOffset(),
+        logStartOffset: log.startOffset
+      }
+      return { responses: [{ topic: "orders", partitions: [{ errorCode: isInRange ? 0 : 1, ...ends, records }] }] }
+    }
+  }
+  const server = createServer((socket) => {
+    let received = Buffer.alloc(0)
+    socket.on("error", () => {})
+    socket.on("data", (chunk: Buffer) => {
+      for (received = Buffer.concat([received, chunk]); received.length >= 4 && received.length >= 4 + received.readInt32BE(); ) {
+        const reader = new WireReader(received.subarray(4, 4 + received.readInt32BE()))
+        received = received.subarray(4 + received.readInt32BE())
+        const { apiKey, correlationId, version } = readRequestHeader(reader)
+        const [{ table }] = apis.filter(({ table }) => table.key === apiKey)
+        const writer = new WireWriter()
+        writer.uint32(0)
+        table.writeResponseHeader(writer, version, correlationId)
+        table.writeResponse(writer, version, answers[table.name](table.readRequest(reader, version)))
+        writer.view().writeInt32BE(writer.position - 4)
+        socket.write(writer.view())
+      }
+    })
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  const { port } = server.address() as AddressInfo
+  onTestFinished(() => void server.close())
+  return { log, port }
+}
+
+it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and stops at a lost marker", async () => {
+  const [{ log, port }, target] = await Promise.all([startSource(), Broker.start()])
+  onTestFinished(() => target.remove())
+  await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
+  const reaches = (offset: number) =>
+    until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === offset, `offset ${offset}`)
+  await reaches(first + 3)
+  await until(async () => (await target.committed("billing", "orders", 0)).committedOffset === first + 2, "the offset is copied")
+
+  log.batches.push(batchAt(2 * first, { defect: "checksum" }))
+  await target.shows("old", /batch at offset 18000000000 is damaged/)
+  log.batches[1] = batchAt(2 * first)
+  await reaches(2 * first + 3)
+  for (const end of ["kill9", "stop"] as const) {
+    await target.process[end]()
+    await target.process.start()
+    expect((await target.insist(() => target.read("orders", 0))).committedOffsets).toEqual([
+      first + 1,
+      first + 2,
+      2 * first,
+      2 * first + 1,
+      2 * first + 2
+    ])
+  }
+
+  log.stableOffset = 2 * first + 3
+  log.batches.push(
+    batchAt(log.stableOffset, {
+      producer: { producerId: 1, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute }
+    })
+  )
+  await reaches(2 * first + 6)
+  expect((await target.admin("GET", "mirrors/old")).topics[0].state).toBe("copying")
+  log.batches[2] = batchAt(2 * first + 7)
+  log.stableOffset = undefined
+  await target.shows("old", /compacted away the marker of the transaction at offset 18000000003/)
+})
