@@ -33,7 +33,7 @@ export const clusterRoutes = expand(`
   PUT|DELETE /amqp-parameters/:name /amqp-shovels/:name
   POST /amqp-shovels/:name/restart
   PUT|DELETE /tenants/:name /amqp/operator-policies/:name
-  PUT /password-policy /connectors/:name
+  PUT /password-policy /connectors/:name /mirrors/:name
   POST /auth/try /storage/open /encryption/rotate /amqp/definitions`)
 
 /** They concern one tenant, and the role alone decides. */
@@ -55,8 +55,9 @@ export const tenantRoutes = expand(`
   GET /amqp/details/queues/:name/history
   GET|PUT|PATCH /amqp-labels
   PUT|DELETE /amqp/policies/:name /rules/:name
-  GET /connectors /connectors/:name
-  DELETE /connectors/:name
+  GET /connectors /connectors/:name /mirrors /mirrors/:name
+  DELETE /connectors/:name /mirrors/:name
+  POST /mirrors/:name/promote /mirrors/:name/failover
   POST /rules/:name/pause /rules/:name/resume /connectors/:name/pause /connectors/:name/resume
   GET /schemas /schemas/:subject /schemas/:subject/versions/:version /schema-bindings
   POST /schemas/:subject/versions /schemas/:subject/check

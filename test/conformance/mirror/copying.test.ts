@@ -173,10 +173,13 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     await until(async () => (await target.offset("c-stream", 0, -1)) === 2, "the rule writes")
   })
 
-  it("is not promoted while the source receives records, or a chosen topic is not a copy", async () => {
+  it("is not promoted while the source receives records, or a chosen topic is not a copy, and ignores a forged mark", async () => {
     await source.createTopic("d")
     await mirror("d")
     await caughtUp(source, target, "d")
+    await source.createTopic("unchosen")
+    await target.admin("PUT", "topics/unchosen", { settings: (await target.admin("GET", "topics/d")).settings })
+    expect((await target.admin("GET", "mirrors/d")).topics).toMatchObject([{ name: "d" }])
     let refusal: string | undefined
     const refusing = refusalOfPromotion("d").then((message) => (refusal = message))
     await until(async () => (await source.produce("d", 0, ["k"])) ?? refusal !== undefined, "the promotion ends")

@@ -20,6 +20,7 @@ import * as Effect from "effect/Effect"
 import { zeroUuid } from "../../codec/Field.js"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
 import { referenceIn } from "./core/options.js"
+import { choosesTopic } from "./core/patterns.js"
 import type { MirrorHost } from "./MirrorHost.js"
 import { SourceCluster, type SourceMetadata } from "./source/SourceCluster.js"
 
@@ -102,7 +103,10 @@ export class MirrorContext {
     const byName = new Map<string, CopiedTopic>()
     for (const topic of this.topics.list()) {
       const state = mirrorStateOf(image, topic)
-      if (state?.mirrorId === this.identity.id) byName.set(topic.name, { topic, state })
+      if (state?.mirrorId !== this.identity.id) continue
+      // An operator can set the mark on any topic, which must not make the mirror fetch a topic that it has not chosen.
+      const isStored = Definitions.get(image, mirroredTopics, topic.tenant, topic.name)?.value === state
+      if (isStored || choosesTopic(this.options, topic.name)) byName.set(topic.name, { topic, state })
     }
     this.listed = { version: image.version, byName }
     return byName
