@@ -9,6 +9,7 @@ import { WireReader } from "@effectmq/kafka/codec/WireReader"
 import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
 import { readRequestHeader } from "@effectmq/kafka/codec/RequestHeader"
 import { batchEndOffset, setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it, onTestFinished } from "vitest"
 import { type BatchPlan, buildBatch } from "../../../packages/kafka/test/support/batches.js"
 import { Broker } from "../../support/MirrorSites.js"
@@ -37,7 +38,6 @@ const startSource = async () => {
   const log = {
     batches: [batchAt(first)],
     startOffset: first + 1,
-    stableOffset: undefined as number | undefined,
     emptyAnswersLeft: 2
   }
   const endOffset = () => batchEndOffset(log.batches[log.batches.length - 1])
@@ -67,7 +67,7 @@ const startSource = async () => {
         isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter((batch) => batchEndOffset(batch) > fetchOffset) : []
       const ends = {
         highWatermark: endOffset(),
-        lastStableOffset: log.stableOffset ?? endOffset(),
+        lastStableOffset: endOffset(),
         logStartOffset: log.startOffset
       }
       return { responses: [{ topic: "orders", partitions: [{ errorCode: isInRange ? 0 : 1, ...ends, records }] }] }
@@ -97,7 +97,7 @@ const startSource = async () => {
   return { log, port }
 }
 
-it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and stops at a lost marker", async () => {
+it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and ends a transaction whose marker is lost", async () => {
   const [{ log, port }, target] = await Promise.all([startSource(), Broker.start()])
   onTestFinished(() => target.remove())
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
@@ -122,15 +122,25 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
     ])
   }
 
-  log.stableOffset = 2 * first + 3
-  log.batches.push(
-    batchAt(log.stableOffset, {
-      producer: { producerId: 1, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute }
-    })
-  )
-  await reaches(2 * first + 6)
-  expect((await target.admin("GET", "mirrors/old")).topics[0].state).toBe("copying")
-  log.batches[2] = batchAt(2 * first + 7)
-  log.stableOffset = undefined
-  await target.shows("old", /compacted away the marker of the transaction at offset 18000000003/)
+  // The first producer's transaction is aborted and compacted away, and its next one commits. The second's spans the gap, and commits.
+  const base = 2 * first + 3
+  const within = (offset: number, producerId: number) =>
+    batchAt(offset, { producer: { producerId, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute } })
+  const commitAt = (offset: number, producerId: number) => {
+    const marker = markerBatch({ producerId, producerEpoch: 0, isCommit: true, coordinatorEpoch: 0 }, Date.now())
+    setBaseOffset(marker, offset)
+    return marker
+  }
+  const surviving = within(base + 3, 2)
+  log.batches.push(within(base, 1), surviving)
+  await reaches(base + 6)
+  log.batches.splice(2, 2, surviving, within(base + 7, 1), commitAt(base + 10, 1), commitAt(base + 11, 2))
+  await reaches(base + 12)
+  expect((await target.read("orders", 0)).committedOffsets.slice(5).map((offset) => offset - base)).toEqual([3, 4, 5, 7, 8, 9])
+
+  // A gap of one offset cannot end two transactions.
+  log.batches.push(within(base + 12, 1), within(base + 15, 2))
+  await reaches(base + 18)
+  log.batches.splice(-2, 2, commitAt(base + 19, 2))
+  await target.shows("old", /compacted away the markers of transactions/)
 })

@@ -125,6 +125,7 @@ it("logs in at Apache Kafka with SCRAM, renews its session, copies ACLs, and sto
   const properties = [
     `listeners=PLAINTEXT://127.0.0.1:${port},SASL_PLAINTEXT://127.0.0.1:${saslPort},CONTROLLER://127.0.0.1:${controllerPort}`,
     `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
+    "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
     "sasl.enabled.mechanisms=SCRAM-SHA-512",
     "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
     "connections.max.reauth.ms=3000",

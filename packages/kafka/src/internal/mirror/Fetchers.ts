@@ -25,10 +25,16 @@ interface Assignment {
   readonly leaderEpoch: number
 }
 
+interface Wanted extends Assignment {
+  readonly fetchOffset: number
+}
+
 const mebibyte = 1024 * 1024
 const budgetBytes = 32 * mebibyte
 const responseBytesMax = 8 * mebibyte
 const partitionBytesMax = 4 * mebibyte
+/** For the fetches that only look for the records of an open transaction. */
+const probeBytesMax = 16 * 1024
 const waitMs = 500
 const retryMs = 500
 /** After a smaller response the loop pauses briefly, so that a trickle of records is not fetched one by one. */
@@ -40,6 +46,45 @@ export const mayCopyInto = (permissions: Permissions, topic: Topic): boolean =>
   mayWriteTopic(permissions, topic) && (topic.mqttFilter === undefined || permissions.publishesAll?.(topic.mqttFilter) === true)
 
 export const copyKey = ({ topicId }: Topic, partition: number): string => `${topicId}/${partition}`
+
+/** One Fetch. Returns each partition that was answered, once. */
+const request = async (connection: SourceConnection, wanted: ReadonlyArray<Wanted>, maxBytes: number) => {
+  const hasIds = wanted.every(({ sourceTopicId }) => sourceTopicId !== zeroUuid)
+  const version = connection.versionOf(fetchTable, [5, hasIds ? fetchByIdSince : fetchByIdSince - 1])
+  const keyOf = (name: string, topicId: string) => (version >= fetchByIdSince ? topicId : name)
+  const byTopic = groupBy(wanted, ({ copy, sourceTopicId }) => keyOf(copy.partition.topic.name, sourceTopicId))
+  const { errorCode, responses } = await connection.call(fetchTable, [version, version], {
+    maxWaitMs: waitMs,
+    minBytes: 1,
+    maxBytes,
+    isolationLevel: 0,
+    sessionId: 0,
+    topics: Array.from(byTopic.values(), (some) => ({
+      topic: some[0].copy.partition.topic.name,
+      topicId: some[0].sourceTopicId,
+      partitions: some.map(({ copy, fetchOffset, leaderEpoch }) => ({
+        partition: copy.partition.index,
+        currentLeaderEpoch: leaderEpoch,
+        fetchOffset,
+        logStartOffset: -1,
+        partitionMaxBytes: Math.min(partitionBytesMax, maxBytes)
+      }))
+    })),
+    forgottenTopicsData: [],
+    rackId: ""
+  })
+  if (errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, errorCode)
+  const answersByKey = new Map(
+    responses.flatMap(({ partitions, topic, topicId }) =>
+      partitions.map((answer) => [`${keyOf(topic, topicId)}/${answer.partitionIndex}`, answer] as const)
+    )
+  )
+  return wanted.flatMap((one) => {
+    const { index, topic } = one.copy.partition
+    const answer = answersByKey.get(`${keyOf(topic.name, one.sourceTopicId)}/${index}`)
+    return answer === undefined ? [] : [[one, answer] as const]
+  })
+}
 
 export class Fetchers {
   /** By `copyKey`. */
@@ -155,7 +200,7 @@ export class Fetchers {
   private async fetch(due: ReadonlyArray<Assignment>): Promise<number> {
     const { host, options, source } = this.context
     const connection = await source.connectionTo(due[0].leader, "fetch")
-    const wanted: Array<Assignment & { readonly fetchOffset: number }> = []
+    const wanted: Array<Wanted> = []
     for (const assignment of due) {
       try {
         wanted.push({ ...assignment, fetchOffset: await assignment.copy.nextOffset(connection, assignment.leaderEpoch) })
@@ -164,56 +209,18 @@ export class Fetchers {
       }
     }
     if (wanted.length === 0) return 0
-    const hasIds = wanted.every(({ sourceTopicId }) => sourceTopicId !== zeroUuid)
-    const version = connection.versionOf(fetchTable, [5, hasIds ? fetchByIdSince : fetchByIdSince - 1])
-    const keyOf = (name: string, topicId: string) => (version >= fetchByIdSince ? topicId : name)
-    const byTopic = groupBy(wanted, ({ copy, sourceTopicId }) => keyOf(copy.partition.topic.name, sourceTopicId))
     const share = Math.min(budgetBytes, options.bytesPerSecondMax ?? budgetBytes) / Math.max(this.fetchingBrokers.size, 1)
-    const maxBytes = Math.ceil(Math.min(responseBytesMax, share))
-    const { errorCode, responses } = await connection.call(fetchTable, [version, version], {
-      maxWaitMs: waitMs,
-      minBytes: 1,
-      maxBytes,
-      isolationLevel: 0,
-      sessionId: 0,
-      topics: Array.from(byTopic.values(), (some) => ({
-        topic: some[0].copy.partition.topic.name,
-        topicId: some[0].sourceTopicId,
-        partitions: some.map(({ copy, fetchOffset, leaderEpoch }) => ({
-          partition: copy.partition.index,
-          currentLeaderEpoch: leaderEpoch,
-          fetchOffset,
-          logStartOffset: -1,
-          partitionMaxBytes: Math.min(partitionBytesMax, maxBytes)
-        }))
-      })),
-      forgottenTopicsData: [],
-      rackId: ""
-    })
-    if (errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, errorCode)
-    const copies = new Map(
-      [...byTopic].flatMap(([key, some]) => some.map(({ copy }) => [`${key}/${copy.partition.index}`, copy]))
+    const answers = await request(connection, wanted, Math.ceil(Math.min(responseBytesMax, share)))
+    await Promise.all(
+      answers.map(([one, answer]) => this.take(one, answer, connection).catch((error) => this.fail(one.copy, error)))
     )
-    let bytes = 0
-    const taking = responses.flatMap(({ partitions, topic, topicId }) =>
-      partitions.map((answer) => {
-        const key = `${keyOf(topic, topicId)}/${answer.partitionIndex}`
-        const copy = copies.get(key)
-        copies.delete(key)
-        bytes += answer.records?.length ?? 0
-        return copy && this.take(copy, answer, connection).catch((error) => this.fail(copy, error))
-      })
-    )
-    await Promise.all(taking)
+    const bytes = answers.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
     host.copiedBytes.value += bytes
     return bytes
   }
 
-  private async take(
-    copy: PartitionCopy,
-    answer: FetchedPartition & { readonly errorCode: number },
-    connection: SourceConnection
-  ) {
+  private async take(wanted: Wanted, answer: FetchedPartition & { readonly errorCode: number }, connection: SourceConnection) {
+    const { copy } = wanted
     if (answer.errorCode === ErrorCode.offsetOutOfRange) {
       const names = [{ topic: copy.partition.topic.name, partition: copy.partition.index }]
       const [startOffset] = await this.context.source.offsets(connection, names, "start")
@@ -221,7 +228,11 @@ export class Fetchers {
       return copy.takeRange(startOffset, endOffset)
     }
     if (answer.errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, answer.errorCode)
-    await copy.take(answer)
+    await copy.take(answer, async (fetchOffset) => {
+      const [[, again] = []] = await request(connection, [{ ...wanted, fetchOffset }], probeBytesMax)
+      if (again !== undefined && again.errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, again.errorCode)
+      return again?.records ?? Buffer.alloc(0)
+    })
     copy.problem = undefined
   }
 

@@ -6,7 +6,7 @@
  * - After every change of the connection or of the source's leader epoch, the last local batches are fetched again and compared. Nothing
  *   is appended or trimmed until they agree, because the source may have been restored or truncated meanwhile.
  */
-import { batchBaseOffset, batchEndOffset, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchEndOffset, batchProducerId, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { withChecked } from "@effectmq/storage/CheckedBatch"
 import { asCopy } from "@effectmq/storage/CopiedWrites"
@@ -15,6 +15,7 @@ import { compacts } from "@effectmq/storage/Shard"
 import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import type { Partition } from "../../topics/Partition.js"
 import { firstDifference, wholeBatches } from "./batches.js"
+import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
 
 /** The source's log contradicts the copy. */
@@ -22,7 +23,6 @@ export class Diverged extends Error {}
 
 export interface FetchedPartition {
   readonly highWatermark: number
-  readonly lastStableOffset: number
   readonly logStartOffset: number
   readonly records: Buffer | null
 }
@@ -88,8 +88,6 @@ export class PartitionCopy {
   /** The next fetch only asks whether the source has the local end at all. */
   private isProbingEnd = false
   private target: { readonly endOffset: number; readonly atMs: number } | undefined
-  /** The first offset of a transaction that is open here, and was not at the source in its last answer. */
-  private unendedOffset: number | undefined
 
   constructor(
     private readonly context: MirrorContext,
@@ -127,8 +125,9 @@ export class PartitionCopy {
     else this.position = startOffset
   }
 
-  async take(fetched: FetchedPartition): Promise<void> {
-    const { shard } = this.partition
+  /** `fetchAt` fetches this partition once more, from the same broker. */
+  async take(fetched: FetchedPartition, fetchAt: (offset: number) => Promise<Buffer>): Promise<void> {
+    const { producers, shard } = this.partition
     const localEnd = shard.endOffset()
     if (this.isProbingEnd) return this.distrust()
     const batches = wholeBatches(fetched.records ?? Buffer.alloc(0))
@@ -146,12 +145,27 @@ export class PartitionCopy {
     const fresh = batches.slice(known.length)
     const resumesAt = Math.min(fetched.logStartOffset, fresh.length === 0 ? reached : batchBaseOffset(fresh[0]))
     if (resumesAt > localEnd && localEnd > 0) await this.abandonBefore(resumesAt)
+    const hasRecords = async (producerId: number, firstOffset: number): Promise<boolean> => {
+      const isOfTransaction = (batch: Buffer) =>
+        batchProducerId(batch) === producerId && batchBaseOffset(batch) < localEnd && batchRecordCount(batch) > 0
+      for (let from = Math.max(firstOffset, fetched.logStartOffset); from < localEnd; ) {
+        const found = wholeBatches(await fetchAt(from))
+        if (found.some(isOfTransaction)) return true
+        const next = found.length === 0 ? from : batchEndOffset(found[found.length - 1])
+        if (next <= from) throw new Error(`the source has returned nothing for offset ${from}`)
+        from = next
+      }
+      return false
+    }
+    const open = producers.transactions.firstOffsetsByProducer
+    const dense = await withLostMarkers(denseBatches(fresh, localEnd, reached), open, hasRecords)
+    if (dense === undefined)
+      throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
     if (!this.context.isCopying) return
-    await appendAtOffsets(this.partition, denseBatches(fresh, localEnd, reached))
+    await appendAtOffsets(this.partition, dense)
     this.position = reached
     await this.trim(Math.min(fetched.logStartOffset, reached))
     this.noteProgress(fetched.highWatermark)
-    this.checkTransactions(fetched)
   }
 
   /** The offset of the last local batch that has records, or an earlier one. */
@@ -209,17 +223,5 @@ export class PartitionCopy {
     if (localEnd < this.target.endOffset) return
     this.caughtUpAtMs = (localEnd >= highWatermark ? current : this.target).atMs
     this.target = localEnd >= highWatermark ? undefined : current
-  }
-
-  /** The two offsets of one answer are not read atomically, so only a second answer proves that the marker is missing. */
-  private checkTransactions({ highWatermark, lastStableOffset, logStartOffset }: FetchedPartition): void {
-    const { producers, shard, topic } = this.partition
-    const { firstOpenOffset } = producers.transactions
-    const isUnended = compacts(topic.cleanup) && firstOpenOffset >= logStartOffset && firstOpenOffset < lastStableOffset
-    if (isUnended && this.unendedOffset === firstOpenOffset && shard.committedOffset() >= highWatermark)
-      throw new Diverged(
-        `the source has compacted away the marker of the transaction at offset ${firstOpenOffset} before it was copied`
-      )
-    this.unendedOffset = isUnended ? firstOpenOffset : undefined
   }
 }

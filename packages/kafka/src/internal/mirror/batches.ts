@@ -4,6 +4,7 @@
 import * as RecordBatch from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
+import { isOwnMarker } from "./lostMarkers.js"
 
 const { batchBaseOffset, batchEndOffset, batchLayout, batchRecordCount } = RecordBatch
 
@@ -60,7 +61,9 @@ export const firstDifference = async (
   local: ReadonlyArray<Uint8Array>,
   remote: ReadonlyArray<Uint8Array>
 ): Promise<number | undefined> => {
-  const [left, right] = [local, remote].map((batches) => batches.filter((batch) => batchRecordCount(batch) > 0))
+  const [left, right] = [local, remote].map((batches) =>
+    batches.filter((batch) => batchRecordCount(batch) > 0 && !isOwnMarker(batch))
+  )
   for (let leftAt = 0, rightAt = 0; leftAt < left.length && rightAt < right.length; ) {
     const [one, other] = [left[leftAt], right[rightAt]]
     if (batchEndOffset(one) <= batchBaseOffset(other)) leftAt++

@@ -5,11 +5,9 @@
  * Every step can be repeated after a crash. The end is recorded before the first abort marker, which is not a part of the shared history.
  */
 import type { PartitionSeal } from "@effectmq/schemas/metadata/ClusterMirror"
-import { setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { Partition } from "../../topics/Partition.js"
 import { copyKey } from "./Fetchers.js"
+import { abortMarkerAt } from "./lostMarkers.js"
 import type { CopiedTopic, MirrorContext } from "./MirrorContext.js"
 import { appendAtOffsets, forgetProducers, type PartitionCopy } from "./PartitionCopy.js"
 import { groupBy } from "./source/SourceCluster.js"
@@ -39,12 +37,11 @@ const record = (context: MirrorContext, sealings: ReadonlyArray<Sealing>): Promi
 }
 
 const abortTransactions = (partition: Partition): Promise<void> => {
-  const markers = Array.from(partition.producers.transactions.firstOffsetsByProducer.keys(), (producerId, index) => {
-    const marker = markerBatch({ producerId, producerEpoch: 0, isCommit: false, coordinatorEpoch: 0 }, Math.floor(agreedNowMs()))
-    setBaseOffset(marker, partition.shard.endOffset() + index)
-    return marker
-  })
-  return appendAtOffsets(partition, markers)
+  const producerIds = [...partition.producers.transactions.firstOffsetsByProducer.keys()]
+  return appendAtOffsets(
+    partition,
+    producerIds.map((producerId, index) => abortMarkerAt(partition.shard.endOffset() + index, producerId))
+  )
 }
 
 export const sealPartitions = async (context: MirrorContext, copiesByKey: ReadonlyMap<string, PartitionCopy>): Promise<void> => {

@@ -120,7 +120,8 @@ const readAll = async (client: KafkaClient, partition: Partition) => {
           if (range.firstOffset < batchEndOffset(batch) && coming.delete(range)) dropped.add(range.producerId)
         const producer = batch.toString("hex", batchLayout.producerId, batchLayout.recordCount)
         forEachRecord(batch, ({ key, offset, timestampMs, value }) => {
-          if (offset < startOffset) return
+          // A mirror puts markers of this epoch into gaps.
+          if (offset < startOffset || (!isCommitted && header.producerEpoch === 0x7fff)) return
           if (!isCommitted)
             recordsByOffset.set(
               offset,
