@@ -2,7 +2,7 @@
  * `npm run sim -- [options]`: runs seeds of a simulation, in parallel over the cores.
  *
  *   --suite cluster        a Raft group (cluster), the metadata of a cluster (metadata), a broker that crashes (node; with Kafka clients: kafka),
- *                          the server's cluster with clients of all protocols (server), the same with former owners (owners),
+ *                          the server's cluster with clients of all protocols (server), the same with former owners (owners), two such clusters with a mirror (mirror),
  *                          a replicated shard group (journal), a cluster with transactional Kafka clients (transactions),
  *                          three brokers with MQTT clients (broker), a queue of AMQP on a failing disk (queue), or each of them in turn (all);
  *                          several are separated by commas

@@ -62,6 +62,12 @@ class Writer {
   }
 }
 
+/** Reads again if compaction has run between the passes of the two isolation levels. */
+const readStates = async (site: Site, partition: number): Promise<Log> => {
+  const log = await site.read("states", partition)
+  return (await site.read("states", partition)).records.size === log.records.size ? log : readStates(site, partition)
+}
+
 /** The last committed record of each key. */
 const stateOf = ({ committedOffsets, records }: Log) =>
   new Map(committedOffsets.map((offset) => [records.get(offset)?.key, offset]))
@@ -125,7 +131,7 @@ it.each([
 
     // Each side compacts at its own time, so a record that only one side has must be aborted or replaced.
     await caughtUp(source, target, "states", partition)
-    const [original, copy] = [await source.read("states", partition), await target.read("states", partition)]
+    const [original, copy] = [await readStates(source, partition), await readStates(target, partition)]
     const differing = [...copy.records].filter(
       ([offset, { content }]) => (original.records.get(offset)?.content ?? content) !== content
     )
