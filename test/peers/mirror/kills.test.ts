@@ -123,6 +123,8 @@ it.each([
   for (const topic of ["events", "states"]) await source.produceWithin(open, topic, 0, writer.plan())
 
   for (const partition of partitions) {
+    // A killed Kafka forgets the deletions since its last checkpoint, which the mirror has already followed.
+    await source.deleteBefore("events", partition, await target.insist(() => target.offset("events", partition, -2)))
     const events = await expectEqualLogs(source, target, "events", partition)
     const stored = [...events.records].filter(([offset, { isMarker }]) => !isMarker && offset < events.stableOffset)
     expect(new Set(stored.map(([, { codec }]) => codec))).toEqual(new Set(codecs))
