@@ -127,8 +127,8 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
     })
 
   const promote = Effect.gen(function* () {
-    const mirror = yield* named
     const { timeoutSeconds = promoteSecondsDefault } = yield* body(PromoteMirrorBody)
+    const mirror = yield* named
     if (mirror.value.ending !== undefined) return yield* afterEnd(mirror, [])
     const warnings = yield* Effect.mapError((yield* load).promote(mirror, timeoutSeconds * 1000), (reason) =>
       conflict(`the mirror was not promoted: ${reason}`)
