@@ -26,7 +26,8 @@ const until = async (what, condition, pauseMs) => {
 const siteOf = async (broker) => {
   const running = await broker.start()
   const address = `127.0.0.1:${running.port}`
-  const admin = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING, requestTimeout: 120_000 }).admin()
+  const client = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING, requestTimeout: 120_000 })
+  const admin = client.admin()
   await admin.connect()
   const mirrors = async (method, path, body) => {
     const request = { method, headers: { "content-type": "application/json" }, body: body && JSON.stringify(body) }
@@ -43,7 +44,7 @@ const siteOf = async (broker) => {
     if (!(await admin.listTopics()).includes(topic)) return -1
     return (await admin.fetchTopicOffsets(topic)).reduce((sum, { high }) => sum + Number(high), 0)
   }
-  return { ...running, address, admin, mirrors, create, sizeOf, stop: () => admin.disconnect().then(running.stop) }
+  return { ...running, address, client, admin, mirrors, create, sizeOf, stop: () => admin.disconnect().then(running.stop) }
 }
 
 const fill = async (source, topic, count) => {
@@ -59,21 +60,22 @@ const offsets = async (source, target, runs) => {
   await source.create("offsets", 1)
   await fill(source, "offsets", 1000)
   await follow(target, source, "offsets")
+  const consumer = source.client.consumer({ groupId: "billing", maxWaitTimeInMs: 100 })
+  await consumer.connect()
+  await consumer.subscribe({ topic: "offsets" })
+  await consumer.run({ autoCommit: false, eachMessage: async () => {} })
   const delays = []
   // The first commit also waits for the topic.
   for (let offset = 0; offset <= 4 * runs; offset++) {
     await sleep(Math.random() * 500)
-    await source.admin.setOffsets({
-      groupId: "billing",
-      topic: "offsets",
-      partitions: [{ partition: 0, offset: String(offset + 1) }]
-    })
+    await consumer.commitOffsets([{ topic: "offsets", partition: 0, offset: String(offset + 1) }])
     const fromMs = performance.now()
     const copied = async () =>
       (await target.admin.fetchOffsets({ groupId: "billing" }))[0].partitions[0].offset === String(offset + 1)
     await until("the offset is copied", copied, 10)
     if (offset > 0) delays.push(performance.now() - fromMs)
   }
+  await consumer.disconnect()
   await target.mirrors("DELETE", "offsets")
   const longestMs = Math.max(...delays)
   return {
