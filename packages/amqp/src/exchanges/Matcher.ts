@@ -1,9 +1,11 @@
 /**
  * What makes one type of exchange differ from another: which of its bindings a message takes.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
+import { eachBinding, withBinding, withoutBinding } from "../internal/FewBindings.js"
 import { work } from "../internal/Work.js"
 
 /** What an exchange may look at, beside the routing key. */
@@ -33,22 +35,18 @@ export interface Matcher {
 
 /** Lists by key; an empty one goes. */
 export class BindingLists {
-  private readonly listsByKey = new Map<string, Set<Binding>>()
+  private readonly listsByKey = new LargeMap<string, Binding | Set<Binding>>()
 
   add(key: string, binding: Binding): void {
-    const list = this.listsByKey.get(key)
-    if (list === undefined) this.listsByKey.set(key, new Set([binding]))
-    else list.add(binding)
+    this.listsByKey.set(key, withBinding(this.listsByKey.get(key), binding))
   }
 
   remove(key: string, binding: Binding): void {
-    const list = this.listsByKey.get(key)
-    list?.delete(binding)
-    if (list?.size === 0) this.listsByKey.delete(key)
+    if (withoutBinding(this.listsByKey.get(key), binding) === undefined) this.listsByKey.delete(key)
   }
 
   each(key: string, found: (binding: Binding) => void): void {
-    for (const binding of this.listsByKey.get(key) ?? []) found(binding)
+    eachBinding(this.listsByKey.get(key), found)
   }
 }
 
