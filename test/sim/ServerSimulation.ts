@@ -5,6 +5,7 @@
  */
 import * as Presets from "@effectmq/server/Presets"
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
+import { mirrorScenarioOf, simulateMirror } from "@effectmq/testing/MirrorSimulation"
 import { type Fault, type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
@@ -70,4 +71,9 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
     ? simulateCluster(serverWithBucket(seed), withBucketFaults(scenario), { application, protocols })
     : simulateCluster(server, scenario, { application, protocols }))
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
+}
+
+export const simulateMirrorOfServer = async (seed: number) => {
+  const { counts, simulatedMs, violations, ...traced } = await simulateMirror(server, mirrorScenarioOf(seed))
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }

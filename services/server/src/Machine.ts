@@ -4,6 +4,7 @@
 import type { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { ListenError } from "@effectmq/network/ListenError"
+import { type Dial, dialSocket } from "@effectmq/network/Dial"
 import * as Network from "@effectmq/network/Network"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
@@ -29,6 +30,8 @@ export interface MachineService {
   readonly bucket?:
     | { readonly engineOptions?: Partial<ObjectEngineOptions> | undefined; store(folder: string): Layer.Layer<ObjectStore> }
     | undefined
+  /** For the connections of mirrors. A simulated machine without it reaches no other cluster. */
+  readonly dial?: Dial
   /** Runs an `import()`. */
   load<A>(module: () => Promise<A>): Promise<A>
 }
@@ -39,6 +42,7 @@ export class Machine extends Context.Reference<Machine>()("@effectmq/server/Mach
     network: Network.layer,
     nodeTransport: SocketNodeTransport.layer,
     raftStore: SqliteRaftStore.layer,
+    dial: dialSocket,
     load: (module) => module()
   })
 }) {}

@@ -16,6 +16,7 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { readOnlyReasonOf } from "@effectmq/metadata/MirroredTopics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import {
@@ -103,6 +104,11 @@ export class TenantTopics {
       wanted === 1 ||
       wanted <= acknowledgingOf(topic.engine, groupOf(this.metadata.image(), topic.owners?.[index])?.replicas.length ?? 1)
     )
+  }
+
+  /** Why a mirror keeps the topic from taking writes. Storage enforces that, and Kafka's APIs ask first to give a precise error. */
+  readOnlyReason(topic: Topic): string | undefined {
+    return readOnlyReasonOf(this.metadata.image(), topic)
   }
 
   leaderEpoch(topic: Topic, index: number): number {
