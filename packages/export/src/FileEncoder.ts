@@ -18,11 +18,13 @@ import {
 } from "@effectmq/schemas/metadata/Registry"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { lastHeaderValue } from "@effectmq/schemas/record/RecordHeaders"
+import type { ColumnMetrics } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { ExportRecord } from "./ExportRecord.js"
-import type { EncoderCall, FileSchema } from "./internal/EncoderCalls.js"
+import type { IcebergField } from "./IcebergField.js"
+import type { EncoderCall, FileSchema, OpenCall } from "./internal/EncoderCalls.js"
 import { EncoderWorker } from "./internal/EncoderWorker.js"
 
 export class ExportError extends Data.TaggedError("ExportError")<{ readonly message: string }> {}
@@ -107,7 +109,7 @@ const fileSchemaOf = (image: Image, codecs: SchemaCodecs, tenant: string, column
   }
 }
 
-export const make = (options: FileOptions): Effect.Effect<FileEncoder, ExportError, Metadata | Scope> =>
+const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =>
   Effect.gen(function* () {
     const { format, keepsBaseTypes = false, reservedNames = [], tenant } = options
     const metadata = yield* Metadata
@@ -153,8 +155,37 @@ export const make = (options: FileOptions): Effect.Effect<FileEncoder, ExportErr
       }
     }
 
-    return {
+    const encoder: FileEncoder = {
       write: (records) => (records.length === 0 ? Effect.succeed(new Uint8Array(0)) : call(() => packed(records))),
       end: call(() => ({ call: "end" }))
+    }
+    return { call, encoder }
+  })
+
+export const make = (options: FileOptions): Effect.Effect<FileEncoder, ExportError, Metadata | Scope> =>
+  Effect.map(open(options), ({ encoder }) => encoder)
+
+export interface IcebergEncoder extends FileEncoder {
+  readonly fields: ReadonlyArray<IcebergField>
+  /** Must precede `write`. `ids` has the table's id for each field and list element, depth first. */
+  identify(ids: ReadonlyArray<number>): Effect.Effect<void, ExportError>
+  /** Of the records that were written. */
+  readonly metrics: Effect.Effect<ReadonlyArray<ColumnMetrics>, ExportError>
+}
+
+/** Encodes a data file of an Iceberg table. */
+export const makeIceberg = (options: ColumnOptions): Effect.Effect<IcebergEncoder, ExportError, Metadata | Scope> =>
+  Effect.gen(function* () {
+    const { call, encoder } = yield* open({ ...options, format: "iceberg" })
+    const ask = <A>(name: "fields" | "metrics") =>
+      Effect.map(
+        call(() => ({ call: name })),
+        (bytes) => JSON.parse(asBuffer(bytes).toString()) as ReadonlyArray<A>
+      )
+    return {
+      ...encoder,
+      fields: yield* ask<IcebergField>("fields"),
+      identify: (ids) => Effect.asVoid(call(() => ({ call: "identify", ids }))),
+      metrics: ask<ColumnMetrics>("metrics")
     }
   })

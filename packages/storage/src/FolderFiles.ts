@@ -53,6 +53,11 @@ export class FolderFiles {
     return readFile(join(this.folder, key))
   }
 
+  /** It is no error if the file is missing. */
+  remove(key: string): Promise<void> {
+    return rm(join(this.folder, key), { force: true })
+  }
+
   /** The names in a directory, in no order. */
   async list(directory: string): Promise<ReadonlyArray<string>> {
     return (await readdir(join(this.folder, directory)).catch(unless("ENOENT", []))).filter((name) => !name.startsWith("."))

@@ -73,6 +73,21 @@ const Shovel = Schema.Struct({
   ...common
 })
 
+const Iceberg = Schema.Struct({
+  /** The URL of a REST catalog, without `/v1`. */
+  catalog: secret,
+  /** As `namespace.name`. */
+  table: filled(255),
+  warehouse: optional(filled(1024)),
+  token: optional(secret),
+  /** OAuth's client credentials, as `id:secret`. */
+  credential: optional(secret),
+  /** The token endpoint. Absent: that of the catalog. */
+  oauthUrl: optional(secret),
+  oauthScope: optional(filled(1024))
+})
+export type IcebergOptions = typeof Iceberg.Type
+
 const Parquet = Schema.Struct({
   type: Schema.Literal("parquet"),
   folder: optional(filled(4096)),
@@ -86,6 +101,8 @@ const Parquet = Schema.Struct({
       secretAccessKey: secret
     })
   ),
+  /** With it, the files are appended to a table, whose location is below the folder or the bucket's prefix. */
+  iceberg: optional(Iceberg),
   /** The subject that gives the columns. Absent: that of the topic. */
   schema: optional(filled(1024)),
   partitionBy: optional(Schema.Literal("hour", "day")),
@@ -155,10 +172,14 @@ export const isKnownToFirstRelease = (options: AnyConnectorOptions): boolean =>
 /** The first release that knows a webhook's `documentId` and `tombstones`, and a shovel's `attemptsMax`. */
 const deletionsSince = "0.7.1"
 
+/** An earlier release would ignore the table, and write plain files. */
+const icebergSince = "0.7.1"
+
 /** The release that all nodes need for these options, if release 0.6.0 is not enough. */
 export const releaseNeededBy = (options: AnyConnectorOptions): string | undefined => {
   if (options.type === "webhook" && (options.documentId ?? options.tombstones) !== undefined) return deletionsSince
   if (options.type === "shovel" && options.attemptsMax !== undefined) return deletionsSince
+  if (options.type === "parquet" && options.iceberg !== undefined) return icebergSince
   return isKnownToFirstRelease(options) ? undefined : sinksSince
 }
 

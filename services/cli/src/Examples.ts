@@ -75,7 +75,10 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "connector shovel": ["move-jobs --from-url amqp://rabbit.example.com --from-queue jobs --to-queue jobs"],
   "connector kafka": ["copy-orders kafka://kafka.example.com:9092 orders --into orders"],
   "connector postgres": ["archive postgres://mq:secret@db.example.com/shop orders --topic orders"],
-  "connector parquet": ["lake /srv/lake/orders --topic orders --flush 5m"],
+  "connector parquet": [
+    "lake /srv/lake/orders --topic orders --flush 5m",
+    "lake /srv/lake --topic orders --catalog https://catalog.example.com --table shop.orders"
+  ],
   "connector list": [""],
   "connector show": ["notify"],
   "connector apply": ["connectors.yaml"],

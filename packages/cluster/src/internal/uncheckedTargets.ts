@@ -19,9 +19,10 @@ export type Target = Omit<UncheckedTarget, "from">
 const checksSince = "0.7.1"
 
 /** It is a hash, because an endpoint can contain a password. */
-const locationOf = ({ folder, s3 }: OptionsOf<"parquet">): string =>
+const locationOf = ({ folder, iceberg, s3 }: OptionsOf<"parquet">): string =>
   createHash("sha256")
     .update(JSON.stringify([folder, s3?.endpoint, s3?.bucket, s3?.prefix].map((part = "") => part.replace(/\/$/, ""))))
+    .update(iceberg?.table ?? "")
     .digest("hex")
     .slice(0, 16)
 

@@ -2,7 +2,7 @@
  * The types of a file's columns, and the logical types of schemas that map to them.
  */
 import { avroConversionOf, durationParts, messageConversionOf } from "@effectmq/registry/logical/Conversion"
-import type { ScalarType, Shape } from "@effectmq/registry/ParsedSchema"
+import type { ScalarType, Shape, ShapeField } from "@effectmq/registry/ParsedSchema"
 
 export type PlainType = Exclude<ScalarType, "timestamp-ms" | "timestamp-us">
 
@@ -17,12 +17,16 @@ export type ScaledType =
 export type ColumnType =
   | { readonly type: PlainType }
   | ScaledType
-  | { readonly type: "list"; readonly item: ColumnType }
+  | { readonly type: "list"; readonly item: ColumnType; readonly itemId?: number | undefined }
   | { readonly type: "struct"; readonly fields: ReadonlyArray<Column> }
 
 export interface Column {
   readonly name: string
   readonly type: ColumnType
+  /** The field id in an Iceberg table. */
+  readonly id?: number | undefined
+  readonly aliases?: ShapeField["aliases"] | undefined
+  readonly number?: ShapeField["number"] | undefined
 }
 
 export interface Logical {
@@ -111,5 +115,11 @@ export const columnTypeOf = (shape: Shape, keepsBaseTypes: boolean): ColumnType 
   if (logical !== undefined) return logical.column
   if (shape.type === "list") return { type: "list", item: columnTypeOf(shape.item, keepsBaseTypes) }
   if (shape.type !== "struct") return { type: shape.type as PlainType }
-  return { type: "struct", fields: shape.fields.map(({ name, shape }) => ({ name, type: columnTypeOf(shape, keepsBaseTypes) })) }
+  const columnOf = ({ aliases, name, number, shape }: ShapeField): Column => ({
+    name,
+    aliases,
+    number,
+    type: columnTypeOf(shape, keepsBaseTypes)
+  })
+  return { type: "struct", fields: shape.fields.map(columnOf) }
 }

@@ -20,7 +20,7 @@ export interface FileSchema {
 
 export interface OpenCall {
   readonly call: "open"
-  readonly format: ExportFormat
+  readonly format: ExportFormat | "iceberg"
   readonly schema: FileSchema | undefined
   readonly reservedNames: ReadonlyArray<string>
   readonly keepsBaseTypes: boolean
@@ -36,7 +36,12 @@ export interface WriteCall {
   readonly schemas: ReadonlyArray<readonly [number | string, SchemaSource]>
 }
 
-export type EncoderCall = OpenCall | WriteCall | { readonly call: "end" | "close" }
+/** For the format `iceberg`: see `IcebergSink`. The fields and the metrics are answered as JSON. */
+export type IcebergCall =
+  | { readonly call: "fields" | "metrics" }
+  | { readonly call: "identify"; readonly ids: ReadonlyArray<number> }
+
+export type EncoderCall = OpenCall | WriteCall | IcebergCall | { readonly call: "end" | "close" }
 
 export interface Called {
   readonly file: number

@@ -7,6 +7,7 @@ import { arrowSink } from "./arrowSink.js"
 import { Columns, type Row, type Sink } from "./Columns.js"
 import { columnTypeOf } from "./ColumnType.js"
 import type { Answer, Called, OpenCall, WriteCall } from "./EncoderCalls.js"
+import { IcebergSink, icebergReservedNames } from "./IcebergSink.js"
 import { jsonLinesSink } from "./jsonLinesSink.js"
 import { parquetSink } from "./parquetSink.js"
 import { ValueReader } from "./ValueReader.js"
@@ -24,8 +25,9 @@ class File {
 
   constructor({ format, keepsBaseTypes, reservedNames, schema }: OpenCall) {
     this.values = schema && new ValueReader(schema, keepsBaseTypes)
-    this.columns = new Columns(this.values && columnTypeOf(this.values.shape, keepsBaseTypes), reservedNames)
-    this.sink = sinkByFormat[format](this.columns.all)
+    const reserved = format === "iceberg" ? icebergReservedNames : reservedNames
+    this.columns = new Columns(this.values && columnTypeOf(this.values.shape, keepsBaseTypes), reserved)
+    this.sink = format === "iceberg" ? new IcebergSink(this.columns.all) : sinkByFormat[format](this.columns.all)
   }
 
   write({ batch, offsets, partitions, schemas }: WriteCall): Uint8Array {
@@ -48,7 +50,11 @@ class File {
 const files = new Map<number, File>()
 
 const bytesOf = ({ call, file }: Called): Uint8Array => {
-  if (call.call === "open") files.set(file, new File(call))
+  const iceberg = () => (files.get(file) as File).sink as IcebergSink
+  if (call.call === "fields") return Buffer.from(JSON.stringify(iceberg().fields))
+  if (call.call === "metrics") return Buffer.from(JSON.stringify(iceberg().metrics()))
+  if (call.call === "identify") iceberg().identify(call.ids)
+  else if (call.call === "open") files.set(file, new File(call))
   else if (call.call === "close") files.delete(file)
   else return call.call === "write" ? (files.get(file) as File).write(call) : (files.get(file) as File).sink.end()
   return nothing

@@ -42,17 +42,17 @@ const elementByScalar: Readonly<Record<PlainType, Partial<Element>>> = {
   date: { type: "INT32", converted_type: "DATE" }
 }
 
-const elementsOf = (name: string, column: ColumnType): ReadonlyArray<Element> => {
-  const element = { name, repetition_type: "OPTIONAL" } as const
+const elementsOf = ({ id, name, type: column }: Column): ReadonlyArray<Element> => {
+  const element = { name, repetition_type: "OPTIONAL", ...(id !== undefined && { field_id: id }) } as const
   if (column.type === "struct") {
-    return [{ ...element, num_children: column.fields.length }, ...column.fields.flatMap((one) => elementsOf(one.name, one.type))]
+    return [{ ...element, num_children: column.fields.length }, ...column.fields.flatMap(elementsOf)]
   }
   if (column.type !== "list")
     return [{ ...element, ...("scale" in column ? scaledElementOf(column) : elementByScalar[column.type]) }]
   return [
     { ...element, converted_type: "LIST", num_children: 1 },
     { name: "list", repetition_type: "REPEATED", num_children: 1 },
-    ...elementsOf("element", column.item)
+    ...elementsOf({ name: "element", type: column.item, id: column.itemId })
   ]
 }
 
@@ -69,7 +69,7 @@ const hasNegativeZero = (column: ColumnType, cell: unknown): boolean => {
 
 export const parquetSink = (columns: ReadonlyArray<Column>): Sink => {
   const writer = new ByteWriter()
-  const schema = [{ name: "root", num_children: columns.length }, ...columns.flatMap(({ name, type }) => elementsOf(name, type))]
+  const schema = [{ name: "root", num_children: columns.length }, ...columns.flatMap(elementsOf)]
   const file = new ParquetWriter({ writer, schema })
   const footer = new ParquetFooter(schema)
   const written = () => {

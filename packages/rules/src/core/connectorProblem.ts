@@ -3,7 +3,7 @@
  */
 import { isAbsolute } from "node:path"
 import { hasWildcard } from "@effectmq/messaging/core/TopicFilter"
-import type { AnyConnectorOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import type { AnyConnectorOptions, IcebergOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { keyProblem } from "@effectmq/storage/ObjectStore"
 import { parsePostgresUrl } from "./PostgresUrl.js"
 import { compileColumns } from "./Query.js"
@@ -86,7 +86,20 @@ const checkShovel = ({ attemptsMax, filter, from, to, topic }: OptionsOf<"shovel
   if (from.url === to.url && isSame) fail("the shovel's source and destination are the same")
 }
 
-const checkParquet = ({ folder, s3 }: OptionsOf<"parquet">): void => {
+const checkIceberg = ({ catalog, credential, oauthScope, oauthUrl, table, token }: IcebergOptions): void => {
+  for (const url of oauthUrl === undefined ? [catalog] : [catalog, oauthUrl]) {
+    checkUrl(url, ["http", "https"])
+    if (/[@?#]/.test(url)) fail("the URLs of the catalog and of its OAuth server have neither a login nor a query")
+  }
+  if (!/^[\w-]+(\.[\w-]+)+$/.test(table)) fail("a table is named as namespace.name, in letters, digits, _ and -")
+  if (token !== undefined && credential !== undefined) fail("the catalog's login is a token or a credential, not both")
+  if (token !== undefined && !/^[!-~]+$/.test(token)) fail("the token must be printable ASCII without spaces")
+  if (credential !== undefined && !/^[^:]+:./.test(credential)) fail("the credential is given as id:secret")
+  if (credential === undefined && (oauthUrl ?? oauthScope) !== undefined) fail("an OAuth URL or scope needs a credential")
+}
+
+const checkParquet = ({ folder, iceberg, s3 }: OptionsOf<"parquet">): void => {
+  if (iceberg !== undefined) checkIceberg(iceberg)
   if ((folder === undefined) === (s3 === undefined)) fail("Parquet goes to either a folder or S3")
   if (folder !== undefined && !isAbsolute(folder)) fail("the folder must be an absolute path")
   if (s3 === undefined) return

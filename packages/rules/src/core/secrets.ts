@@ -2,7 +2,7 @@
  * The secrets of a connector: passwords, keys, and a webhook's header values, body, path and query. They are never shown, and may be
  * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
-import type { AnyConnectorOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import type { AnyConnectorOptions, IcebergOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { urlsOfHosts } from "./PostgresUrl.js"
 
 export const hidden = "***"
@@ -23,6 +23,13 @@ type Field = "url" | "secret-url" | "text"
 
 const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Field) => string): AnyConnectorOptions => {
   const ofEnd = (end: ShovelEnd): ShovelEnd => ({ ...end, url: end.url && map(end.url, "url") })
+  const ofCatalog = ({ catalog, credential, oauthUrl, token, ...rest }: IcebergOptions): IcebergOptions => ({
+    ...rest,
+    catalog: map(catalog, "url"),
+    oauthUrl: oauthUrl && map(oauthUrl, "url"),
+    token: token && map(token, "text"),
+    credential: credential && map(credential, "text")
+  })
   switch (options.type) {
     case "webhook": {
       const { body, headers, url } = options
@@ -36,9 +43,14 @@ const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Fie
     case "shovel":
       return { ...options, from: options.from && ofEnd(options.from), to: ofEnd(options.to) }
     case "parquet": {
-      if (options.s3 === undefined) return options
+      const iceberg = options.iceberg && ofCatalog(options.iceberg)
+      if (options.s3 === undefined) return { ...options, iceberg }
       const [accessKeyId, secretAccessKey] = [options.s3.accessKeyId, options.s3.secretAccessKey].map((key) => map(key, "text"))
-      return { ...options, s3: { ...options.s3, endpoint: map(options.s3.endpoint, "url"), accessKeyId, secretAccessKey } }
+      return {
+        ...options,
+        iceberg,
+        s3: { ...options.s3, endpoint: map(options.s3.endpoint, "url"), accessKeyId, secretAccessKey }
+      }
     }
   }
 }

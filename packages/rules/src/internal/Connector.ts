@@ -158,6 +158,13 @@ export interface Sink extends DeliveryLimits {
   readonly turns?: FairQueue
   /** Makes one attempt. `batch.records` are those that have no outcome yet, or the first of them. `batch.from` stays the same. */
   send(batch: Batch, outcomes: Outcomes): Effect.Effect<Objection, Outage>
+  /** The offset at which a batch has to end, if the sink cannot take all of these records together. It takes at least one. */
+  endOf?(records: ReadonlyArray<LogRecord>): number | undefined
+  /**
+   * For a sink with `position` that commits several partitions together: `send` only prepares a batch, and this waits for its commit, without
+   * a turn or the records. It counts the records that are sent. If it fails, the partition is read again from the sink's `position`.
+   */
+  commit?(partition: Partition): Effect.Effect<void, Outage>
   /** For exactly once: the offset up to which the other side has the records, if it knows. Its `send` skips the records before it. */
   position?(partition: Partition): Effect.Effect<number | undefined, Outage>
   /** With `position`: an effect that waits until the connection of the last request has ended. A failover may have lost records then. */

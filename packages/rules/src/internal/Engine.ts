@@ -80,6 +80,13 @@ const open = (job: Job, options: AnyConnectorOptions, placement: Placement): Ret
         ({ kafkaBridge }) => kafkaBridge(job, options, placement.copyTarget)
       )
     case "parquet":
+      if (options.iceberg !== undefined) {
+        const table = options.iceberg
+        return Effect.flatMap(
+          attempt(() => import("./connectors/iceberg/iceberg.js")),
+          ({ iceberg }) => iceberg(job, options, table, placement.groupId)
+        )
+      }
       return Effect.flatMap(
         attempt(() => import("./connectors/parquet.js")),
         ({ parquet }) => parquet(job, options)

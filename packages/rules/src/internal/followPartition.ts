@@ -148,6 +148,8 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(sink)
         ahead = undefined
         if (read.until > position.until) read = endingAt(read, position.until)
+        const end = sink.endOf?.(read.records)
+        if (end !== undefined) read = endingAt(read, end)
         yield* life.observe()
         if (read.records.length === 0) return { ...read, from }
         yield* position.expose(read.until)
@@ -157,11 +159,21 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         if (sink.ranges !== undefined) position.offset = from
         return { ...read, from }
       })
+      /** The end of a batch that the sink has yet to commit. */
+      let prepared: Parameters<ReaderPosition["pass"]> | undefined
+      const commit = Effect.gen(function* () {
+        if (prepared === undefined) return
+        yield* sink.commit?.(position.place) ?? Effect.void
+        position.pass(...prepared)
+        prepared = undefined
+      })
       const deliver = Effect.gen(function* () {
         const { from, isFull, records, until } = yield* step
         const pass = (next: LogRecord | undefined) => {
           const offset = next?.offset ?? until
-          position.pass(offset, records.findLast((record) => record.offset < offset)?.offset)
+          const lastTaken = records.findLast((record) => record.offset < offset)?.offset
+          if (sink.commit === undefined || lastTaken === undefined) position.pass(offset, lastTaken)
+          else prepared = [offset, lastTaken]
         }
         const batch = { ...position.place, from, checksumsFrom: position.checksumsFrom, records }
         const sent = deliverBatch(job, sink, batch, { admitted, isLost: group.isLost, pass })
@@ -189,6 +201,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         // A sink that takes turns gives up its turn and its batch while it waits.
         const { turns } = sink
         isBehind = yield* turns === undefined ? deliver : job.retried(() => turns.run(deliver, job))
+        yield* commit
         yield* nextTurn
       }
     }).pipe(Effect.scoped)

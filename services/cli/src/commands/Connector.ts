@@ -179,10 +179,32 @@ const parquet = Command.make(
     schema: text("schema", "the subject that gives the columns; default: that of the topic"),
     partitionBy: choice("partition-by", ["hour", "day"], "start a new folder for each hour or day; default: hour"),
     flushSeconds: duration("flush", "time span of the records in one file (a number is seconds); default: 1m"),
+    catalog: text(
+      "catalog",
+      "URL of an Iceberg REST catalog, whose login comes from ICEBERG_TOKEN or ICEBERG_CREDENTIAL; default: none"
+    ),
+    table: text("table", "with --catalog: the Iceberg table to append to, as namespace.name; default: none"),
+    warehouse: text("warehouse", "with --catalog: the catalog's warehouse; default: none"),
+    oauthUrl: text("oauth-url", "the token endpoint for ICEBERG_CREDENTIAL; default: that of the catalog"),
+    oauthScope: text("oauth-scope", "the scope for ICEBERG_CREDENTIAL; default: catalog"),
     ...common
   },
   ({ flushSeconds, partitionBy, region = "us-east-1", schema, target, ...options }) => {
-    const own = { type: "parquet", schema, partitionBy, flushSeconds }
+    const { catalog, oauthScope, oauthUrl, table, warehouse } = options
+    const isIceberg = (catalog ?? table ?? warehouse ?? oauthUrl ?? oauthScope) !== undefined
+    if (isIceberg && (catalog === undefined || table === undefined))
+      return Effect.fail(usage("an Iceberg table needs both --catalog and --table"))
+    const { ICEBERG_CREDENTIAL: credential, ICEBERG_TOKEN: token } = process.env
+    const iceberg = {
+      catalog,
+      table,
+      warehouse,
+      oauthUrl,
+      oauthScope,
+      token: token || undefined,
+      credential: credential || undefined
+    }
+    const own = { type: "parquet", schema, partitionBy, flushSeconds, ...(isIceberg && { iceberg }) }
     const [, bucket, prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
     if (bucket === undefined) return put(options, { ...own, folder: resolve(target) })
     const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env
@@ -191,7 +213,7 @@ const parquet = Command.make(
     const { endpoint = `https://s3.${region}.amazonaws.com` } = options
     return put(options, { ...own, s3: { endpoint, region, bucket, prefix, accessKeyId, secretAccessKey } })
   }
-).pipe(Command.withDescription("write a topic as Parquet files, each record once"))
+).pipe(Command.withDescription("write a topic as Parquet files or to an Iceberg table, each record once"))
 
 const listConnectors = Command.make("list", adminOptions, (options) =>
   Effect.flatMap(call(options, { path: ["connectors"] }, Schema.Array(AnyConnectorView)), (connectors) =>

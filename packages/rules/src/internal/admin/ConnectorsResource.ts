@@ -42,6 +42,7 @@ const inWords = (options: AnyConnectorOptions): Pick<AnyConnectorView, "source" 
     case "webhook":
       return { source, target: options.url }
     case "parquet":
+      if (options.iceberg !== undefined) return { source, target: `table ${options.iceberg.table} at ${options.iceberg.catalog}` }
       return { source, target: options.folder ?? `s3://${options.s3?.bucket}/${options.s3?.prefix ?? ""}` }
     case "postgres":
       return { source, target: `table ${options.table} at ${options.url}` }

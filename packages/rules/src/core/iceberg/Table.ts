@@ -1,0 +1,102 @@
+/**
+ * The parts of an Iceberg table's metadata that the connector reads, named as in the table specification.
+ */
+import * as Schema from "effect/Schema"
+import { fail } from "../Values.js"
+
+const { Int, optional } = Schema
+
+export type FieldType =
+  | string
+  | { readonly type: "struct"; readonly fields: ReadonlyArray<Field> }
+  | { readonly type: "list"; readonly "element-id": number; readonly element: FieldType; readonly "element-required": boolean }
+  | { readonly type: "map" }
+
+export interface Field {
+  readonly id: number
+  readonly name: string
+  readonly required: boolean
+  readonly type: FieldType
+}
+
+const FieldType: Schema.Schema<FieldType> = Schema.suspend(() =>
+  Schema.Union(
+    Schema.String,
+    Schema.Struct({ type: Schema.Literal("struct"), fields: Schema.Array(Field) }),
+    Schema.Struct({ type: Schema.Literal("list"), "element-id": Int, element: FieldType, "element-required": Schema.Boolean }),
+    Schema.Struct({ type: Schema.Literal("map") })
+  )
+)
+
+const Field: Schema.Schema<Field> = Schema.Struct({ id: Int, name: Schema.String, required: Schema.Boolean, type: FieldType })
+
+/** A number if that is exact, and otherwise a bigint. So equal ids are identical. */
+const SnapshotId = Schema.Union(Int, Schema.BigIntFromSelf)
+export type SnapshotId = typeof SnapshotId.Type
+
+const Texts = Schema.Record({ key: Schema.String, value: Schema.String })
+
+const Snapshot = Schema.Struct({
+  "snapshot-id": SnapshotId,
+  "parent-snapshot-id": optional(Schema.NullOr(SnapshotId)),
+  "timestamp-ms": Int,
+  "manifest-list": Schema.String,
+  summary: optional(Texts)
+})
+export type Snapshot = typeof Snapshot.Type
+
+const PartitionSpec = Schema.Struct({
+  "spec-id": Int,
+  fields: Schema.Array(Schema.Struct({ "field-id": Int, "source-id": Int, name: Schema.String, transform: Schema.String }))
+})
+export type PartitionSpec = typeof PartitionSpec.Type
+
+export const Table = Schema.Struct({
+  "table-uuid": Schema.String,
+  location: Schema.String,
+  "last-sequence-number": Int,
+  "last-column-id": Int,
+  "current-schema-id": Int,
+  schemas: Schema.Array(Schema.Struct({ "schema-id": Int, fields: Schema.Array(Field) })),
+  "default-spec-id": Int,
+  "partition-specs": Schema.Array(PartitionSpec),
+  properties: Schema.optionalWith(Texts, { default: () => ({}), nullable: true }),
+  snapshots: Schema.optionalWith(Schema.Array(Snapshot), { default: () => [], nullable: true }),
+  refs: Schema.optionalWith(Schema.Record({ key: Schema.String, value: Schema.Struct({ "snapshot-id": SnapshotId }) }), {
+    default: () => ({}),
+    nullable: true
+  })
+})
+export type Table = typeof Table.Type
+
+/** The body of a commit. The catalog applies the updates only if all requirements hold. */
+export interface TableChange {
+  readonly requirements: ReadonlyArray<object>
+  readonly updates: ReadonlyArray<object>
+}
+
+export const schemaOf = (table: Table): Table["schemas"][number] =>
+  table.schemas.find((schema) => schema["schema-id"] === table["current-schema-id"]) ?? fail("the table has no current schema")
+
+export const periodMsByTransform: Readonly<Record<string, number | undefined>> = { hour: 3_600_000, day: 86_400_000 }
+
+/** Throws unless the connector can compute the partition of a row. */
+export const specOf = (table: Table): PartitionSpec => {
+  const spec = table["partition-specs"].find((one) => one["spec-id"] === table["default-spec-id"])
+  const timestampId = schemaOf(table).fields.find(({ name }) => name === "_timestamp")?.id
+  const isByTime = (field: PartitionSpec["fields"][number]) =>
+    field["source-id"] === timestampId && Object.hasOwn(periodMsByTransform, field.transform)
+  return spec !== undefined && spec.fields.length <= 1 && spec.fields.every(isByTime)
+    ? spec
+    : fail("the table must be partitioned by the hour or the day of _timestamp, or not at all")
+}
+
+/** The snapshots of the branch `main`, with the current one first. */
+export const ancestorsOf = ({ refs, snapshots }: Table): ReadonlyArray<Snapshot> => {
+  const snapshotsById = new Map<unknown, Snapshot>(snapshots.map((snapshot) => [snapshot["snapshot-id"], snapshot]))
+  const ancestors: Array<Snapshot> = []
+  let next = snapshotsById.get(refs["main"]?.["snapshot-id"])
+  for (; next !== undefined && ancestors.length < snapshots.length; next = snapshotsById.get(next["parent-snapshot-id"]))
+    ancestors.push(next)
+  return ancestors
+}

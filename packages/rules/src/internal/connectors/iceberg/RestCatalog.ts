@@ -1,0 +1,184 @@
+/**
+ * One table in an Iceberg REST catalog, with a token or OAuth's client credentials as the login.
+ *
+ * Invariant: no error contains a secret, even if the server repeats one. Redirects are not followed, so secrets go only to the given URLs.
+ */
+import { parseWithBigInts, stringifyExact } from "@effectmq/schemas/ExactJson"
+import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import type { IcebergOptions } from "@effectmq/schemas/metadata/Connector"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { Table, type TableChange } from "../../../core/iceberg/Table.js"
+import { hidden } from "../../../core/secrets.js"
+import { attempt, Outage } from "../../Connector.js"
+
+export interface Catalog {
+  /** Returns undefined if the table does not exist. */
+  load(): Effect.Effect<Table | undefined, Outage>
+  /** Creates the table and its namespace, unless they exist. `definition` is the request without the name. */
+  create(definition: object): Effect.Effect<void, Outage>
+  /** Returns undefined if a requirement does not hold. After a failure, the change may have been applied or may still be. */
+  commit(change: TableChange): Effect.Effect<Table | undefined, Outage>
+}
+
+interface Answer {
+  readonly status: number
+  readonly pauseMs: number
+  readonly body: unknown
+}
+
+const timeoutSeconds = 30
+const answerBytesMax = 64 * 1024 * 1024
+const pauseMsMax = 3_600_000
+
+const Settings = Schema.optional(Schema.Struct({ prefix: Schema.optional(Schema.NullOr(Schema.String)) }))
+const Config = Schema.Struct({ defaults: Settings, overrides: Settings })
+const Grant = Schema.Struct({ access_token: Schema.String.pipe(Schema.pattern(/^[!-~]+$/)) })
+const Versioned = Schema.Struct({ metadata: Schema.Struct({ "format-version": Schema.Int }) })
+const Loaded = Schema.Struct({ metadata: Table })
+const hasError = Schema.is(Schema.Struct({ error: Schema.Struct({ type: Schema.String, message: Schema.String }) }))
+const hasOauthError = Schema.is(Schema.Struct({ error: Schema.String }))
+
+const jsonOf = (bytes: Buffer): unknown => {
+  try {
+    return parseWithBigInts(bytes.toString())
+  } catch {
+    return undefined
+  }
+}
+
+/** A 404 of a proxy, or for a wrong URL, must not pass for a table without positions. */
+const isMissing = ({ body, status }: Answer): boolean =>
+  status === 404 && hasError(body) && /NoSuch\w*(Table|Namespace)/.test(body.error.type)
+
+export class RestCatalog implements Catalog {
+  private readonly base: string
+  private readonly namespace: ReadonlyArray<string>
+  private readonly name: string
+  private readonly clientId: string
+  private readonly clientSecret: string
+  /** The URL of the namespaces, with the prefix that the catalog has named. */
+  private namespaces: string | undefined
+  /** OAuth's token is kept until the catalog refuses it. */
+  private token: string | undefined
+
+  constructor(private readonly options: IcebergOptions) {
+    const levels = options.table.split(".")
+    const [clientId, ...secret] = options.credential?.split(":") ?? [""]
+    this.base = `${options.catalog.replace(/\/+$/, "")}/v1`
+    this.namespace = levels.slice(0, -1)
+    this.name = levels[levels.length - 1]
+    this.clientId = clientId
+    this.clientSecret = secret.join(":")
+    this.token = options.token
+  }
+
+  load(): Effect.Effect<Table | undefined, Outage> {
+    return Effect.flatMap(this.call(`${this.tables}/${this.name}`), (answer) =>
+      isMissing(answer) ? Effect.succeed(undefined) : this.tableIn(answer)
+    )
+  }
+
+  create(definition: object): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const create = this.call(this.tables, { ...definition, name: this.name })
+      let answer = yield* create
+      if (isMissing(answer)) {
+        // A parent may exist, and the login may lack the right to create it. Only the last level has to succeed.
+        for (const at of this.namespace.keys()) answer = yield* this.call("", { namespace: this.namespace.slice(0, at + 1) })
+        if (answer.status === 200 || answer.status === 409) answer = yield* create
+      }
+      if (answer.status !== 200 && answer.status !== 409) yield* Effect.fail(this.refusal(answer))
+    })
+  }
+
+  commit(change: TableChange): Effect.Effect<Table | undefined, Outage> {
+    const identifier = { namespace: this.namespace, name: this.name }
+    return Effect.flatMap(this.call(`${this.tables}/${this.name}`, { identifier, ...change }), (answer) =>
+      answer.status === 409 ? Effect.succeed(undefined) : this.tableIn(answer)
+    )
+  }
+
+  private get tables(): string {
+    return `/${this.namespace.join("%1F")}/tables`
+  }
+
+  private tableIn(answer: Answer): Effect.Effect<Table, Outage> {
+    return Effect.flatMap(this.decode(Versioned, answer), ({ metadata: { "format-version": version } }) =>
+      version === 2
+        ? Effect.map(this.decode(Loaded, answer), ({ metadata }) => metadata)
+        : Effect.fail(new Outage(`the table has format version ${version}, and the connector writes only version 2`))
+    )
+  }
+
+  /** Unknown members are kept, because a changed schema must repeat them. Schema's own messages would quote the response. */
+  private decode<A, I>(schema: Schema.Schema<A, I>, answer: Answer, who = "the catalog"): Effect.Effect<A, Outage> {
+    if (answer.status !== 200) return Effect.fail(this.refusal(answer, who))
+    const decoded = Schema.decodeUnknown(schema, { onExcessProperty: "preserve" })(answer.body)
+    return Effect.mapError(decoded, () => new Outage(`the response of ${who} does not follow Iceberg's REST protocol`))
+  }
+
+  private refusal({ body, pauseMs, status }: Answer, who = "the catalog"): Outage {
+    const isAboutLogin = status === 401 || status === 419
+    // The text about a login can quote a token that has been replaced by now.
+    let reason = hasError(body) ? `: ${body.error.type}${isAboutLogin ? "" : `: ${body.error.message}`}` : ""
+    if (hasOauthError(body)) reason = `: ${body.error}`
+    for (const secret of [this.token, this.clientSecret, encodeURIComponent(this.clientSecret)])
+      if (secret) reason = reason.replaceAll(secret, hidden)
+    return new Outage(`${who} answered ${status}${reason.slice(0, 300)}`, pauseMs)
+  }
+
+  /** `path` is below the namespaces. A request with a body is a POST. */
+  private call(path: string, body?: object): Effect.Effect<Answer, Outage> {
+    return Effect.gen(this, function* () {
+      if (this.namespaces === undefined) {
+        const { warehouse } = this.options
+        const query = warehouse === undefined ? "" : `?${new URLSearchParams({ warehouse })}`
+        const { defaults, overrides } = yield* this.decode(Config, yield* this.authorized(`${this.base}/config${query}`))
+        const prefix = overrides?.prefix ?? defaults?.prefix
+        this.namespaces = `${this.base}${prefix ? `/${prefix}` : ""}/namespaces`
+      }
+      return yield* this.authorized(this.namespaces + path, body)
+    })
+  }
+
+  private authorized(url: string, body?: object): Effect.Effect<Answer, Outage> {
+    return Effect.gen(this, function* () {
+      const send = () =>
+        this.send("the catalog", url, {
+          headers: { "content-type": "application/json", ...(this.token && { authorization: `Bearer ${this.token}` }) },
+          ...(body && { method: "POST", body: stringifyExact(body) })
+        })
+      if (this.options.credential === undefined) return yield* send()
+      const answer = this.token === undefined ? undefined : yield* send()
+      // Catalogs report an expired token with any of these.
+      if (answer !== undefined && ![401, 403, 419].includes(answer.status)) return answer
+      yield* this.logIn()
+      return yield* send()
+    })
+  }
+
+  private logIn(): Effect.Effect<void, Outage> {
+    return Effect.gen(this, function* () {
+      const { oauthScope: scope = "catalog", oauthUrl = `${this.base}/oauth/tokens` } = this.options
+      const form = { grant_type: "client_credentials", client_id: this.clientId, client_secret: this.clientSecret, scope }
+      const answer = yield* this.send("the OAuth server", oauthUrl, { method: "POST", body: new URLSearchParams(form) })
+      this.token = (yield* this.decode(Grant, answer, "the OAuth server")).access_token
+    })
+  }
+
+  private send(who: string, url: string, request: RequestInit): Effect.Effect<Answer, Outage> {
+    return attempt(async (signal): Promise<Answer> => {
+      const { body, headers, status } = await fetch(url, { ...request, redirect: "manual", signal })
+      const pauseMs = Math.min(retryAfterMs(headers, Date.now()), pauseMsMax)
+      return { status, pauseMs, body: jsonOf(await readBody(body, answerBytesMax)) }
+    }).pipe(
+      Effect.mapError(({ message }) => new Outage(`${who} cannot be reached: ${message}`)),
+      Timeouts.timeoutFail({
+        duration: timeoutSeconds * 1000,
+        onTimeout: () => new Outage(`${who} has not answered within ${timeoutSeconds} s`)
+      })
+    )
+  }
+}

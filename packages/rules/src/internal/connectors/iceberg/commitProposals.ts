@@ -1,0 +1,160 @@
+/**
+ * Appends the data files of several partitions to a table as one snapshot, together with their positions.
+ *
+ * Invariants
+ * - The commit requires that the table's current snapshot is still the one whose positions were judged. So it is safe to run this twice, on
+ *   two nodes, after a pause of any length, or beside another engine.
+ * - A file is deleted only after the catalog has confirmed the expiry of every snapshot that needs it. Files of a failed attempt stay, because
+ *   even a refusal can be the answer to a proxy's repeat of a successful request.
+ */
+import { randomInt, randomUUID } from "node:crypto"
+import type { DataFile, Proposal } from "@effectmq/schemas/rpc/IcebergRpcs"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import * as Effect from "effect/Effect"
+import { ancestorsOf, type Snapshot, type Table } from "../../../core/iceberg/Table.js"
+import { judgeProposals, type Verdict } from "../../../core/iceberg/tablePositions.js"
+import { liveFilesIn, manifestsToMerge, snapshotsToExpire } from "../../../core/iceberg/upkeep.js"
+import { attempt, Outage, outageOf } from "../../Connector.js"
+import {
+  addedEntryOf,
+  existingEntriesOf,
+  type NewSnapshot,
+  readManifestList,
+  writeManifest,
+  writeManifestList
+} from "./manifests.js"
+import type { Catalog } from "./RestCatalog.js"
+import type { Warehouse } from "./Warehouse.js"
+
+export interface TableAccess {
+  readonly catalog: Catalog
+  readonly warehouse: Warehouse
+  /** Reports an error that does not stop the commit. */
+  note(error: string): void
+}
+
+export const conflictsMax = 5
+/** With more snapshots outside of the branch `main`, finding the unused manifests would take too long. */
+const otherSnapshotsMax = 50
+const requestsAtOnce = { concurrency: 8 }
+
+export const busyTable = new Outage("other writers keep changing the table")
+
+/** The connector merges and deletes only its own metadata files, which begin with this. */
+const ownPrefixOf = ({ location }: Table): string => `${location.replace(/\/$/, "")}/metadata/effectmq-`
+
+const manifestsOf = ({ warehouse }: TableAccess, snapshot: Snapshot) =>
+  Effect.flatMap(warehouse.read(snapshot["manifest-list"]), (bytes) => attempt(() => readManifestList(bytes)))
+
+const summaryOf = (parent: Snapshot | undefined, files: ReadonlyArray<DataFile>): Record<string, string> => {
+  const sum = (of: "rows" | "sizeBytes") => files.reduce((total, file) => total + file[of], 0)
+  const added = { "data-files": files.length, records: sum("rows"), "files-size": sum("sizeBytes") }
+  const summary: Record<string, string> = { operation: "append" }
+  for (const [name, count] of Object.entries({ ...added, "delete-files": 0, "position-deletes": 0, "equality-deletes": 0 })) {
+    const total = count + (parent === undefined ? 0 : Number(parent.summary?.[`total-${name}`]))
+    if (count > 0) summary[`added-${name}`] = String(count)
+    if (!Number.isNaN(total)) summary[`total-${name}`] = String(total)
+  }
+  return summary
+}
+
+/** Writes the manifests and the manifest list of a new snapshot, and returns it. */
+const writeSnapshot = (access: TableAccess, table: Table, files: ReadonlyArray<DataFile>) =>
+  Effect.gen(function* () {
+    const { warehouse } = access
+    const parent = ancestorsOf(table).at(0)
+    const snapshot: NewSnapshot = {
+      id: randomInt(1, 2 ** 48),
+      sequence: table["last-sequence-number"] + 1,
+      parentId: parent?.["snapshot-id"]
+    }
+    const prefix = ownPrefixOf(table) + randomUUID()
+    const store = (name: string, entries: Parameters<typeof writeManifest>[3]) =>
+      Effect.flatMap(
+        attempt(() => writeManifest(table, snapshot, `${prefix}-${name}.avro`, entries)),
+        ({ bytes, manifest }) => Effect.as(warehouse.write(manifest.manifest_path, bytes), manifest)
+      )
+
+    const before = (parent === undefined ? [] : yield* manifestsOf(access, parent)).filter((one) => liveFilesIn(one) > 0)
+    const merged = manifestsToMerge(
+      before.filter(
+        (one) => one.manifest_path.startsWith(ownPrefixOf(table)) && one.partition_spec_id === table["default-spec-id"]
+      )
+    )
+    const added = files.map((file) => addedEntryOf(file, snapshot))
+    const manifests = [yield* store("added", added), ...before.filter((one) => !merged.includes(one))]
+    if (merged.length > 0) {
+      const sources = yield* Effect.forEach(merged, (one) => warehouse.read(one.manifest_path), requestsAtOnce)
+      manifests.push(yield* store("merged", existingEntriesOf(sources)))
+    }
+    yield* warehouse.write(`${prefix}-list.avro`, yield* attempt(() => writeManifestList(snapshot, manifests)))
+    return {
+      "snapshot-id": snapshot.id,
+      ...(parent !== undefined && { "parent-snapshot-id": parent["snapshot-id"] }),
+      "sequence-number": snapshot.sequence,
+      "timestamp-ms": Math.max(Math.floor(agreedNowMs()), parent?.["timestamp-ms"] ?? 0),
+      "manifest-list": `${prefix}-list.avro`,
+      "schema-id": table["current-schema-id"],
+      summary: summaryOf(parent, files)
+    }
+  })
+
+/** A manifest never returns to a branch. So of the branch `main`, only the oldest snapshot can show that an older manifest is still used. */
+const removeExpiredFiles = (access: TableAccess, table: Table, expired: ReadonlyArray<Snapshot>) =>
+  Effect.gen(function* () {
+    const pathsIn = (snapshots: ReadonlyArray<Snapshot>) =>
+      Effect.map(
+        Effect.forEach(snapshots, (snapshot) => manifestsOf(access, snapshot), requestsAtOnce),
+        (lists) => new Set(lists.flat().map((manifest) => manifest.manifest_path))
+      )
+    const keptIds = new Set(table.snapshots.map((snapshot) => snapshot["snapshot-id"]))
+    const gone = expired.filter((snapshot) => !keptIds.has(snapshot["snapshot-id"]))
+    const newer = new Set(ancestorsOf(table).slice(0, -1))
+    const others = table.snapshots.filter((snapshot) => !newer.has(snapshot))
+    const paths = others.length > otherSnapshotsMax ? new Set<string>() : yield* pathsIn(gone)
+    if (paths.size > 0) for (const used of yield* pathsIn(others)) paths.delete(used)
+    const unused = [...paths, ...gone.map((snapshot) => snapshot["manifest-list"])]
+    yield* access.warehouse.remove(unused.filter((path) => path.startsWith(ownPrefixOf(table))))
+  }).pipe(Effect.catchAll(({ message }) => Effect.sync(() => access.note(`files of expired snapshots remain: ${message}`))))
+
+/** Returns a verdict for each proposal. After a failure, the same proposals may be given again. */
+export const commitProposals = (
+  access: TableAccess,
+  proposals: ReadonlyArray<Proposal>
+): Effect.Effect<ReadonlyArray<Verdict>, Outage> =>
+  Effect.gen(function* () {
+    for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
+      const table = yield* access.catalog.load()
+      const { accepted, changed, verdicts } = judgeProposals(table, proposals)
+      if (table === undefined || accepted.length === 0) return verdicts
+      const snapshot = yield* writeSnapshot(
+        access,
+        table,
+        accepted.flatMap(({ files }) => files)
+      )
+      const expired = snapshotsToExpire(table, snapshot["timestamp-ms"])
+      const committed = yield* access.catalog.commit({
+        requirements: [
+          { type: "assert-table-uuid", uuid: table["table-uuid"] },
+          { type: "assert-ref-snapshot-id", ref: "main", "snapshot-id": snapshot["parent-snapshot-id"] ?? null }
+        ],
+        updates: [
+          { action: "add-snapshot", snapshot },
+          {
+            ...table.refs["main"],
+            action: "set-snapshot-ref",
+            "ref-name": "main",
+            type: "branch",
+            "snapshot-id": snapshot["snapshot-id"]
+          },
+          { action: "set-properties", updates: changed },
+          // Some catalogs accept only one id in an update.
+          ...expired.map((one) => ({ action: "remove-snapshots", "snapshot-ids": [one["snapshot-id"]] }))
+        ]
+      })
+      if (committed === undefined) continue
+      if (expired.length > 0) yield* removeExpiredFiles(access, committed, expired)
+      return verdicts
+    }
+    return yield* Effect.fail(busyTable)
+  }).pipe(Effect.catchAllDefect((defect) => Effect.fail(outageOf(defect))))

@@ -1,0 +1,58 @@
+/**
+ * How the owners of a topic's partitions hand their data files to the one committer of an Iceberg connector.
+ *
+ * Frozen as version 1. Each connector has a channel of its own.
+ */
+import * as Rpc from "@effect/rpc/Rpc"
+import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+
+export const icebergChannelOf = (run: string): string => `iceberg/1/${run}`
+
+/** The bounds are in Iceberg's binary form for single values, as base64. */
+export const ColumnMetrics = Schema.Struct({
+  id: Schema.Int,
+  nulls: Schema.Int,
+  nans: Schema.optional(Schema.Int),
+  lower: Schema.optional(Schema.String),
+  upper: Schema.optional(Schema.String)
+})
+export type ColumnMetrics = typeof ColumnMetrics.Type
+
+export const DataFile = Schema.Struct({
+  path: Schema.String,
+  /** The hours or days since 1970. It is null in a table without partitions, and for rows without a `_timestamp`. */
+  period: Schema.NullOr(Schema.Int),
+  rows: Schema.Int,
+  sizeBytes: Schema.Int,
+  columns: Schema.Array(ColumnMetrics)
+})
+export type DataFile = typeof DataFile.Type
+
+/** The files of one batch. They may be committed only while the table has the position `expected` for that history of the partition. */
+export const Proposal = Schema.Struct({
+  tableUuid: Schema.String,
+  specId: Schema.Int,
+  name: Schema.String,
+  logId: Schema.String,
+  partition: Schema.Int,
+  expected: Schema.optional(Schema.Int),
+  until: Schema.Int,
+  files: Schema.Array(DataFile)
+})
+export type Proposal = typeof Proposal.Type
+
+/** The outcome is unknown, and the call may be repeated. */
+export class CommitFailed extends Schema.TaggedError<CommitFailed>()("CommitFailed", {
+  message: Schema.String,
+  pauseMs: Schema.Number
+}) {}
+
+const Commit = Rpc.make("Commit", {
+  payload: Proposal.fields,
+  /** `outdated`: the table has changed since the files were written, so they will never be committed. */
+  success: Schema.Literal("committed", "outdated"),
+  error: CommitFailed
+})
+
+export class IcebergRpcs extends RpcGroup.make(Commit) {}
