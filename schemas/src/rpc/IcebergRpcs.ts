@@ -38,6 +38,8 @@ export const Proposal = Schema.Struct({
   partition: Schema.Int,
   expected: Schema.optional(Schema.Int),
   until: Schema.Int,
+  /** Stored with the position `until`, so that a log can tell whether the table's rows are its own. */
+  evidence: Schema.optional(Schema.String),
   files: Schema.Array(DataFile)
 })
 export type Proposal = typeof Proposal.Type

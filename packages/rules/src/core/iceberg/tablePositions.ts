@@ -1,7 +1,7 @@
 /**
  * The positions of partitions, which an Iceberg table stores in its properties. They survive the expiry of snapshots there.
  *
- *     effectmq.position.<topic>.<partition> = <logId>:<next offset> <logId>:<next offset> ...
+ *     effectmq.position.<topic>.<partition> = <logId>@<next offset>@<evidence> <logId>@<next offset>@<evidence> ...
  *
  * Each entry is for one history of the partition, and the one that was written last comes last.
  *
@@ -14,26 +14,39 @@ import type { Table } from "./Table.js"
 
 type Place = Pick<Proposal, "name" | "logId" | "partition">
 
+interface Entry {
+  readonly logId: string
+  readonly until: number
+  readonly evidence: string | undefined
+}
+
 export type Verdict = "committed" | "outdated"
 
 /** More than the forks that a partition keeps. */
 const historiesMax = 128
+/** Evidence takes a few KiB, so only the last histories keep theirs. */
+const evidencesMax = 16
 
 const keyOf = ({ name, partition }: Place): string => `effectmq.position.${name}.${partition}`
 
-const entriesOf = (properties: Table["properties"], place: Place): ReadonlyArray<string> => {
-  const entries = properties[keyOf(place)]?.split(" ") ?? []
-  return entries.every((entry) => /^\d+:\d{1,16}$/.test(entry))
-    ? entries
-    : fail(`the table property ${keyOf(place)} has a value that the connector did not write`)
-}
+const entriesOf = (properties: Table["properties"], place: Place): ReadonlyArray<Entry> =>
+  (properties[keyOf(place)]?.split(" ") ?? []).map((text) => {
+    const [, logId, until, evidence] =
+      /^(\d+)@(\d{1,16})(?:@(.+))?$/.exec(text) ??
+      fail(`the table property ${keyOf(place)} has a value that the connector did not write`)
+    return { logId, until: Number(until), evidence }
+  })
 
-const isOf = ({ logId }: Place, entry: string): boolean => entry.startsWith(`${logId}:`)
+const textOf = (entries: ReadonlyArray<Entry>): string =>
+  entries
+    .slice(-historiesMax)
+    .map(({ evidence, logId, until }, at, { length }) =>
+      evidence === undefined || length - at > evidencesMax ? `${logId}@${until}` : `${logId}@${until}@${evidence}`
+    )
+    .join(" ")
 
-export const positionIn = (properties: Table["properties"], place: Place): number | undefined => {
-  const entry = entriesOf(properties, place).find((one) => isOf(place, one))
-  return entry === undefined ? undefined : Number(entry.split(":")[1])
-}
+export const positionIn = (properties: Table["properties"], place: Place): Entry | undefined =>
+  entriesOf(properties, place).find(({ logId }) => logId === place.logId)
 
 /** Decides which proposals the next snapshot takes. The verdicts and the changed properties hold once that snapshot is committed. */
 export const judgeProposals = (table: Table | undefined, proposals: ReadonlyArray<Proposal>) => {
@@ -41,15 +54,15 @@ export const judgeProposals = (table: Table | undefined, proposals: ReadonlyArra
   const changed: Record<string, string> = {}
   const accepted: Array<Proposal> = []
   const verdicts = proposals.map((proposal): Verdict => {
-    const { expected, logId, specId, tableUuid, until } = proposal
+    const { evidence, expected, logId, specId, tableUuid, until } = proposal
     if (tableUuid !== table?.["table-uuid"]) return "outdated"
     const position = positionIn(properties, proposal)
     // An earlier attempt has succeeded, although its response was lost.
-    if (position === until) return "committed"
-    if (position !== expected || specId !== table["default-spec-id"]) return "outdated"
-    const others = entriesOf(properties, proposal).filter((entry) => !isOf(proposal, entry))
+    if (position?.until === until && position.evidence === evidence) return "committed"
+    if (position?.until !== expected || specId !== table["default-spec-id"]) return "outdated"
+    const others = entriesOf(properties, proposal).filter((entry) => entry.logId !== logId)
     const key = keyOf(proposal)
-    changed[key] = properties[key] = [...others, `${logId}:${until}`].slice(-historiesMax).join(" ")
+    changed[key] = properties[key] = textOf([...others, { logId, until, evidence }])
     accepted.push(proposal)
     return "committed"
   })

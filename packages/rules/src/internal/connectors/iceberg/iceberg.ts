@@ -171,7 +171,8 @@ export const iceberg = (
         const files = yield* Effect.forEach(recordsByPeriod, ([period, some]) => writeFile(batch, layout, period, some))
         const { "default-spec-id": specId, "table-uuid": tableUuid } = layout.table
         const until = records[records.length - 1].offset + 1
-        proposalsByLog.set(keyOf(batch), { tableUuid, specId, name, logId, partition, expected, until, files })
+        const evidence = batch.evidenceAt?.(until)
+        proposalsByLog.set(keyOf(batch), { tableUuid, specId, name, logId, partition, expected, until, evidence, files })
       })
 
     const commit = (partition: Partition) =>
@@ -194,14 +195,14 @@ export const iceberg = (
         job.tally.sent += proposal.files.reduce((sum, { rows }) => sum + rows, 0)
       })
 
-    const position = (partition: Partition) =>
+    const storedPosition = (partition: Partition) =>
       Effect.gen(function* () {
         const table = yield* load
         if (table !== undefined) yield* periodMsOf(table)
         const before = seenByLog.get(keyOf(partition)) ?? 0
-        const offset = yield* checked(() => positionIn(table?.properties ?? {}, partition))
-        seenByLog.set(keyOf(partition), offset)
-        if ((offset ?? 0) >= before) return offset
+        const stored = yield* checked(() => positionIn(table?.properties ?? {}, partition))
+        seenByLog.set(keyOf(partition), stored?.until)
+        if ((stored?.until ?? 0) >= before) return stored
         return yield* Effect.fail(
           new PositionLost("the table has lost committed rows: they are written again if the topic still has them")
         )
@@ -227,7 +228,8 @@ export const iceberg = (
             return Effect.map(prepare(batch), () => void outcomes.skipped(batch.records))
           }),
         commit,
-        position
+        position: (partition) => Effect.map(storedPosition(partition), (stored) => stored?.until),
+        storedPosition
       }
     }
     return connector

@@ -1,0 +1,113 @@
+import { once } from "node:events"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { text } from "node:stream/consumers"
+import type { IcebergOptions } from "@effectmq/schemas/metadata/Connector"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished } from "vitest"
+import { connectorProblem } from "../src/core/connectorProblem.js"
+import { referencesIn, withoutSecrets } from "../src/core/secrets.js"
+import { RestCatalog } from "../src/internal/connectors/iceberg/RestCatalog.js"
+
+type Answer = readonly [status: number, body: unknown, headers?: Record<string, string>]
+
+const errorOf = (status: number, type: string, message = ""): Answer => [status, { error: { type, message, code: status } }]
+const noTable = errorOf(404, "NoSuchTableException")
+
+const catalogAt = async (options: Partial<IcebergOptions>, answer: (request: string, body: string) => Answer | undefined) => {
+  const requests: Array<string> = []
+  const server = createServer(async (request, response) => {
+    const line = `${request.method} ${request.url} ${request.headers.authorization ?? ""}`.trim()
+    requests.push(line)
+    const usual: Answer = line.includes("/config") ? [200, { defaults: {}, overrides: { prefix: "p" } }] : noTable
+    const [status, body, headers] = answer(line, await text(request)) ?? usual
+    response.writeHead(status, headers).end(JSON.stringify(body))
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => server.close().closeAllConnections())
+  const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const oauthUrl = options.oauthUrl && base + options.oauthUrl
+  const catalog = new RestCatalog({ catalog: `${base}/api/`, table: "a.b.t", ...options, oauthUrl })
+  return { catalog, requests, load: () => Effect.runPromise(Effect.merge(catalog.load())) }
+}
+
+it("sends its token, follows the catalog's prefix, and creates a missing namespace", async () => {
+  let created = 0
+  const { catalog, requests } = await catalogAt({ token: "T", warehouse: "w 1" }, (request) => {
+    if (!request.startsWith("POST")) return undefined
+    return request.includes("/tables") && created++ === 0 ? errorOf(404, "NoSuchNamespaceException") : [200, {}]
+  })
+  await Effect.runPromise(catalog.create({}))
+  const [tables, namespaces] = ["POST /api/v1/p/namespaces/a%1Fb/tables Bearer T", "POST /api/v1/p/namespaces Bearer T"]
+  expect(requests).toEqual(["GET /api/v1/config?warehouse=w+1 Bearer T", tables, namespaces, namespaces, tables])
+})
+
+it.each([
+  [{}, "/api/v1/oauth/tokens", "catalog"],
+  [{ oauthUrl: "/token", oauthScope: "all" }, "/token", "all"]
+])("logs in with OAuth and %j, and again when its token has expired", async (options, path, scope) => {
+  const forms: Array<object> = []
+  let valid = "Bearer token-1"
+  const { load } = await catalogAt({ credential: "id:a:b&c", ...options }, (request, body) => {
+    if (request !== `POST ${path}`) return request.endsWith(valid) ? undefined : errorOf(419, "AuthenticationTimeoutException")
+    return [200, { access_token: `token-${forms.push(Object.fromEntries(new URLSearchParams(body)))}` }]
+  })
+  expect([await load(), await load(), forms.length]).toEqual([undefined, undefined, 1])
+  valid = "Bearer token-2"
+  expect(await load()).toBeUndefined()
+  expect(forms).toEqual(Array(2).fill({ grant_type: "client_credentials", client_id: "id", client_secret: "a:b&c", scope }))
+})
+
+it.each<readonly [Partial<IcebergOptions>, Answer, string]>([
+  [{ token: "SECRET" }, errorOf(403, "Forbidden", "SECRET may not"), "the catalog answered 403: Forbidden: *** may not"],
+  [{ token: "SECRET" }, errorOf(401, "NotAuthorized", "SEC... is unknown"), "the catalog answered 401: NotAuthorized"],
+  [
+    { credential: "id:SECRET" },
+    [400, { error: "invalid_client", error_description: "SECRET" }],
+    "the OAuth server answered 400: invalid_client"
+  ],
+  [
+    { credential: "id:SECRET" },
+    [200, { access_token: "SECRET\n" }],
+    "the response of the OAuth server does not follow Iceberg's REST protocol"
+  ],
+  [{ token: "SECRET" }, [307, {}, { location: "/elsewhere" }], "the catalog answered 307"]
+])("reports a failed login with %j without its secret", async (options, answer, message) => {
+  const { load, requests } = await catalogAt(options, () => answer)
+  expect(await load()).toMatchObject({ message, detail: undefined })
+  expect(requests).toHaveLength(1)
+})
+
+it.each<readonly [Answer, object]>([
+  [[404, "Not Found"], { message: "the catalog answered 404" }],
+  [[503, {}, { "retry-after": "7" }], { pauseMs: 7000 }],
+  [[200, { metadata: { "format-version": 3 } }], { message: expect.stringContaining("writes only version 2") }],
+  [[200, { metadata: { "format-version": 2 } }], { message: expect.stringContaining("does not follow") }]
+])("takes the answer %j for an outage", async (answer, outage) => {
+  const { load } = await catalogAt({}, (request) => (request.includes("/tables") ? answer : undefined))
+  expect(await load()).toMatchObject(outage)
+})
+
+const optionsWith = (iceberg: Partial<IcebergOptions>) =>
+  ({ type: "parquet", folder: "/lake", iceberg: { catalog: "https://h/api", table: "a.b", ...iceberg } }) as const
+
+it("shows neither a token nor a credential, and takes references for both", () => {
+  for (const name of ["token", "credential"]) {
+    expect(connectorProblem(optionsWith({ [name]: "id:SECRET" }))).toBeUndefined()
+    expect(withoutSecrets(optionsWith({ [name]: "id:SECRET" }))).toEqual(optionsWith({ [name]: "***" }))
+    expect(referencesIn(optionsWith({ [name]: "${file:login}" }))).toMatchObject([{ name: "login" }])
+  }
+})
+
+it.each<readonly [Partial<IcebergOptions>, string]>([
+  [{ catalog: "thrift://h" }, "http:// or https://"],
+  [{ catalog: "https://u:p@h" }, "neither a login nor a query"],
+  [{ table: "orders" }, "namespace.name"],
+  [{ table: "a/../b.c" }, "namespace.name"],
+  [{ token: "a\nb" }, "printable ASCII"],
+  [{ token: "a", credential: "a:b" }, "not both"],
+  [{ credential: "secret" }, "id:secret"],
+  [{ oauthScope: "all" }, "needs a credential"]
+])("refuses %j", (iceberg, problem) => {
+  expect(connectorProblem(optionsWith(iceberg))).toContain(problem)
+})

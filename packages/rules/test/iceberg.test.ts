@@ -1,0 +1,156 @@
+import { mkdtempSync, readdirSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import { systemTime } from "@effectmq/messaging/Time"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { topicOf } from "@effectmq/metadata/core/Image"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import { openPartitionIn } from "@effectmq/storage/TopicShard"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/TestClock"
+import { vi } from "vitest"
+import { iceberg } from "../src/internal/connectors/iceberg/iceberg.js"
+import { openWarehouse } from "../src/internal/connectors/iceberg/Warehouse.js"
+import { followPartition } from "../src/internal/followPartition.js"
+import { Job, type JobHost } from "../src/internal/Job.js"
+import { Tallies } from "../src/internal/Tallies.js"
+import { contentOf, MemoryCatalog } from "./MemoryCatalog.js"
+
+const hourMs = 3_600_000
+
+/** A connector for a topic of three partitions, on simulated time. */
+const connector = Effect.gen(function* () {
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-iceberg-"))
+  yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true, force: true })))
+  const [metadata, tallies, catalog] = [yield* Metadata, new Tallies(), new MemoryCatalog()]
+  yield* (yield* Controller).submit({
+    _tag: "CreateTopic",
+    ...(yield* stamp),
+    tenant: "default",
+    name: "t",
+    engine: "file",
+    partitions: 3
+  })
+  const topic = topicOf(metadata.image(), "default", "t") as Topic
+  const engine = { ...(yield* MemoryEngine.make()), name: "file" }
+  const shards = yield* Effect.forEach([0, 1, 2], (at) => openPartitionIn(engine, topic, at))
+  const table = yield* engine.open({ tenant: "default", topic: "p", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+  const positions = yield* StreamPositions.open(table, systemTime)
+  const group = {
+    positions,
+    savers: new Set<() => void>(),
+    lives: new WeakMap(),
+    witness: Effect.succeed(positions),
+    opening: inTurns(1),
+    isLost: () => false
+  }
+  const host = { metadata, tallies, publisher: { isStarted: true }, run: () => {}, environmentOf: () => ({}) }
+  const job = new Job(host as unknown as JobHost, "connector", "default", "c", { run: "r", startOffsets: {} }, () => false)
+  const options = { type: "parquet", folder, flushSeconds: 5 } as const
+  const { sink } = yield* iceberg(job, options, { catalog: "", table: "a.t" }, 1, catalog)
+  const follow = Effect.forEach([0, 1, 2], (at) => followPartition(job, sink as NonNullable<typeof sink>, topic, at, group), {
+    concurrency: 3
+  })
+  const warehouse = yield* openWarehouse(options)
+  return {
+    catalog,
+    shards,
+    tallies,
+    tally: job.tally,
+    start: Effect.forkScoped(Effect.provideService(follow, ShardEngines.ShardEngines, ShardEngines.make([engine]))),
+    files: () => readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".parquet")).length,
+    entries: Effect.promise(async () => (await contentOf(warehouse, catalog.table)).entries.map(({ data_file }) => data_file)),
+    /** Appends a record with each of the times to every partition. */
+    produce: (timesMs: ReadonlyArray<number>) =>
+      Effect.forEach(shards, (shard) =>
+        Effect.async<unknown>((resume) => {
+          const builder = new RecordBatchBuilder()
+          for (const timeMs of timesMs) builder.append(timeMs, undefined, Buffer.from("v"), [])
+          shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.die(error)))
+        })
+      )
+  }
+})
+
+/** Lets simulated time pass, and waits for the disk and the encoder's thread in between. */
+const advanceUntil = (holds: () => boolean, stepMs = 1000) =>
+  Effect.repeat(
+    Effect.zipRight(
+      TestClock.adjust(stepMs),
+      Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
+    ),
+    { until: holds }
+  )
+
+const rowsIn = (files: ReadonlyArray<{ readonly record_count: number }>) =>
+  files.reduce((sum, file) => sum + file.record_count, 0)
+
+const withMetadata = Effect.provide(MetadataStore.layerMemory())
+
+it.scoped("commits the existing records of all partitions in one snapshot", () =>
+  Effect.gen(function* () {
+    const { catalog, entries, files, produce, start, tally } = yield* connector
+    yield* produce([1, hourMs, -1, 2 ** 60])
+    yield* start
+    yield* advanceUntil(() => catalog.requests > 0 && tally.lags.size === 3, 0)
+    yield* TestClock.adjust(5000)
+    yield* advanceUntil(() => files() === 12 && tally.received === 12, 0)
+    yield* advanceUntil(() => tally.sent === 12, 50)
+    expect([catalog.table?.snapshots.length, tally.lag]).toEqual([1, 0])
+    expect(new Set((yield* entries).map(({ partition }) => partition.period))).toEqual(new Set([0, 1, -1, null]))
+  }).pipe(withMetadata)
+)
+
+it.scoped("an hour without the catalog takes no more files, reads or waiting requests, and loses no record", () =>
+  Effect.gen(function* () {
+    const { catalog, entries, files, produce, shards, start, tallies, tally } = yield* connector
+    catalog.failing = "commits"
+    yield* Effect.zipRight(produce([1]), start)
+    yield* advanceUntil(() => tally.problems.size === 3)
+    catalog.failing = "all"
+    catalog.requests = 0
+    const reads = shards.map((shard) => vi.spyOn(shard, "read"))
+    for (let minute = 0; minute < 60; minute++) {
+      yield* produce(Array(100).fill(1))
+      yield* TestClock.adjust(60_000)
+      expect(tally.requests.size).toBeLessThanOrEqual(3)
+    }
+    expect([files(), reads.flatMap(({ mock }) => mock.calls).length, tally.sent, tally.lag]).toEqual([3, 0, 0, 18_003])
+    expect(catalog.requests).toBeGreaterThan(100)
+    expect(catalog.requests).toBeLessThan(600)
+    expect(tallies.stalledConnectors(performance.now() + 60_000)).toContain("the catalog is down")
+    catalog.failing = "responses"
+    yield* advanceUntil(() => tally.lag === 0)
+    expect([rowsIn(yield* entries), tally.sent, tally.problems.size]).toEqual([18_003, 18_003, 0])
+  }).pipe(withMetadata)
+)
+
+it.scoped("writes the records again after the table was dropped", () =>
+  Effect.gen(function* () {
+    const { catalog, entries, produce, start, tally } = yield* connector
+    yield* Effect.zipRight(produce([1, 2]), start)
+    yield* advanceUntil(() => tally.sent === 6)
+    catalog.table = undefined
+    yield* produce([3])
+    yield* advanceUntil(() => tally.sent === 15)
+    expect(rowsIn(yield* entries)).toBe(9)
+  }).pipe(withMetadata)
+)
+
+it.scoped("ends a batch at 256 files", () =>
+  Effect.gen(function* () {
+    const { catalog, shards, produce, start, tally } = yield* connector
+    shards.splice(1)
+    yield* Effect.zipRight(produce(Array.from({ length: 260 }, (_, at) => at * hourMs)), start)
+    yield* advanceUntil(() => tally.sent === 260, 200)
+    expect(catalog.table?.snapshots.map(({ summary }) => summary?.["added-data-files"])).toEqual(["256", "4"])
+  }).pipe(withMetadata)
+)
