@@ -6,15 +6,15 @@ import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { recoveredImage } from "@effectmq/metadata/core/recoveredImage"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore, type ObjectStoreService } from "@effectmq/storage/ObjectStore"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -24,7 +24,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as PartitionHistories from "../src/internal/PartitionHistories.js"
-import { forksMax } from "../src/internal/StoredHistory.js"
+import { forksMax, openingsMax } from "../src/internal/StoredHistory.js"
 import type { PartitionState } from "../src/ShardGroups.js"
 
 const restored = (image: Image): Image => apply(image, recordRewind(image), image.version)
@@ -49,8 +49,17 @@ const append = (shard: Shard) =>
 const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
   const memory = yield* MemoryEngine.make()
   const space = { isFull: false }
+  const full = definiteError({ reason: "full", message: "no space" })
+  /** While the disk is full, it refuses the group's own tables. */
+  class TableShard extends ForwardingShard {
+    override append(batch: Uint8Array, done: AppendCallback): number {
+      if (!space.isFull) return super.append(batch, done)
+      queueMicrotask(() => done(full, -1))
+      return -1
+    }
+  }
   const open: ShardEngineService["open"] = (id, options) =>
-    space.isFull && id.topic !== "orders" ? definiteError({ reason: "full", message: "no space" }) : memory.open(id, options)
+    id.topic === "orders" ? memory.open(id, options) : Effect.map(memory.open(id, options), (shard) => new TableShard(shard, id))
   const engine = { ...memory, name: "file", open }
   const metadata = yield* Metadata
   const start = Effect.fnUntraced(function* (image: Image, appended = 0) {
@@ -198,56 +207,52 @@ it.scopedLive("on a full disk, a partition opens for reading, and takes records 
   }).pipe(Effect.provide(metadata))
 )
 
-const database: AnyConnectorOptions = { type: "postgres", url: "postgres://db/plant", table: "t", topic: "orders" }
-const files: AnyConnectorOptions = { type: "parquet", folder: "/files", topic: "orders" }
+const openedAt = (history: Required<PartitionHistory>) => history.openings().map(({ offset }) => offset)
 
-/** The name of each connector is also its run. */
-const withConnectors = (image: Image, optionsByName: Readonly<Record<string, object>>): Image =>
-  Object.entries(optionsByName).reduce((before, [name, options]) => {
-    const value = JSON.stringify({ options, run: name, startOffsets: {} })
-    return apply(before, { _tag: "DefinitionPut", tenant: "default", kind: "connector", name, revision: 1, value }, image.version)
-  }, image)
-
-it.scopedLive("each target keeps the end of the first opening until it is checked, and a later position forks there", () =>
+it.scopedLive("once a reader asks for it, each opening is recorded with a new id, also through a restore", () =>
   Effect.gen(function* () {
-    const [plain, disk] = [yield* imageWith(), yield* newDisk]
-    const image = withConnectors(plain, { database, files, later: { type: "unknown" }, other: { ...database, topic: "other" } })
-    const offsets = (history: Required<PartitionHistory>) =>
-      ["database", "files", "other"].map((run) => history.uncheckedFrom(run))
-    yield* disk.start(plain, 2)
-    yield* disk.start(image, 3)
-    const second = yield* disk.start(image, 1)
-    expect(offsets(second)).toEqual([2, 2, undefined])
-    yield* second.checkTarget("database", 2)
-    yield* second.checkTarget("database", 6)
-    const third = yield* disk.start(image)
-    expect([offsets(third), third.forks()]).toEqual([[6, 2, undefined], []])
-    yield* third.checkTarget("files", 3)
-    const fourth = yield* disk.start(image)
-    expect([offsets(fourth), offsetsOf(fourth)]).toEqual([[6, 6, undefined], [2]])
+    const [image, disk] = [yield* imageWith(), yield* newDisk]
+    yield* disk.start(image, 2)
+    yield* (yield* disk.start(image, 3)).recordOpenings()
+    const [first, second] = [yield* disk.start(image), yield* disk.start(image, 1)]
+    expect([openedAt(first), openedAt(second)]).toEqual([
+      [2, 5],
+      [2, 5]
+    ])
+    expect(second.openings().map(({ id }, at) => id === first.openings()[at].id)).toEqual([true, false])
+    expect(openedAt(yield* disk.start(restored(image), 1))).toEqual([2, 5, 6])
+    for (let count = 0; count < openingsMax; count++) yield* disk.start(restored(image), 1)
+    expect((yield* disk.start(restored(image))).openings()).toHaveLength(openingsMax)
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("an unchecked target is recognised by its run or its location, and a restore or an older node ends the doubt", () =>
+it.scopedLive("no openings are kept while an older node could open the partition unnoticed", () =>
   Effect.gen(function* () {
-    const [plain, disk] = [yield* imageWith(), yield* newDisk]
-    yield* disk.start(withConnectors(plain, { files }), 1)
-    yield* disk.start(withConnectors(plain, { again: files }), 1)
-    const image = withConnectors(plain, { again: { ...files, folder: "/moved" } })
-    expect((yield* disk.start(image)).uncheckedFrom("again")).toBe(0)
-    expect((yield* disk.start(restored(image))).uncheckedFrom("again")).toBe(2)
+    const [image, disk] = [yield* imageWith(), yield* newDisk]
+    yield* (yield* disk.start(image, 1)).recordOpenings()
     const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.0" }])) as unknown as Image["nodesById"]
-    expect((yield* disk.start({ ...restored(image), nodesById })).uncheckedFrom("again")).toBeUndefined()
+    yield* (yield* disk.start({ ...image, nodesById })).recordOpenings()
+    expect((yield* disk.start(image)).openings()).toEqual([])
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("on a full disk, a partition takes no records until the offsets of its targets are stored", () =>
+it.scopedLive("a private fork is durable, and takes the wanted id only once", () =>
   Effect.gen(function* () {
-    const [image, disk] = [withConnectors(yield* imageWith(), { database }), yield* newDisk]
+    const [image, disk] = [yield* imageWith(), yield* newDisk]
+    const history = yield* disk.start(image, 3)
+    const forks = [yield* history.forkPrivately(2, 0, 7), yield* history.forkPrivately(1, 0, 7)]
+    expect(forks.map(({ id }) => id === 7)).toEqual([true, false])
+    expect((yield* disk.start(image)).forks()).toEqual(forks)
+  }).pipe(Effect.provide(metadata))
+)
+
+it.scopedLive("on a full disk, a partition takes no records until its opening is stored", () =>
+  Effect.gen(function* () {
+    const [image, disk] = [yield* imageWith(), yield* newDisk]
+    yield* (yield* disk.start(image, 1)).recordOpenings()
     disk.space.isFull = true
     const history = yield* disk.start(image)
     expect(yield* append(history.served)).toMatchObject({ reason: "full" })
-    yield* history.checkTarget("database", 0)
     expect(yield* Effect.flip(history.expose(0))).toMatchObject({ reason: "full" })
     disk.space.isFull = false
     yield* history.expose(0)

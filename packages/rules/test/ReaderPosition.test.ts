@@ -9,14 +9,14 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import { Outage, type Sink } from "../src/internal/Connector.js"
+import type { Sink } from "../src/internal/Connector.js"
 import type { Job, JobSettings } from "../src/internal/Job.js"
 import { LogLife } from "../src/internal/LogLife.js"
 import { ReaderPosition } from "../src/internal/ReaderPosition.js"
 
 const run = Effect.runPromise
 
-type TestSink = Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId">
+type TestSink = Pick<Sink, "namesRecords" | "position" | "targetId">
 
 /** A log with the id 51, and a sink that stores a position for each log id, as PostgreSQL does. */
 const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
@@ -32,8 +32,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     start: 0,
     end: 0,
     isShared: false,
-    forks: [] as ReadonlyArray<Fork>,
-    uncheckedFrom: undefined as number | undefined
+    forks: [] as ReadonlyArray<Fork>
   }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
   const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
@@ -55,13 +54,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
       openedAt,
       forks: () => log.forks,
       expose: () => Effect.void,
-      fork: () => Effect.sync(() => fork(openedAt)),
-      uncheckedFrom: () => log.uncheckedFrom,
-      checkTarget: (_, position) =>
-        Effect.sync(() => {
-          if (log.uncheckedFrom !== undefined && position > log.uncheckedFrom) fork(log.uncheckedFrom)
-          log.uncheckedFrom = undefined
-        })
+      fork: () => Effect.sync(() => fork(openedAt))
     }
     log.end = end
     const life = await run(LogLife.open(shard, topic, positions, undefined, history))
@@ -79,11 +72,8 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
       await run(position.follow())
       position.passRemoved()
       const { offset, place } = position
-      const until =
-        offset < end
-          ? await run(Effect.eventually(Effect.suspend(() => position.claim(offset, Math.min(log.end, position.until)))))
-          : undefined
-      if (until === undefined) continue
+      if (offset >= end) continue
+      const until = await run(position.claim(offset, Math.min(log.end, position.until)))
       sent.push(`${place.logId}: ${offset}-${until}`)
       const last = markers.has(until - 1) ? until - 2 : until - 1
       rows.set(place.logId, Math.max(last + 1, rows.get(place.logId) ?? 0))
@@ -128,22 +118,11 @@ it.each([
   expect(await read(800)).toEqual([sent])
 })
 
-it("a position at the sink that the log has never reached proves a rollback", async () => {
+it("a stored position that the log has never reached proves that the log has lost records", async () => {
   const { read, rewind } = await world()
-  await read(600)
-  rewind(100)
-  expect(await read(800)).toEqual(["517: 100-800"])
-})
-
-it("so does a claimed range", async () => {
-  const { read, rewind } = await world()
-  const ranges: Sink["ranges"] = {
-    lastFrom: (_, position) => Effect.succeed(position),
-    untilOf: () => Effect.succeed(undefined),
-    claim: ({ logId }, _, until) => Effect.succeed(logId === "51" ? 600 : until)
-  }
-  rewind(100, 80)
-  expect(await read(800, { ranges })).toEqual(["51: 80-100", "517: 100-800"])
+  await read(600, {})
+  rewind(100, 600)
+  expect(await read(300, {})).toEqual(["517: 100-300"])
 })
 
 it("rows that the sink has lost are sent again, across a fork and without any row of a position", async () => {
@@ -172,26 +151,6 @@ it("lost rows that the connector's own topic no longer has are counted once", as
   rows.set("51", 100)
   await read(200)
   expect(tally.skipped).toBe(80)
-})
-
-it.each([
-  ["was stored does not fork the log", undefined, ["51: 0-50", "51: 50-100"]],
-  ["was not stored does not hide a rollback", 30, ["517: 0-100"]]
-])("a failed claim that %s", async (_, earlier, sent) => {
-  const { log, read } = await world()
-  const ends = new Map(earlier === undefined ? [] : [["51/0", earlier]])
-  const claim = (key: string, until: number) => {
-    if (!ends.has(key)) ends.set(key, until)
-    if (log.end > 50) return Effect.succeed(ends.get(key) as number)
-    log.end = 100
-    return Effect.fail(new Outage("no answer"))
-  }
-  const ranges: Sink["ranges"] = {
-    lastFrom: (_, position) => Effect.succeed(position),
-    untilOf: () => Effect.succeed(undefined),
-    claim: ({ logId }, from, until) => claim(`${logId}/${from}`, until)
-  }
-  expect([...(await read(50, { ranges })), ...(await read(100, { ranges }))]).toEqual(sent)
 })
 
 it.each([0, 100])("offsets that retention removed unread are not also a loss of the target (%i were sent)", async (sent) => {
@@ -247,37 +206,4 @@ it.each([
   Object.assign(log, { end: 100, isShared })
   await (await open(100))({ namesRecords: true })
   expect(checksumsFrom()).toBe(expected)
-})
-
-it.each([
-  ["is behind the target", 300, 100],
-  ["has passed the target", 700, 100],
-  ["has lost records that the stored position covers", 700, 600]
-])("a rollback is found after a restart at which the log %s", async (_, end, position) => {
-  const { log, read, rewind } = await world()
-  await read(600)
-  rewind(end, position)
-  log.uncheckedFrom = 100
-  expect(await read(800)).toEqual(["517: 100-800"])
-})
-
-it("so it is by a claimed range that begins before the rollback's offset", async () => {
-  const { log, read, rewind } = await world()
-  const ranges: Sink["ranges"] = {
-    lastFrom: (_, position) => Effect.succeed(position),
-    untilOf: ({ logId }, from) => Effect.succeed(logId === "51" && from === 80 ? 600 : undefined),
-    claim: ({ logId }, _, until) => Effect.succeed(logId === "51" ? 600 : until)
-  }
-  rewind(700, 80)
-  log.uncheckedFrom = 100
-  expect(await read(800, { ranges })).toEqual(["51: 80-100", "517: 100-800"])
-})
-
-it("records that an earlier version has sent since the opening prove no rollback", async () => {
-  const { log, read, rewind, rows } = await world()
-  await read(100)
-  rewind(700, 550)
-  rows.set("51", 600)
-  log.uncheckedFrom = 100
-  expect([await read(800), log.uncheckedFrom]).toEqual([["51: 550-800"], undefined])
 })

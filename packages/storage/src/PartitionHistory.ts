@@ -2,7 +2,7 @@
  * The port that tells the histories of a partition apart. An offset names one record only together with the fork that covers it.
  * Adapter: `ShardLifecycle.layer` of the package cluster.
  */
-import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+import type { Fork, Opening } from "@effectmq/schemas/state/PartitionForks"
 import type * as Effect from "effect/Effect"
 import type { StorageError } from "./StorageError.js"
 
@@ -15,11 +15,10 @@ export interface PartitionHistory {
   expose(until: number): Effect.Effect<void, StorageError>
   /** Records a fork at `openedAt`. It is for a caller who has found a position that the log has never reached. */
   fork(): Effect.Effect<void, StorageError>
-  /**
-   * For the run of a connector whose target stores a position: the end of the log at the first opening since its last `checkTarget`.
-   * It survives restarts. Undefined if no check is due.
-   */
-  uncheckedFrom?(run: string): number | undefined
-  /** Forks at `uncheckedFrom` if the target's position is beyond it. The connector must not send records before this check. */
-  checkTarget?(run: string, position: number): Effect.Effect<void, StorageError>
+  /** Records a private fork, with a random id unless an unused one is given. `within` is as in `Fork`. */
+  forkPrivately?(offset: number, within: number, id: number | undefined): Effect.Effect<Fork, StorageError>
+  /** The latest openings, without a gap. Each one is durable before anything is appended. */
+  openings?(): ReadonlyArray<Opening>
+  /** Begins that list with the present opening, unless it exists. It is durable once `expose` has succeeded. */
+  recordOpenings?(): Effect.Effect<void>
 }

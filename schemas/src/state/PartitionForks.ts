@@ -11,20 +11,18 @@ export const Fork = Schema.Struct({
   id: Schema.Number,
   offset: Schema.Number,
   /** The version of the metadata when the fork was recorded. */
-  version: Schema.Number
+  version: Schema.Number,
+  /**
+   * Makes the fork private: it applies only to the targets of connectors that have other records from `offset` on. This is the id of the fork
+   * whose branch it divides, or 0 for the first branch.
+   */
+  within: Schema.optional(Schema.Number)
 })
 export type Fork = typeof Fork.Type
 
-/** A PostgreSQL or Parquet target whose position has not been compared with the log since the partition was opened. */
-export const UncheckedTarget = Schema.Struct({
-  /** The run of its connector. */
-  run: Schema.String,
-  /** Identifies a Parquet target, whose position all connectors to it share. */
-  location: Schema.optional(Schema.String),
-  /** The end of the log at the first opening since the last comparison. */
-  from: Schema.Number
-})
-export type UncheckedTarget = typeof UncheckedTarget.Type
+/** An owner has opened the log when it ended at `offset`. The id is random, so two copies of a log never get the same opening. */
+export const Opening = Schema.Struct({ id: Schema.Number, offset: Schema.Number })
+export type Opening = typeof Opening.Type
 
 export const PartitionForks = Schema.Struct({
   /** The oldest comes first. A later fork can have a lower offset. */
@@ -33,6 +31,7 @@ export const PartitionForks = Schema.Struct({
   rewinds: Schema.Number,
   /** Records up to this offset may have left the broker before they were synced. */
   exposedUntil: Schema.optional(Schema.Number),
-  unchecked: Schema.optional(Schema.Array(UncheckedTarget))
+  /** Every opening since the first of this list, in the order of their offsets. */
+  openings: Schema.optional(Schema.Array(Opening))
 })
 export type PartitionForks = typeof PartitionForks.Type

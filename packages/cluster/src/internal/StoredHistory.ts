@@ -4,22 +4,26 @@
  * Invariants
  * - A fork is durable before `check`, `expose` or `fork` succeeds, so no id of a fork is used that a crash could take back.
  * - The forks are in the group's `ForkTable`. In an object store they are also in the shard's `ForkSlot`, where another group finds them.
- * - The offsets of unchecked targets are durable before anything is appended, and the check of a target is durable before `expose` succeeds.
+ * - Once openings are recorded, each one is durable before anything is appended. A list that could miss one is dropped.
  */
 import { randomInt } from "node:crypto"
 import { rewindsOf } from "@effectmq/metadata/core/histories"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { firstEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { Fork, PartitionForks, UncheckedTarget } from "@effectmq/schemas/state/PartitionForks"
+import type { Fork, Opening, PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { ForkTable } from "./ForkTable.js"
-import { isSameTarget, targetsOf, uncheckedAfterOpening } from "./uncheckedTargets.js"
 
 export const forksMax = 100
+export const openingsMax = 32
+/** An earlier release opens a partition without recording it. */
+const openingsSince = "0.7.1"
+
+const newId = (): number => randomInt(2 ** 47, 2 ** 48)
 
 const unforked: PartitionForks = { forks: [], rewinds: 0 }
 
@@ -27,7 +31,9 @@ const unforked: PartitionForks = { forks: [], rewinds: 0 }
 const bounded = (forks: ReadonlyArray<Fork>): ReadonlyArray<Fork> => {
   if (forks.length <= forksMax) return forks
   const [first, second, ...rest] = forks
-  return [{ ...second, offset: Math.min(first.offset, second.offset) }, ...rest]
+  // A target that needs a private fork finds its divergence again.
+  if (first.within !== undefined) return [second, ...rest]
+  return [{ id: second.id, offset: Math.min(first.offset, second.offset), version: second.version }, ...rest]
 }
 
 const haveSameForks = ({ forks }: PartitionForks, { forks: others }: PartitionForks): boolean =>
@@ -41,8 +47,9 @@ export class StoredHistory implements PartitionHistory {
   private shard: Shard | undefined
   /** The log, if it can lose records that readers have seen. */
   private unsynced: Shard | undefined
-  private topic: Topic | undefined
-  /** Whether a crash would lose the offset of an unchecked target. */
+  /** A rollback of the data directory does not affect a shared store, and it empties a log in memory. */
+  private canRollBack = false
+  /** Whether a crash would lose the latest opening. */
   private isOpeningPending = false
 
   constructor(
@@ -57,7 +64,7 @@ export class StoredHistory implements PartitionHistory {
     return this.row.forks
   }
 
-  /** Whether a crash would lose the newest fork, or the offset of a possible one. It would then move to a later offset, so nothing may be appended. */
+  /** Whether a crash would lose the newest fork, or the latest opening. It would then move to a later offset, so nothing may be appended. */
   get isForkPending(): boolean {
     if (this.isOpeningPending) return true
     return this.row.forks !== this.durableRow.forks && !haveSameForks(this.shard?.forkSlot?.()?.read() ?? unforked, this.row)
@@ -71,20 +78,13 @@ export class StoredHistory implements PartitionHistory {
     const isFirst = this.shard === undefined
     if (shard !== this.shard) this.adopt(shard.forkSlot?.()?.read())
     this.shard = shard
-    this.topic = topic
+    this.canRollBack = !isShared && topic.engine !== "memory"
     const end = shard.endOffset()
     const rewinds = rewindsOf(this.image(), topic)
     const isUnforked = this.row.forks.length === 0 && this.row.exposedUntil === undefined
     const hasLostGroup = !isShared && isUnforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
     const hasLostTail = end < (this.row.exposedUntil ?? 0)
-    // Connectors keep sending after a backup is taken. After a restore, a target that is ahead is therefore no sign of a rollback.
-    if (rewinds !== this.row.rewinds) this.setUnchecked([])
-    // A rollback does not affect a shared store, and it empties a log in memory.
-    if (isShared || topic.engine === "memory") this.setUnchecked([])
-    else if (isFirst) {
-      this.setUnchecked(uncheckedAfterOpening(this.image(), topic, this.row.unchecked ?? [], end))
-      this.isOpeningPending = this.row.unchecked !== undefined && this.row !== this.durableRow
-    }
+    if (isFirst || !this.canRollBack) this.addOpening(end)
     if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail) this.forkAt(end, rewinds)
     // Other nodes may append to a shared store between two openings, so no position proves a rollback there.
     this.openedAt = isShared ? Number.POSITIVE_INFINITY : Math.min(this.openedAt, end)
@@ -109,38 +109,45 @@ export class StoredHistory implements PartitionHistory {
     })
   }
 
-  uncheckedFrom(run: string): number | undefined {
-    const unchecked = this.uncheckedOf(run)
-    return unchecked.length === 0 ? undefined : Math.min(...unchecked.map(({ from }) => from))
-  }
-
-  checkTarget(run: string, position: number): Effect.Effect<void, StorageError> {
+  forkPrivately(offset: number, within: number, wantedId: number | undefined): Effect.Effect<Fork, StorageError> {
     return Effect.suspend(() => {
-      const [from, checked] = [this.uncheckedFrom(run), this.uncheckedOf(run)]
-      if (from === undefined) return Effect.void
-      this.setUnchecked((this.row.unchecked ?? []).filter((target) => !checked.includes(target)))
-      // A full disk must not stop a connector that has nothing to send. `expose` repeats this write.
-      if (position <= from) return Effect.ignore(this.store())
-      this.forkAt(from, this.row.rewinds)
-      return this.store()
+      const { row } = this
+      const id = wantedId === undefined || row.forks.some((fork) => fork.id === wantedId) ? newId() : wantedId
+      const fork = { id, offset, version: this.image().version, within }
+      this.row = { ...row, forks: bounded([...row.forks, fork]) }
+      return Effect.as(this.store(), fork)
     })
   }
 
-  private uncheckedOf(run: string): ReadonlyArray<UncheckedTarget> {
-    const { row, topic } = this
-    if (row.unchecked === undefined || topic === undefined) return []
-    const target = targetsOf(this.image(), topic).find((one) => one.run === run) ?? { run }
-    return row.unchecked.filter((one) => isSameTarget(one, target))
+  openings(): ReadonlyArray<Opening> {
+    return this.row.openings ?? []
   }
 
-  private setUnchecked(targets: ReadonlyArray<UncheckedTarget>): void {
-    const unchecked = targets.length === 0 ? undefined : targets
-    if (JSON.stringify(unchecked) !== JSON.stringify(this.row.unchecked)) this.row = { ...this.row, unchecked }
+  recordOpenings(): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (this.row.openings !== undefined || !this.canRecordOpenings()) return Effect.void
+      this.row = { ...this.row, openings: [{ id: newId(), offset: this.openedAt }] }
+      // A full disk must not stop a connector that has nothing to send. `expose` repeats this write.
+      return Effect.ignore(this.store())
+    })
+  }
+
+  private canRecordOpenings(): boolean {
+    return this.canRollBack && isEveryNodeAtLeast(this.image(), openingsSince)
+  }
+
+  /** It replaces an opening at the same offset, because a copy from that time may since have had other records under the earlier id. */
+  private addOpening(end: number): void {
+    const { openings, ...rest } = this.row
+    if (openings === undefined) return
+    const all = [...openings.filter(({ offset }) => offset < end), { id: newId(), offset: end }]
+    this.row = this.canRecordOpenings() ? { ...rest, openings: all.slice(-openingsMax) } : rest
+    this.isOpeningPending = true
   }
 
   private forkAt(offset: number, rewinds: number): void {
-    const fork = { id: randomInt(2 ** 47, 2 ** 48), offset, version: this.image().version }
-    this.row = { forks: bounded([...this.row.forks, fork]), rewinds, unchecked: this.row.unchecked }
+    const fork = { id: newId(), offset, version: this.image().version }
+    this.row = { forks: bounded([...this.row.forks, fork]), rewinds, openings: this.row.openings }
   }
 
   /** Forks that are stored with the records replace the group's own row, which a takeover or a restore may have outdated. */

@@ -81,7 +81,16 @@ export interface Batch extends Partition {
   readonly from: number
   /** For a sink that `namesRecords`: the ids of records from this offset on include a checksum. Undefined: none do. */
   readonly checksumsFrom?: number | undefined
+  /** For a sink with `storedPosition`: the text to store with a position in this batch. Without an argument, with the end of the batch. */
+  readonly evidenceAt?: ((until?: number) => string) | undefined
   readonly records: ReadonlyArray<LogRecord>
+}
+
+/** The highest position that a target has stored for one `Partition`. */
+export interface StoredPosition {
+  readonly until: number
+  /** The last text of `Batch.evidenceAt` that it has stored there, if any. */
+  readonly evidence: string | undefined
 }
 
 /** Why a record will never be taken. */
@@ -160,6 +169,11 @@ export interface Sink extends DeliveryLimits {
   send(batch: Batch, outcomes: Outcomes): Effect.Effect<Objection, Outage>
   /** For exactly once: the offset up to which the other side has the records, if it knows. Its `send` skips the records before it. */
   position?(partition: Partition): Effect.Effect<number | undefined, Outage>
+  /**
+   * Every sink with `position` or `ranges` needs it, or it skips records after a rollback of the data directory. The sink stores the evidence
+   * no later than the records, and keeps it when it skips records. The position is usually close to `near`.
+   */
+  storedPosition?(partition: Partition, near: number): Effect.Effect<StoredPosition | undefined, Outage>
   /** With `position`: an effect that waits until the connection of the last request has ended. A failover may have lost records then. */
   disconnection?(): Effect.Effect<void>
   /** With `position`: it changes when the connector is given another target, which is not owed the earlier records. */
@@ -168,8 +182,6 @@ export interface Sink extends DeliveryLimits {
   readonly ranges?: {
     /** Where the last began, if it ends after `position`; else that. `isStored`: no batch spans the position. */
     lastFrom(partition: Partition, position: number, isStored: boolean): Effect.Effect<number, Outage>
-    /** The end of the batch from there, if one was claimed. */
-    untilOf(partition: Partition, from: number): Effect.Effect<number | undefined, Outage>
     /** Answers the end that was first claimed for a batch from there. */
     claim(partition: Partition, from: number, until: number): Effect.Effect<number, Outage>
   }

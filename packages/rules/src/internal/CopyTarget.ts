@@ -12,7 +12,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
 import type { CopyPosition, Destination } from "../core/copyPositions.js"
-import { divergenceOf, forksAfter } from "../core/forks.js"
+import { commonForks, divergenceOf, forksAfter } from "../core/forks.js"
 import { type Outage, outageOf } from "./Connector.js"
 import type { JobSettings } from "./Job.js"
 
@@ -58,7 +58,7 @@ export class CopyTarget {
   destinationOf(source: number, remote: number): Destination {
     const { createdAtMs, partitions, topicId } = this.topic
     const get = (field: Field) => this.positions.get(topicId, remote % partitions, this.keyOf(remote, field))
-    const forks = this.localOf(remote).history?.forks() ?? []
+    const forks = commonForks(this.localOf(remote).history?.forks() ?? [])
     const [next, offset, checksum] = [get("source") === source ? get("next") : undefined, get("last"), get("checksum")]
     const last = offset === undefined || checksum === undefined ? undefined : { offset, checksum }
     const { revision = 0 } = this.settings
@@ -79,7 +79,8 @@ export class CopyTarget {
       const { history, shard } = this.localOf(remote)
       const end = shard.committedOffset()
       if (history !== undefined) yield* Effect.mapError(history.expose(end), outageOf)
-      const values = { source, next, last: last?.offset, checksum: last?.checksum, end, fork: history?.forks().at(-1)?.id }
+      const fork = commonForks(history?.forks() ?? []).at(-1)?.id
+      const values = { source, next, last: last?.offset, checksum: last?.checksum, end, fork }
       for (const field of Object.keys(values) as ReadonlyArray<Field>) {
         this.positions.set(this.topic.topicId, shard.id.partition, values[field], this.keyOf(remote, field))
       }

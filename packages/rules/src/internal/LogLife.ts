@@ -15,7 +15,7 @@ import { randomInt } from "node:crypto"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import type { Fork } from "@effectmq/schemas/state/PartitionForks"
+import type { Fork, Opening } from "@effectmq/schemas/state/PartitionForks"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
@@ -48,16 +48,14 @@ export const firstLifeOf = ({ createdAtMs }: Topic): number => createdAtMs
 
 const noForks: ReadonlyArray<Fork> = []
 
-const attemptsMax = 1000
+const runsMax = 1000
 
 export class LogLife {
   /** The highest offset that this owner has let a sink name without a checksum. */
   namedUntil = 0
   private anchor: Anchor | undefined = undefined
-  /** The highest offset that this owner has let a sink store as its position. */
-  private reached = 0
-  /** The ends of claims beyond `reached` whose outcome is unknown. */
-  private readonly attempted = new Set<number>()
+  /** The highest position that this owner has let each run store in its target. */
+  private readonly givenOutByRun = new Map<string, number>()
 
   private constructor(
     readonly id: number,
@@ -103,13 +101,13 @@ export class LogLife {
   }
 
   /** See `PartitionHistory`. */
-  uncheckedFrom(run: string): number | undefined {
-    return this.history?.uncheckedFrom?.(run)
+  openings(): ReadonlyArray<Opening> {
+    return this.history?.openings?.() ?? []
   }
 
   /** See `PartitionHistory`. */
-  checkTarget(run: string, position: number): Effect.Effect<void, Outage> {
-    return Effect.mapError(this.history?.checkTarget?.(run, position) ?? Effect.void, outageOf)
+  recordOpenings(): Effect.Effect<void> {
+    return this.history?.recordOpenings?.() ?? Effect.void
   }
 
   /** Must succeed before an offset up to `until` is sent or stored. */
@@ -117,23 +115,37 @@ export class LogLife {
     return this.history === undefined ? Effect.void : Effect.mapError(this.history.expose(until), outageOf)
   }
 
-  reach(offset: number): void {
-    this.reached = Math.max(this.reached, offset)
-    for (const end of this.attempted) if (end <= this.reached) this.attempted.delete(end)
+  giveOut(run: string, position: number): void {
+    const { givenOutByRun } = this
+    givenOutByRun.set(run, Math.max(position, givenOutByRun.get(run) ?? 0))
+    const [oldest] = givenOutByRun.keys()
+    if (givenOutByRun.size > runsMax) givenOutByRun.delete(oldest)
   }
 
-  /** A sink may have stored exactly this offset. Unlike `reach`, this lets a lower offset from before a rollback still prove that rollback. */
-  attempt(offset: number): void {
-    if (offset > this.reached) this.attempted.add(offset)
-    if (this.attempted.size > attemptsMax) this.reach(Math.min(...this.attempted))
+  /** The last position of another run counts too, because a connector that is created again can continue the same target. */
+  hasGivenOut(run: string, position: number): boolean {
+    return position <= (this.givenOutByRun.get(run) ?? 0) || [...this.givenOutByRun.values()].includes(position)
   }
 
-  /** Forks if no owner of this log can have given out the position, and says whether it did. */
+  /** Forks if no former owner of this log can have stored the position, and says whether it did. */
   forkIfUnreached(position: number): Effect.Effect<boolean, Outage> {
     const { history } = this
-    if (history === undefined || position <= Math.max(history.openedAt, this.reached) || this.attempted.has(position))
-      return Effect.succeed(false)
+    if (history === undefined || position <= history.openedAt) return Effect.succeed(false)
     return Effect.as(Effect.mapError(history.fork(), outageOf), true)
+  }
+
+  /** Returns a private fork at that offset of a branch, other than those in `usedIds`. Undefined: this log cannot fork. */
+  forkPrivately(
+    offset: number,
+    branchId: number | undefined,
+    usedIds: ReadonlySet<number>
+  ): Effect.Effect<Fork | undefined, Outage> {
+    const within = branchId ?? 0
+    const known = this.forks().find((fork) => fork.within === within && fork.offset === offset && !usedIds.has(fork.id))
+    if (known !== undefined) return Effect.succeed(known)
+    // With the id of its opening, the fork is the same in each copy of this log that finds the divergence.
+    const id = this.openings().find((opening) => opening.offset === offset)?.id
+    return Effect.mapError(this.history?.forkPrivately?.(offset, within, id) ?? Effect.succeed(undefined), outageOf)
   }
 
   /** Moves the anchor to the end of the log. It also follows a batch that compaction has rewritten. */

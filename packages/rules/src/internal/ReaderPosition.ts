@@ -10,11 +10,10 @@
  * | ----------------------- | ----------------------------------------------------------------- |
  * | `<run>`                 | the position                                                      |
  * | `<run>/life`            | the `LogLife` in which the position was taken                     |
- * | `<run>/fork`            | the id of the newest fork when the position was taken             |
+ * | `<run>/fork`            | the id of the newest common fork when the position was taken      |
  * | `<run>/target`          | the `targetId` of the sink                                        |
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
  * | `<run>/taken`           | the offset after the last record that the sink has taken          |
- * | `<run>/checked`         | the position, as a version that checks its target last stored it  |
  * | `<run>/checksums`       | the first offset whose record has a checksum in its id            |
  */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
@@ -24,12 +23,13 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import { type Branch, branchAt, divergenceOf, forksAfter } from "../core/forks.js"
-import { type Outage, outageOf, type Partition, type Sink } from "./Connector.js"
+import { type Branch, branchAt, commonForks, divergenceOf, forksAfter } from "../core/forks.js"
+import { type LogRecord, type Outage, outageOf, type Partition, type Sink } from "./Connector.js"
 import type { Job } from "./Job.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
+import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
 
-type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checked" | "/checksums"
+type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checksums"
 
 const checksumsSince = "0.7.1"
 
@@ -47,15 +47,20 @@ export class ReaderPosition {
   readonly isOwn: boolean
   /** The sink can lose only records before this offset. The position is higher after transaction markers and removed records. */
   private taken: number | undefined
+  private readonly target: TargetHistory | undefined
+  /** All forks of the log when they were last followed, and those of them that apply to this reader. */
+  private followed: ReadonlyArray<Fork> = []
   private forks: ReadonlyArray<Fork> = []
   private branch: Branch = branchAt([], 0)
 
   constructor(
     private readonly job: Job,
-    private readonly sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "targetId">,
+    private readonly sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "storedPosition" | "targetId">,
     private readonly log: ReadLog
   ) {
     this.isOwn = job.kind === "connector" && log.topic().name === ownTopicOf(job.name)
+    const stored = sink.storedPosition?.bind(sink)
+    this.target = stored && new TargetHistory(job.settings.run, stored, log, (forkId) => this.placeOf({ forkId }))
   }
 
   /** Names the branch that the position is in. */
@@ -92,8 +97,10 @@ export class ReaderPosition {
         if (stored !== undefined && (yield* life.forkIfUnreached(this.offset))) this.followForks(0)
         this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
       }
+      if (this.target !== undefined) yield* life.recordOpenings()
       if (settings.isPaused === true) return
-      yield* this.checkTarget(stored !== undefined && isSameLife)
+      if (this.target !== undefined) yield* this.target.findForks(this.offset)
+      this.followForks(0)
       yield* this.askSink(stored !== undefined && isSameLife)
     })
   }
@@ -107,7 +114,7 @@ export class ReaderPosition {
   follow(): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { life, shard } = this.log
-      while (life.forks() !== this.forks || Math.max(this.offset, shard.startOffset()) >= this.until) {
+      while (life.forks() !== this.followed || Math.max(this.offset, shard.startOffset()) >= this.until) {
         this.followForks(0)
         const isAtBatch = this.offset >= shard.startOffset()
         this.passRemoved()
@@ -122,6 +129,7 @@ export class ReaderPosition {
   expose(until: number): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { life, positions, shard, topic } = this.log
+      if (this.target !== undefined) yield* life.recordOpenings()
       yield* life.expose(until)
       yield* this.beginChecksums(false)
       if (this.sink.namesRecords === true && this.checksumsFrom === undefined) life.namedUntil = Math.max(life.namedUntil, until)
@@ -133,21 +141,19 @@ export class ReaderPosition {
     })
   }
 
-  /**
-   * Fixes the end of the batch from `from`, which would be `until` if no earlier attempt had claimed another. undefined: the earlier claim
-   * proves that the log was rolled back, so the batch belongs to another branch.
-   */
-  claim(from: number, until: number): Effect.Effect<number | undefined, Outage> {
+  /** Fixes the end of the batch from `from`, which is `until` unless an earlier attempt has claimed another. */
+  claim(from: number, until: number): Effect.Effect<number, Outage> {
     return Effect.gen(this, function* () {
-      const { life } = this.log
       const { ranges } = this.sink
       // The claim can be stored although the call fails or is interrupted.
-      if (ranges !== undefined) life.attempt(until)
-      const claimed = ranges === undefined ? undefined : yield* ranges.claim(this.place, from, until)
-      if (claimed !== undefined && claimed !== until && (yield* this.isRolledBack(claimed))) return undefined
-      if ((ranges ?? this.sink.position) !== undefined) life.reach(claimed ?? until)
-      return Math.min(claimed ?? until, this.until)
+      if (this.target !== undefined) this.log.life.giveOut(this.job.settings.run, until)
+      return Math.min(ranges === undefined ? until : yield* ranges.claim(this.place, from, until), this.until)
     })
+  }
+
+  /** For a batch with these records that ends at `until`. Undefined if the sink stores no evidence. */
+  evidenceFor(records: ReadonlyArray<LogRecord>, until: number): Effect.Effect<BatchEvidence | undefined, Outage> {
+    return this.target === undefined || records.length === 0 ? Effect.succeed(undefined) : this.target.evidenceFor(records, until)
   }
 
   /** Moves to `offset`. `lastTaken` is the offset of the last record before it, if the sink has just settled one. */
@@ -169,32 +175,8 @@ export class ReaderPosition {
   save(): void {
     this.log.life.save()
     if (this.job.settings.isPaused === true) return
-    this.setOffset(this.offset)
+    this.set("", this.offset)
     this.set("/taken", this.taken)
-  }
-
-  /** Forks where the log was opened if the target has offsets that this connector cannot have sent. `isAtBatch`: as for `askSink`. */
-  private checkTarget(isAtBatch: boolean): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
-      const { life } = this.log
-      const { run } = this.job.settings
-      const from = life.uncheckedFrom(run)
-      if (from === undefined) return
-      // A node with an earlier version has owned the partition in the meantime, and has sent records without recording a check.
-      const stored = this.get("") ?? 0
-      if (stored > from && stored !== this.get("/checked")) return yield* life.checkTarget(run, from)
-      const { position, ranges } = this.sink
-      const place = this.placeOf(branchAt(life.forks(), from))
-      const known =
-        ranges === undefined
-          ? yield* position?.(place) ?? Effect.succeed(undefined)
-          : yield* ranges.untilOf(
-              place,
-              yield* ranges.lastFrom(place, Math.min(this.offset, from), isAtBatch && this.offset <= from)
-            )
-      yield* life.checkTarget(run, known ?? 0)
-      this.followForks(0)
-    })
   }
 
   /**
@@ -249,45 +231,43 @@ export class ReaderPosition {
   /** Enters the branch of the position. */
   private enter(isAtBatch: boolean): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
-      const { position, ranges } = this.sink
+      const { ranges } = this.sink
       const branch = branchAt(this.forks, this.offset)
-      const place = this.placeOf(branch)
-      const lastFrom = ranges === undefined ? this.offset : yield* ranges.lastFrom(place, this.offset, isAtBatch)
-      const known = position === undefined ? 0 : ((yield* position(place)) ?? 0)
+      const divergence = this.target && (yield* this.target.compare(branch, this.offset))
+      if (divergence !== undefined) {
+        this.followForks(0)
+        // A connector that was created again with a later start is not owed the records before that start.
+        const offset = Math.min(this.offset, Math.max(divergence, this.startOffset() ?? 0))
+        this.goBack(offset, `has a new history from offset ${divergence} on`)
+        return yield* this.enter(isAtBatch)
+      }
+      const lastFrom = ranges === undefined ? this.offset : yield* ranges.lastFrom(this.placeOf(branch), this.offset, isAtBatch)
       this.branch = branch
-      if (!(yield* this.isRolledBack(Math.max(lastFrom, known)))) this.offset = Math.min(lastFrom, branch.until)
+      this.offset = Math.min(lastFrom, branch.until)
+      this.target?.continueAt(this.offset)
     })
-  }
-
-  /** A data directory that was replaced by an older copy cannot know it. A sink that has offsets which the log never had proves it. */
-  private isRolledBack(sinkOffset: number): Effect.Effect<boolean, Outage> {
-    const isNewest = this.log.life.forks() === this.forks && this.until === Number.POSITIVE_INFINITY
-    return isNewest && sinkOffset > this.offset ? this.log.life.forkIfUnreached(sinkOffset) : Effect.succeed(false)
   }
 
   /** Forks from before that version of the metadata are older than the position. */
   private followForks(sinceVersion: number): void {
-    this.forks = this.log.life.forks()
-    const news = forksAfter(this.forks, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
+    this.followed = this.log.life.forks()
+    const common = commonForks(this.followed)
+    this.forks = this.target?.forks() ?? common
+    const news = forksAfter(common, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
     const divergence = divergenceOf(news)
     if (news.length > 0) this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`)
     if (divergence < (this.checksumsFrom ?? 0)) this.set("/checksums", divergence)
-    this.set("/fork", this.forks.at(-1)?.id)
+    this.set("/fork", common.at(-1)?.id)
   }
 
   private goBack(offset: number, reason: string): void {
     const first = this.get("/first")
-    this.setOffset(offset)
+    this.offset = offset
+    this.set("", offset)
     if (this.taken !== undefined) this.taken = Math.min(this.taken, offset)
     this.set("/taken", this.taken)
     if (first !== undefined) this.set("/first", Math.min(first, offset))
     this.job.note(`${this.name()} ${reason}: the ${this.job.kind} continues from offset ${offset}`)
-  }
-
-  private setOffset(offset: number): void {
-    this.offset = offset
-    this.set("", offset)
-    if ((this.sink.ranges ?? this.sink.position) !== undefined) this.set("/checked", offset)
   }
 
   private startOffset(): number | undefined {
@@ -299,7 +279,7 @@ export class ReaderPosition {
     return this.isOwn && retentionMs === undefined && retentionBytes === undefined
   }
 
-  private placeOf({ forkId }: Branch): Partition {
+  private placeOf({ forkId }: Pick<Branch, "forkId">): Partition {
     const { life, shard, topic } = this.log
     return { name: topic().name, logId: `${life.id}${topic().topicId}${forkId ?? ""}`, partition: shard.id.partition }
   }

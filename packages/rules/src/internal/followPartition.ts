@@ -152,7 +152,7 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
         if (read.records.length === 0) return { ...read, from }
         yield* position.expose(read.until)
         const until = yield* position.claim(from, read.until)
-        if (until === undefined || until <= position.offset) read = { records: [], until: until ?? from, isFull: true }
+        if (until <= position.offset) read = { records: [], until, isFull: true }
         else if (until !== read.until) read = yield* readBatch({ end: until })
         if (sink.ranges !== undefined) position.offset = from
         return { ...read, from }
@@ -163,10 +163,12 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
           const offset = next?.offset ?? until
           position.pass(offset, records.findLast((record) => record.offset < offset)?.offset)
         }
-        const batch = { ...position.place, from, checksumsFrom: position.checksumsFrom, records }
+        const evidence = yield* position.evidenceFor(records, until)
+        const batch = { ...position.place, from, checksumsFrom: position.checksumsFrom, evidenceAt: evidence?.textAt, records }
         const sent = deliverBatch(job, sink, batch, { admitted, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
         else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
+        evidence?.settle()
         if (records.length > 0) disconnection = sink.disconnection?.()
         if (isFull && sink.savesEachBatch === true) saveNow()
         return isFull

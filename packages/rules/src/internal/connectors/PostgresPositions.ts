@@ -2,17 +2,21 @@
  * The positions of a PostgreSQL connector, which the table `effectmq_positions` stores beside the connector's rows.
  *
  * Invariant: a transaction locks its partition's position before it writes a row, and moves the position before it commits.
+ *
+ * Release 0.7.0 creates the table without the column `evidence`. It can use a table that has the column, and leaves the value unchanged.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import type pg from "pg"
-import { type Batch, type Partition, PositionLost } from "../Connector.js"
+import pg from "pg"
+import { type Batch, type Partition, PositionLost, type StoredPosition } from "../Connector.js"
 import type { Job } from "../Job.js"
 
 export interface PositionsConnection {
   readonly client: pg.Client
   /** The table of positions, as SQL. */
   readonly positions: string
+  /** Whether it has the column `evidence`. */
+  readonly hasEvidence: boolean
 }
 
 const where = "WHERE connector = $1 AND log = $2 AND partition = $3"
@@ -28,12 +32,31 @@ export const preparePositions = async (client: pg.Client, table: string): Promis
   if (!(await isMissing())) return positions
   try {
     await client.query(`CREATE TABLE IF NOT EXISTS ${positions} (
-      connector text, log text, partition integer, next_offset bigint NOT NULL, PRIMARY KEY (connector, log, partition))`)
+      connector text, log text, partition integer, next_offset bigint NOT NULL, evidence text,
+      PRIMARY KEY (connector, log, partition))`)
   } catch (error) {
     // The statement fails with a duplicate key if another session creates the table at the same time.
     if (await isMissing().catch(() => true)) throw error
   }
   return positions
+}
+
+export const addEvidenceSql = (positions: string): string => `ALTER TABLE ${positions} ADD COLUMN IF NOT EXISTS evidence text`
+
+const insufficientPrivilege = "42501"
+
+/** Adds the column `evidence` if it is missing. Returns false if the user may not, because only the table's owner can add a column. */
+export const prepareEvidence = async (client: pg.Client, positions: string): Promise<boolean> => {
+  const found = await client.query("SELECT FROM pg_attribute WHERE attrelid = $1::regclass AND attname = 'evidence'", [positions])
+  if (found.rowCount === 1) return true
+  try {
+    // The two statements of one query share a transaction. Other connectors wait behind this lock, so its timeout is short.
+    await client.query(`SET LOCAL lock_timeout = '5s'; ${addEvidenceSql(positions)}`)
+    return true
+  } catch (error) {
+    if (error instanceof pg.DatabaseError && error.code === insufficientPrivilege) return false
+    throw error
+  }
 }
 
 /** Identifies the server, the database and the table. The only URL parameter that counts is `options`, because it can set `search_path`. */
@@ -49,12 +72,13 @@ export class PostgresPositions {
 
   constructor(private readonly job: Job) {}
 
-  async read({ client, positions }: PositionsConnection, partition: Partition): Promise<number | undefined> {
+  async read({ client, hasEvidence, positions }: PositionsConnection, partition: Partition): Promise<StoredPosition | undefined> {
     const key = this.keyOf(partition)
-    const [row] = (await client.query<{ next_offset: string }>(`SELECT next_offset FROM ${positions} ${where}`, key)).rows
-    const offset = row === undefined ? undefined : Number(row.next_offset)
-    this.seenByPartition.set(key.join(), offset ?? 0)
-    return offset
+    const query = `SELECT next_offset${hasEvidence ? ", evidence" : ""} FROM ${positions} ${where}`
+    const row = (await client.query<{ next_offset: string; evidence?: string | null }>(query, key)).rows.at(0)
+    const stored = row && { until: Number(row.next_offset), evidence: row.evidence ?? undefined }
+    this.seenByPartition.set(key.join(), stored?.until ?? 0)
+    return stored
   }
 
   /** Returns the partition's position, which is locked until the open transaction ends. */
@@ -72,10 +96,17 @@ export class PostgresPositions {
     throw new PositionLost("PostgreSQL has lost committed rows: they are written again if the topic still has them")
   }
 
-  /** Moves the locked position, and commits the transaction. */
-  async commit({ client, positions }: PositionsConnection, partition: Partition, until: number): Promise<void> {
-    const key = this.keyOf(partition)
-    await client.query(`UPDATE ${positions} SET next_offset = $4 ${where}`, [...key, until])
+  /** Moves the locked position from `from` to `until`, and commits the transaction. */
+  async commit(
+    { client, hasEvidence, positions }: PositionsConnection,
+    batch: Batch,
+    from: number,
+    until: number
+  ): Promise<void> {
+    const key = this.keyOf(batch)
+    const evidence = hasEvidence && until > from ? batch.evidenceAt?.(until) : undefined
+    if (evidence === undefined) await client.query(`UPDATE ${positions} SET next_offset = $4 ${where}`, [...key, until])
+    else await client.query(`UPDATE ${positions} SET next_offset = $4, evidence = $5 ${where}`, [...key, until, evidence])
     await client.query("COMMIT")
     this.seenByPartition.set(key.join(), until)
   }

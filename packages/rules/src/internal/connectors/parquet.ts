@@ -3,9 +3,10 @@
  *
  *     _format                                                        1 if the target has files of release 0.6.0, else 2
  *     _ranges/<topic>-<id>-<partition>/<from>                        the end of the batch that begins at that offset
+ *     _evidence/<topic>-<id>-<partition>/<from>                      the `Evidence` for that end. Release 0.7.0 writes none.
  *     date=2026-01-31/hour=09/<topic>-<id>-<partition>-<from>.parquet   that batch's records of that hour
  *
- * A range is created before its files, and only once. So whoever writes from an offset, after a crash or beside a deposed owner, writes
+ * A range is created before its evidence and its files, and only once. So whoever writes from an offset, after a crash or beside a deposed owner, writes
  * the same records under the same names, and passes over the files that exist.
  */
 import * as FileEncoder from "@effectmq/export/FileEncoder"
@@ -105,6 +106,21 @@ const padded = (offset: number): string => String(offset).padStart(16, "0")
 /** Readers pass over names that begin with a dot or an underscore. */
 const nameOf = ({ logId, name, partition }: Partition): string => `${name.replace(/^[._]/, "x$&")}-${logId}-${partition}`
 const rangeKeyOf = (partition: Partition, from: number): string => `_ranges/${nameOf(partition)}/${padded(from)}`
+const evidenceKeyOf = (partition: Partition, from: number): string => `_evidence/${nameOf(partition)}/${padded(from)}`
+
+/** The name of the last batch in a directory, or undefined. A listing can be long, so it begins shortly before `near`. */
+const lastNear = (
+  target: Target,
+  directory: string,
+  near: number,
+  distance = 4096
+): Effect.Effect<string | undefined, Outage> => {
+  const after = near > distance ? padded(near - distance) : "0"
+  return Effect.flatMap(target.last(directory, after), (last) => {
+    if (last !== after) return Effect.succeed(last)
+    return after === "0" ? Effect.succeed(undefined) : lastNear(target, directory, near, 64 * distance)
+  })
+}
 
 const offsetIn = (text: string): Effect.Effect<number, Outage> =>
   /^\d{1,16}$/.test(text)
@@ -138,7 +154,11 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
     const { flushSeconds = 60, folder = "", partitionBy = "hour", s3, schema } = options
     const metadata = yield* Metadata
     const target = s3 === undefined ? inFolder(folder) : yield* inBucket(s3)
-    const keepsBaseTypes = yield* hasBaseTypes(target)
+    let keepsBaseTypes: boolean | undefined
+    /** It precedes the first range. The connector opens without it, so that its partitions record their openings during an outage. */
+    const readFormat = Effect.gen(function* () {
+      return (keepsBaseTypes ??= yield* hasBaseTypes(target))
+    })
     const periodMs = partitionBy === "hour" ? hourMs : 24 * hourMs
 
     const encode = (topic: string, records: ReadonlyArray<LogRecord>) =>
@@ -147,7 +167,7 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           format: "parquet",
           tenant: job.tenant,
           topic,
-          keepsBaseTypes,
+          keepsBaseTypes: keepsBaseTypes === true,
           // Readers put a folder's value in the place of a column of the same name.
           reservedNames: partitionBy === "hour" ? ["date", "hour"] : ["date"],
           ...(schema !== undefined && { subject: schema })
@@ -166,6 +186,8 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
 
     const send = (batch: Batch, outcomes: Outcomes) =>
       Effect.gen(function* () {
+        if (batch.evidenceAt !== undefined)
+          yield* target.create(evidenceKeyOf(batch, batch.from), Buffer.from(batch.evidenceAt()))
         const recordsByPeriod = byPeriod(batch.records, periodMs)
         if (recordsByPeriod.size > periodsMax) {
           job.note(`a batch of ${batch.name} needs more than ${periodsMax} files: the rest is under date=1970-01-01`)
@@ -190,6 +212,18 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
         gatherMs: flushSeconds * 1000,
         turns,
         send,
+        storedPosition: (partition, near) =>
+          Effect.gen(function* () {
+            yield* readFormat
+            const [ranges, evidence] = [`_ranges/${nameOf(partition)}`, `_evidence/${nameOf(partition)}`]
+            const last = yield* lastNear(target, ranges, near)
+            if (last === undefined) return undefined
+            const lastEvidence = yield* lastNear(target, evidence, yield* offsetIn(last))
+            return {
+              until: yield* offsetAt(`${ranges}/${last}`),
+              evidence: lastEvidence && String(yield* target.read(`${evidence}/${lastEvidence}`))
+            }
+          }),
         ranges: {
           lastFrom: (partition, position, isStored) =>
             Effect.gen(function* () {
@@ -199,10 +233,6 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
               const isAhead = isStored || (yield* offsetAt(`${directory}/${last}`)) > position
               return isAhead ? yield* offsetIn(last) : position
             }),
-          untilOf: (partition, from) => {
-            const key = rangeKeyOf(partition, from)
-            return Effect.flatMap(target.has(key), (isClaimed) => (isClaimed ? offsetAt(key) : Effect.succeed(undefined)))
-          },
           claim: (partition, from, until) => {
             const key = rangeKeyOf(partition, from)
             return Effect.flatMap(target.create(key, Buffer.from(String(until))), (isNew) =>

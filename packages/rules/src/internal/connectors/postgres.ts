@@ -3,18 +3,23 @@ import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import type pg from "pg"
-import { attempt, type Connector } from "../Connector.js"
+import { attempt, type Connector, type Partition } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { Link } from "./Link.js"
-import { PostgresPositions, preparePositions, targetIdOf } from "./PostgresPositions.js"
+import { addEvidenceSql, PostgresPositions, prepareEvidence, preparePositions, targetIdOf } from "./PostgresPositions.js"
 import { dialPostgres } from "./postgresClient.js"
 import { type Connection, postgresRows, singleRowsMax, tableOf, withTimeouts } from "./postgresRows.js"
 
 const batchBytesMax = 1024 * 1024
 
-const prepare = async (client: pg.Client, options: OptionsOf<"postgres">): Promise<Connection> => {
+const prepare = async (job: Job, client: pg.Client, options: OptionsOf<"postgres">): Promise<Connection> => {
   const table = await tableOf(client, options)
-  return { client, table, positions: await preparePositions(client, options.table) }
+  const positions = await preparePositions(client, options.table)
+  const hasEvidence = await prepareEvidence(client, positions)
+  if (!hasEvidence) {
+    job.note(`a rollback of the data directory can go unnoticed until the table's owner runs: ${addEvidenceSql(positions)}`)
+  }
+  return { client, table, positions, hasEvidence }
 }
 
 export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
@@ -29,7 +34,7 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         isEnded.unsafeOpen()
         dialing.close()
       }
-      return { ready: dialing.ready.then((client) => prepare(client, options)), close }
+      return { ready: dialing.ready.then((client) => prepare(job, client, options)), close }
     })
 
     // The partitions of a shard group share the connection.
@@ -39,6 +44,8 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         attempt(() => link.use(act)),
         () => Effect.sync(() => link.drop())
       )
+    const storedPosition = (partition: Partition) =>
+      inTurn(use((connection) => withTimeouts(connection, () => positions.read(connection, partition))))
     const connector: Connector = {
       sink: {
         recordsMax: options.batchSize ?? 5000,
@@ -48,8 +55,8 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         disconnection: () => ended.await,
         classifiedTogether: singleRowsMax,
         inTurn,
-        position: (partition) =>
-          inTurn(use((connection) => withTimeouts(connection, () => positions.read(connection, partition)))),
+        position: (partition) => Effect.map(storedPosition(partition), (stored) => stored?.until),
+        storedPosition,
         send: (batch, outcomes) => use((connection) => write(connection, batch, outcomes))
       }
     }

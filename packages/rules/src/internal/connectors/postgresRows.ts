@@ -241,7 +241,7 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
     }
     const done = records.slice(0, written.count)
     await Promise.all(written.rejections.map(([record, refusal]) => outcomes.storeDeadLetter(record, refusal)))
-    await positions.commit(connection, batch, Math.max(from, (done.at(-1)?.offset ?? -1) + 1))
+    await positions.commit(connection, batch, from, Math.max(from, (done.at(-1)?.offset ?? -1) + 1))
     for (const [record, refusal] of written.rejections) outcomes.refused(record, refusal)
     const refused = new Set(written.rejections.map(([record]) => record))
     outcomes.stored(done.filter((record) => !refused.has(record)))
