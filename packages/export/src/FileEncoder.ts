@@ -135,12 +135,12 @@ const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =
       const builder = new RecordBatchBuilder()
       const schemas: Array<readonly [number | string, SchemaSource]> = []
       for (const record of records) {
-        const { encodedHeaders, key, timestampMs, value } = record
+        const { encodedHeaders, key, value } = record
         const headers =
           encodedHeaders === undefined
             ? (record.headers ?? [])
             : [{ name: schemaIdHeader, value: lastHeaderValue(encodedHeaders, schemaIdHeader) }]
-        builder.append(timestampMs, key, value, encodedHeaders ?? headers)
+        builder.append(0, key, value, encodedHeaders ?? headers)
         const named = value && unsent.size > 0 ? frameOf(withHeaderFrame(asBuffer(value), headers))?.schema : undefined
         const source = named !== undefined && unsent.delete(named) ? codecs.source(tenant, named) : undefined
         if (named !== undefined && source !== undefined) schemas.push([named, source])
@@ -151,6 +151,7 @@ const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =
         batch: builder.finish(),
         partitions,
         offsets: Float64Array.from(records, ({ offset }) => offset),
+        timestampsMs: Float64Array.from(records, ({ timestampMs }) => timestampMs),
         schemas
       }
     }

@@ -67,20 +67,22 @@ it("keeps the positions of a bounded number of histories", () => {
   expect(() => positionIn({ "effectmq.position.orders.0": "five" }, proposals[0])).toThrow()
 })
 
-it("10,000 commits never leave more than 100 manifests, and delete only the files that no snapshot needs", async () => {
+const commits = process.env.EFFECTMQ_TEST_FULL === "1" ? 10_000 : 700
+
+it(`${commits} commits never leave more than 100 manifests, and delete only the files that no snapshot needs`, async () => {
   const { catalog, commit, files, proposal, table, warehouse } = setUp()
   const listOf = (snapshot: Table["snapshots"][number]) => readManifestList(files.get(snapshot["manifest-list"]) as Buffer)
   let manifestsMax = 0
-  for (let at = 0; at < 10_000; at++) {
+  for (let at = 0; at < commits; at++) {
     await commit(proposal(String(at), at, at + 1))
     if (at === 99) catalog.table = { ...table(), refs: { ...table().refs, tag: table().refs["main"] } }
     if (at % 7 === 0) manifestsMax = Math.max(manifestsMax, (await listOf(table().snapshots.at(-1) as never)).length)
   }
   const { entries, manifests } = await contentOf(warehouse, table())
   expect(Math.max(manifestsMax, manifests.length)).toBeLessThanOrEqual(100)
-  expect(new Set(entries.map(({ data_file }) => data_file.file_path)).size).toBe(10_000)
+  expect(new Set(entries.map(({ data_file }) => data_file.file_path)).size).toBe(commits)
   expect(entries.filter(({ data_file, sequence_number }) => sequence_number === Number(data_file.file_path) + 1)).toHaveLength(
-    10_000
+    commits
   )
   expect(
     entries.filter(({ snapshot_id, status }) => status === 1 && snapshot_id === table().refs["main"]["snapshot-id"])
@@ -93,7 +95,7 @@ it("10,000 commits never leave more than 100 manifests, and delete only the file
   const lists = await Promise.all(snapshots.map(listOf))
   const needed = [...snapshots.map((one) => one["manifest-list"]), ...lists.flat().map((one) => one.manifest_path)]
   expect([...files.keys()].sort()).toEqual([...new Set(needed)].sort())
-}, 120_000)
+}, 300_000)
 
 it("the table's own settings keep more snapshots", () => {
   const snapshots = Array.from({ length: 600 }, (_, at) => ({

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { expect, it } from "@effect/vitest"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -15,8 +15,8 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
-import { vi } from "vitest"
+import type { Scope } from "effect/Scope"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { iceberg } from "../src/internal/connectors/iceberg/iceberg.js"
 import { openWarehouse } from "../src/internal/connectors/iceberg/Warehouse.js"
 import { followPartition } from "../src/internal/followPartition.js"
@@ -80,36 +80,47 @@ const connector = Effect.gen(function* () {
   }
 })
 
-/** Lets simulated time pass, and waits for the disk and the encoder's thread in between. */
-const advanceUntil = (holds: () => boolean, stepMs = 1000) =>
-  Effect.repeat(
-    Effect.zipRight(
-      TestClock.adjust(stepMs),
-      Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
-    ),
-    { until: holds }
-  )
+const clock = { stepMs: 0 }
+
+/** Simulated time passes in steps of `clock.stepMs`. The disk and the encoder's thread answer in between. */
+const simulated = (name: string, test: Effect.Effect<void, unknown, Controller | Metadata | Scope>) =>
+  it(name, async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance", "Date"] })
+    clock.stepMs = 0
+    const fiber = Effect.runFork(Effect.provide(Effect.scoped(test), MetadataStore.layerMemory()))
+    onTestFinished(() => {
+      vi.useRealTimers()
+      fiber.unsafeInterruptAsFork(fiber.id())
+    })
+    while (fiber.unsafePoll() === null && vi.isFakeTimers()) await vi.advanceTimersByTimeAsync(clock.stepMs)
+    await Effect.runPromise(fiber.unsafePoll() ?? Effect.void)
+  })
+
+const advanceUntil = (holds: () => boolean, stepMs = 200) =>
+  Effect.promise(async () => {
+    clock.stepMs = stepMs
+    while (!holds() && vi.isFakeTimers()) await nextTurn()
+  })
 
 const rowsIn = (files: ReadonlyArray<{ readonly record_count: number }>) =>
   files.reduce((sum, file) => sum + file.record_count, 0)
 
-const withMetadata = Effect.provide(MetadataStore.layerMemory())
-
-it.scoped("commits the existing records of all partitions in one snapshot", () =>
+simulated(
+  "commits the existing records of all partitions in one snapshot",
   Effect.gen(function* () {
-    const { catalog, entries, files, produce, start, tally } = yield* connector
-    yield* produce([1, hourMs, -1, 2 ** 60])
+    const { catalog, entries, produce, start, tally } = yield* connector
+    for (const timesMs of [[1, hourMs, -1], [2 ** 62], [-(2 ** 62)]]) yield* produce(timesMs)
     yield* start
-    yield* advanceUntil(() => catalog.requests > 0 && tally.lags.size === 3, 0)
-    yield* TestClock.adjust(5000)
-    yield* advanceUntil(() => files() === 12 && tally.received === 12, 0)
-    yield* advanceUntil(() => tally.sent === 12, 50)
+    yield* advanceUntil(() => tally.requests.size > 0)
+    yield* advanceUntil(() => tally.received === 15, 0)
+    yield* advanceUntil(() => tally.sent === 15)
     expect([catalog.table?.snapshots.length, tally.lag]).toEqual([1, 0])
     expect(new Set((yield* entries).map(({ partition }) => partition.period))).toEqual(new Set([0, 1, -1, null]))
-  }).pipe(withMetadata)
+  })
 )
 
-it.scoped("an hour without the catalog takes no more files, reads or waiting requests, and loses no record", () =>
+simulated(
+  "an hour without the catalog takes no more files, reads or waiting requests, and loses no record",
   Effect.gen(function* () {
     const { catalog, entries, files, produce, shards, start, tallies, tally } = yield* connector
     catalog.failing = "commits"
@@ -117,23 +128,25 @@ it.scoped("an hour without the catalog takes no more files, reads or waiting req
     yield* advanceUntil(() => tally.problems.size === 3)
     catalog.failing = "all"
     catalog.requests = 0
+    clock.stepMs = 10_000
     const reads = shards.map((shard) => vi.spyOn(shard, "read"))
     for (let minute = 0; minute < 60; minute++) {
       yield* produce(Array(100).fill(1))
-      yield* TestClock.adjust(60_000)
+      yield* Effect.sleep(60_000)
       expect(tally.requests.size).toBeLessThanOrEqual(3)
     }
     expect([files(), reads.flatMap(({ mock }) => mock.calls).length, tally.sent, tally.lag]).toEqual([3, 0, 0, 18_003])
     expect(catalog.requests).toBeGreaterThan(100)
     expect(catalog.requests).toBeLessThan(600)
-    expect(tallies.stalledConnectors(performance.now() + 60_000)).toContain("the catalog is down")
+    expect(tallies.stalledConnectors(performance.now())).toContain("the catalog is down")
     catalog.failing = "responses"
     yield* advanceUntil(() => tally.lag === 0)
     expect([rowsIn(yield* entries), tally.sent, tally.problems.size]).toEqual([18_003, 18_003, 0])
-  }).pipe(withMetadata)
+  })
 )
 
-it.scoped("writes the records again after the table was dropped", () =>
+simulated(
+  "writes the records again after the table was dropped",
   Effect.gen(function* () {
     const { catalog, entries, produce, start, tally } = yield* connector
     yield* Effect.zipRight(produce([1, 2]), start)
@@ -142,15 +155,16 @@ it.scoped("writes the records again after the table was dropped", () =>
     yield* produce([3])
     yield* advanceUntil(() => tally.sent === 15)
     expect(rowsIn(yield* entries)).toBe(9)
-  }).pipe(withMetadata)
+  })
 )
 
-it.scoped("ends a batch at 256 files", () =>
+simulated(
+  "ends a batch at 256 files",
   Effect.gen(function* () {
     const { catalog, shards, produce, start, tally } = yield* connector
     shards.splice(1)
     yield* Effect.zipRight(produce(Array.from({ length: 260 }, (_, at) => at * hourMs)), start)
-    yield* advanceUntil(() => tally.sent === 260, 200)
+    yield* advanceUntil(() => tally.sent === 260)
     expect(catalog.table?.snapshots.map(({ summary }) => summary?.["added-data-files"])).toEqual(["256", "4"])
-  }).pipe(withMetadata)
+  })
 )

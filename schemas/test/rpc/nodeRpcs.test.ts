@@ -11,6 +11,7 @@ import { expect, it } from "vitest"
 import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/AdminRpcs.js"
 import { BackupRpcs, backupChannel } from "../../src/rpc/BackupRpcs.js"
 import { ClaimRpcs, claimsChannel } from "../../src/rpc/ClientClaims.js"
+import { IcebergRpcs, icebergChannelOf } from "../../src/rpc/IcebergRpcs.js"
 import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.js"
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
 import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopies.js"
@@ -25,7 +26,8 @@ const groupsByChannel = {
   [kafkaTraceChannel]: KafkaTraceRpcs,
   [loadChannel]: LoadRpcs,
   [shareChannel]: ShareRpcs,
-  [transactionChannel]: TransactionRpcs
+  [transactionChannel]: TransactionRpcs,
+  [icebergChannelOf("run")]: IcebergRpcs
 }
 
 const tenant = "acme"
@@ -37,10 +39,29 @@ const participants = [{ topic: "orders", partition: 1 }, { groupId: "billing" }]
 const request = { method: "PUT", url: "/api/v1/topics/t", body: "{}" }
 const addresses = [{ listener: "mqtt.tcp", host: "node-4", port: 1883 }]
 const copy = { tenant, name: "orders", topicId: 7, partition: 1, epoch: 2 }
+const dataFile = {
+  path: "s3://b/f",
+  period: 9,
+  rows: 2,
+  sizeBytes: 99,
+  columns: [{ id: 1, nulls: 0, nans: 0, lower: "AA==", upper: "AQ==" }]
+}
+const proposal = {
+  tableUuid: "u",
+  specId: 0,
+  name: "orders",
+  logId: "17",
+  partition: 1,
+  expected: 3,
+  until: 5,
+  evidence: "e",
+  files: [dataFile]
+}
 
 const samplesByCall: Readonly<
   Record<string, { readonly payloads: ReadonlyArray<unknown>; readonly results: ReadonlyArray<unknown> }>
 > = {
+  Commit: { payloads: [proposal], results: ["committed", "outdated"] },
   PrepareBackup: { payloads: [{ backupId: "b" }], results: [[7]] },
   PauseCommits: { payloads: [{ pauseId: "p", nodeIds: [1, 2] }], results: [[{ groupId: 3, epoch: 4, caughtUp: [1] }]] },
   CaptureBackup: { payloads: [{ backupId: "b", pauseId: "p" }], results: [] },

@@ -32,6 +32,8 @@ export interface WriteCall {
   readonly batch: Uint8Array
   readonly partitions: Int32Array
   readonly offsets: Float64Array
+  /** Producers can choose times that are too far apart for one batch. */
+  readonly timestampsMs: Float64Array
   /** By id or guid: those that these records are the first to name. */
   readonly schemas: ReadonlyArray<readonly [number | string, SchemaSource]>
 }

@@ -30,15 +30,15 @@ class File {
     this.sink = format === "iceberg" ? new IcebergSink(this.columns.all) : sinkByFormat[format](this.columns.all)
   }
 
-  write({ batch, offsets, partitions, schemas }: WriteCall): Uint8Array {
+  write({ batch, offsets, partitions, schemas, timestampsMs }: WriteCall): Uint8Array {
     for (const [name, source] of schemas) this.values?.add(name, source)
     const cursor = new RecordCursor(batch)
     const parts: Array<Uint8Array> = []
     const rows: Array<Row> = []
     for (let at = 0; cursor.next(); at++) {
-      const { key, timestampMs, value } = cursor
+      const { key, value } = cursor
       const headers = cursor.headers()
-      const record = { partition: partitions[at], offset: offsets[at], timestampMs, key, value, headers }
+      const record = { partition: partitions[at], offset: offsets[at], timestampMs: timestampsMs[at], key, value, headers }
       rows.push(this.columns.rowOf(record, value && this.values?.read(value, headers)))
       if (rows.length * this.columns.cellCount >= cellsMax || at === offsets.length - 1)
         parts.push(this.sink.write(rows.splice(0)))

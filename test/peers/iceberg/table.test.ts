@@ -1,0 +1,223 @@
+/**
+ * The values, the schema and the metadata of an Iceberg table, as pyiceberg and the Java library read them.
+ */
+import { framed } from "@effectmq/registry/Frame"
+import { parseSchema } from "@effectmq/registry/parseSchema"
+import * as Effect from "effect/Effect"
+import { afterAll, beforeAll, expect, it } from "vitest"
+import { commitProposals } from "../../../packages/rules/src/internal/connectors/iceberg/commitProposals.js"
+import { RestCatalog } from "../../../packages/rules/src/internal/connectors/iceberg/RestCatalog.js"
+import { openWarehouse } from "../../../packages/rules/src/internal/connectors/iceberg/Warehouse.js"
+import { BrokerProcess } from "../../support/BrokerProcess.js"
+import { adminOf, producerAt } from "../../support/Pipelines.js"
+import { type IcebergServers, type JavaRow, startIceberg } from "./IcebergServers.js"
+
+let peers: IcebergServers
+let broker: BrokerProcess
+let admin: ReturnType<typeof adminOf>
+
+beforeAll(async () => {
+  ;[peers, broker] = await Promise.all([startIceberg(), BrokerProcess.start({ hasAllProtocols: true })])
+  admin = adminOf(broker)
+})
+afterAll(() => Promise.all([peers?.stop(), broker?.remove()]))
+
+const [startMs, hourMs] = [Date.UTC(2026, 0, 31, 9), 3_600_000]
+
+const connect = async (topic: string, options: object = {}) => {
+  await admin.put(`topics/${topic}`, { partitions: 1 })
+  await admin.put(`connectors/${topic}`, { ...peers.optionsFor(topic), ...options })
+}
+
+/** Registers a version of the topic's schema, and produces the values an hour apart. */
+const produce = async (topic: string, type: "AVRO" | "PROTOBUF", schema: string, values: ReadonlyArray<object>) => {
+  const { id } = await admin.call("POST", `schemas/${topic}-value/versions`, { type, schema })
+  const parsed = parseSchema({ type, schema, dependencies: [] })
+  const messages = values.map((value, at) => ({
+    value: framed(id, parsed.encode(value, true)),
+    timestamp: String(startMs + at * hourMs)
+  }))
+  await (await producerAt(broker.kafkaPort)).send({ topic, messages })
+}
+
+const sent = (topic: string, count: number) => admin.countersReach(`connectors/${topic}`, { sent: count, lag: 0 })
+const avro = (fields: ReadonlyArray<object>) => JSON.stringify({ type: "record", name: "Event", fields })
+const byOffset = (rows: Array<JavaRow>) => rows.sort((one, other) => Number(one["_offset"]) - Number(other["_offset"]))
+const javaRows = async (topic: string) => byOffset(await peers.java("rows", topic))
+const pythonRows = async (topic: string) => byOffset(await peers.python(topic, "table.scan().to_arrow().to_pylist()"))
+
+const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more })
+const point = { type: "record", name: "Point", fields: [{ name: "at", type: logical("long", "timestamp-millis") }] }
+
+/** The type, two values, and the greater value as Java and Python show it. */
+const columns: Readonly<Record<string, readonly [unknown, unknown, unknown, java: unknown, python: unknown]>> = {
+  text: ["string", "a".repeat(20), "é".repeat(20), "é".repeat(20), "é".repeat(20)],
+  flag: ["boolean", false, true, "true", true],
+  small: ["int", -5, 7, "7", 7],
+  big: ["long", -(2n ** 62n), 2n ** 40n, "1099511627776", 2 ** 40],
+  ratio: ["float", -1.5, 2.5, "2.5", 2.5],
+  exact: ["double", -0, 0.1, "0.1", 0.1],
+  day: [logical("int", "date"), -1, 1, "1970-01-02", "1970-01-02"],
+  clock: [logical("int", "time-millis"), 0, 1500, "00:00:01.500", "00:00:01.500000"],
+  moment: [logical("long", "timestamp-millis"), -1, 1500, "1970-01-01T00:00:01.500Z", "1970-01-01 00:00:01.500000+00:00"],
+  local: [logical("long", "local-timestamp-micros"), 0, 1, "1970-01-01T00:00:00.000001", "1970-01-01 00:00:00.000001"],
+  nanos: [logical("long", "timestamp-nanos"), 0, 1001, "1001", 1001],
+  price: [logical("bytes", "decimal", { precision: 9, scale: 2 }), "-1.29", "1.28", "1.28", "1.28"],
+  wide: [
+    logical("bytes", "decimal", { precision: 30, scale: 1 }),
+    "-1.0",
+    `${"9".repeat(29)}.5`,
+    `${"9".repeat(29)}.5`,
+    `${"9".repeat(29)}.5`
+  ],
+  raw: ["bytes", Buffer.of(0), Buffer.of(255), "ff", "ff"],
+  labels: [{ type: "map", values: "int" }, {}, { a: 1 }, '{"a":1}', '{"a":1}'],
+  _file: ["int", 0, 1, "1", 1],
+  path: [
+    ["null", { type: "array", items: ["null", point] }],
+    null,
+    [null, { at: 1 }],
+    [null, { at: "1970-01-01T00:00:00.001Z" }],
+    [null, { at: "1970-01-01 00:00:00.001000+00:00" }]
+  ]
+}
+
+it("has every type, partitions by time, and bounds that skip files", async () => {
+  const rowOf = (at: number, file = "_file") =>
+    Object.fromEntries(Object.entries(columns).map(([name, cells]) => [name === "_file" ? file : name, cells[at]]))
+  await connect("types")
+  await produce("types", "AVRO", avro(Object.entries(rowOf(0)).map(([name, type]) => ({ name, type }))), [rowOf(1), rowOf(2)])
+  await sent("types", 2)
+  const own = { _key: null, _value: null, _value_bytes: null, _timestamp_millis: null }
+  expect((await javaRows("types"))[1]).toMatchObject({
+    ...rowOf(3, "_file_"),
+    ...own,
+    _topic_partition: "0",
+    _timestamp: "2026-01-31T10:00Z"
+  })
+  expect((await pythonRows("types"))[1]).toMatchObject({ ...rowOf(4, "_file_"), ...own, _topic_partition: 0 })
+
+  const bounded = Object.entries({ ...rowOf(3, "_file_"), _timestamp: "2026-01-31T10:00:00Z" })
+    .filter(([name]) => !["raw", "path"].includes(name))
+    .map(([term, text]) => {
+      const isJson = ["flag", "small", "big", "ratio", "exact", "nanos", "_file_"].includes(term)
+      return { term, value: isJson ? JSON.parse(String(text)) : String(text).replace(/Z$/, "+00:00") }
+    })
+  for (const one of bounded) {
+    const where = JSON.stringify({ type: "eq", ...one })
+    expect([await peers.java("plan", "types", { where }), (await peers.java("rows", "types", { where })).length], where).toEqual([
+      1, 1
+    ])
+  }
+  const filters = bounded.map(({ term, value }) => `"${term}" = ${typeof value === "string" ? `'${value}'` : value}`)
+  const counts = `[[len(list(scan.plan_files())), len(scan.to_arrow())] for scan in map(table.scan, ${JSON.stringify(filters)})]`
+  expect(await peers.python("types", counts)).toEqual(filters.map(() => [1, 1]))
+  const hours = await peers.python("types", "sorted(task.file.partition[0] for task in table.scan().plan_files())")
+  expect(hours).toEqual([startMs / hourMs, startMs / hourMs + 1])
+})
+
+it("keeps tombstones, and times that no engine can show", async () => {
+  await connect("times", { partitionBy: "day" })
+  const producer = await producerAt(broker.kafkaPort)
+  for (const timeMs of [startMs, 2 ** 60])
+    await producer.send({ topic: "times", messages: [{ key: "k", value: null, timestamp: String(BigInt(timeMs)) }] })
+  await sent("times", 2)
+  expect(await javaRows("times")).toMatchObject([
+    { _key: "k", _value: null, _timestamp: "2026-01-31T09:00Z", _timestamp_millis: null },
+    { _timestamp: null, _timestamp_millis: String(2n ** 60n) }
+  ])
+  const filters = JSON.stringify(["_timestamp IS NULL", "_timestamp >= '2026-01-31T00:00:00+00:00'"])
+  expect(await peers.python("times", `[table.scan(one).to_arrow()["_offset"].to_pylist() for one in ${filters}]`)).toEqual([
+    [1],
+    [0]
+  ])
+})
+
+it("adds, renames, widens and drops fields, and stops at a change that Iceberg cannot express", async () => {
+  const [count, note] = [
+    { name: "count", type: "long", aliases: ["n"] },
+    { name: "note", type: "string", default: "" }
+  ]
+  await connect("avro")
+  const first = [
+    { name: "n", type: "int" },
+    { name: "ratio", type: "float" },
+    { name: "old", type: "string" }
+  ]
+  await produce("avro", "AVRO", avro(first), [{ n: 1, ratio: 0.5, old: "kept" }])
+  await sent("avro", 1)
+  await produce("avro", "AVRO", avro([count, { name: "ratio", type: "double" }, note]), [
+    { count: 2 ** 40, ratio: 0.1, note: "new" }
+  ])
+  await sent("avro", 2)
+  const rows = [
+    { count: 1, ratio: 0.5, old: "kept", note: null },
+    { count: 2 ** 40, ratio: 0.1, old: null, note: "new" }
+  ]
+  expect(await pythonRows("avro")).toMatchObject(rows)
+  expect(await javaRows("avro")).toMatchObject(
+    rows.map((row) => ({ ...row, count: String(row.count), ratio: String(row.ratio) }))
+  )
+  expect(await peers.java("plan", "avro", { where: JSON.stringify({ type: "eq", term: "count", value: 1 }) })).toBe(1)
+
+  await produce("avro", "AVRO", avro([{ name: "count", type: "double" }]), [{ count: 1.5 }])
+  const { lag, problem } = await admin.status("connectors/avro", (status) => status.problem !== undefined)
+  expect([lag, problem]).toEqual([1, "Iceberg cannot change the column count from long to double"])
+  await peers.java("rename", "avro", { from: "count", to: "whole_count" })
+  await sent("avro", 3)
+  expect(await pythonRows("avro")).toMatchObject([
+    { whole_count: 1, count: null },
+    { whole_count: 2 ** 40 },
+    { whole_count: null, count: 1.5 }
+  ])
+})
+
+it("follows the numbers of Protobuf's fields, and continues a table to which pyiceberg has appended", async () => {
+  const schemaOf = (name: string) => `syntax = "proto3"; message Event { uint64 ${name} = 1; }`
+  await connect("proto")
+  await produce("proto", "PROTOBUF", schemaOf("before"), [{ before: 2n ** 64n - 1n }])
+  await sent("proto", 1)
+  await peers.python("proto", "table.append(table.scan().to_arrow())")
+  await produce("proto", "PROTOBUF", schemaOf("after"), [{ after: 1 }])
+  await sent("proto", 2)
+  const rows = [{ after: String(2n ** 64n - 1n) }, { after: String(2n ** 64n - 1n) }, { after: "1" }]
+  expect([await javaRows("proto"), await pythonRows("proto")]).toMatchObject([rows, rows])
+})
+
+it("shows no secret of a login that is refused", async () => {
+  await connect("refused", peers.optionsFor("refused", { credential: "broker:wrong-SECRET" }))
+  const { problem } = await admin.status("connectors/refused", (status) => status.problem !== undefined)
+  expect(problem).toBe("the OAuth server answered 401: invalid_client")
+  expect((await admin.ask("GET", "connectors")).text + broker.output).not.toContain("SECRET")
+})
+
+it("both readers plan all files after merges of manifests and the expiry of snapshots", async () => {
+  await connect("many")
+  await (await producerAt(broker.kafkaPort)).send({ topic: "many", messages: [{ value: "first" }] })
+  await sent("many", 1)
+  const [options, commits] = [peers.optionsFor("many"), 530]
+  const { location, "table-uuid": tableUuid } = await peers.metadataOf("many")
+  // Planning does not open data files, so these need not exist.
+  await Effect.gen(function* () {
+    const access = {
+      catalog: new RestCatalog(options.iceberg),
+      warehouse: yield* openWarehouse(options),
+      note: expect.unreachable
+    }
+    for (let at = 0; at < commits; at++) {
+      const files = [{ path: `${location}/data/${at}.parquet`, period: at, rows: 1, sizeBytes: 1, columns: [] }]
+      yield* commitProposals(access, [
+        { tableUuid, specId: 0, name: "other", logId: "1", partition: 0, expected: at || undefined, until: at + 1, files }
+      ])
+    }
+  }).pipe(Effect.scoped, Effect.runPromise)
+  const where = JSON.stringify({ type: "lt", term: "_timestamp", value: "1970-01-01T10:00:00+00:00" })
+  expect([await peers.java("plan", "many"), await peers.java("plan", "many", { where })]).toEqual([1 + commits, 10])
+  const [oldest, current, snapshots, manifests] = await peers.python(
+    "many",
+    `[len(list(table.scan(snapshot_id=min(table.snapshots(), key=lambda one: one.sequence_number).snapshot_id).plan_files())),
+      len(list(table.scan().plan_files())), len(table.snapshots()), len(table.current_snapshot().manifests(table.io))]`
+  )
+  expect([oldest, current, snapshots]).toEqual([21, 1 + commits, commits - 19])
+  expect(manifests).toBeLessThan(30)
+})
