@@ -23,6 +23,7 @@ export const extended = [
   "packages/raft/test/SocketGroup.test.ts",
   "packages/raft/test/StoreDamage.test.ts",
   "packages/registry/test/bounds.test.ts",
+  "packages/rules/test/iceberg.test.ts",
   "packages/storage/test/Encryption.test.ts",
   "packages/storage/test/ObjectEngine.test.ts",
   "packages/storage/test/RocksEngine.test.ts",

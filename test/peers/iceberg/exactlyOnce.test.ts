@@ -138,6 +138,7 @@ it("in a cluster, whose one committer is paused during a commit", async () => {
   await admin.put("connectors/paused", { ...peers.optionsFor("paused", { credential: catalogCredential }), flushSeconds: 5 })
   await source.arrived()
   const snapshots = async () => (await peers.metadataOf("paused")).snapshots.length
+  await until(() => Date.now() % 5000 < 1000, "a new interval has begun")
   const [before, startMs] = [await snapshots(), performance.now()]
   await source.send(cluster.node(1))
   await source.arrived()

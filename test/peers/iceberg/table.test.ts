@@ -29,13 +29,19 @@ const connect = async (topic: string, options: object = {}) => {
   await admin.put(`connectors/${topic}`, { ...peers.optionsFor(topic), ...options })
 }
 
-/** Registers a version of the topic's schema, and produces the values an hour apart. */
-const produce = async (topic: string, type: "AVRO" | "PROTOBUF", schema: string, values: ReadonlyArray<object>) => {
+/** Registers a version of the topic's schema, and produces the values. */
+const produce = async (
+  topic: string,
+  type: "AVRO" | "PROTOBUF",
+  schema: string,
+  values: ReadonlyArray<object>,
+  apartMs = hourMs
+) => {
   const { id } = await admin.call("POST", `schemas/${topic}-value/versions`, { type, schema })
   const parsed = parseSchema({ type, schema, dependencies: [] })
   const messages = values.map((value, at) => ({
     value: framed(id, parsed.encode(value, true)),
-    timestamp: String(startMs + at * hourMs)
+    timestamp: String(startMs + at * apartMs)
   }))
   await (await producerAt(broker.kafkaPort)).send({ topic, messages })
 }
@@ -86,7 +92,8 @@ it("has every type, partitions by time, and bounds that skip files", async () =>
   const rowOf = (at: number, file = "_file") =>
     Object.fromEntries(Object.entries(columns).map(([name, cells]) => [name === "_file" ? file : name, cells[at]]))
   await connect("types")
-  await produce("types", "AVRO", avro(Object.entries(rowOf(0)).map(([name, type]) => ({ name, type }))), [rowOf(1), rowOf(2)])
+  const schema = avro(Object.entries(rowOf(0)).map(([name, type]) => ({ name, type })))
+  await produce("types", "AVRO", schema, [rowOf(1), rowOf(2)])
   await sent("types", 2)
   const own = { _key: null, _value: null, _value_bytes: null, _timestamp_millis: null }
   expect((await javaRows("types"))[1]).toMatchObject({
@@ -114,17 +121,31 @@ it("has every type, partitions by time, and bounds that skip files", async () =>
   expect(await peers.python("types", counts)).toEqual(filters.map(() => [1, 1]))
   const hours = await peers.python("types", "sorted(task.file.partition[0] for task in table.scan().plan_files())")
   expect(hours).toEqual([startMs / hourMs, startMs / hourMs + 1])
+
+  // A larger file has dictionaries.
+  await produce(
+    "types",
+    "AVRO",
+    schema,
+    Array.from({ length: 1000 }, (_, at) => rowOf(1 + (at % 2))),
+    0
+  )
+  await sent("types", 1002)
+  for (const rows of [await javaRows("types"), await pythonRows("types")]) {
+    const texts = rows.map(({ _offset, _timestamp, ...cells }) => JSON.stringify(cells))
+    expect(texts).toEqual(Array.from({ length: 1002 }, (_, at) => texts[at % 2]))
+  }
 })
 
 it("keeps tombstones, and times that no engine can show", async () => {
   await connect("times", { partitionBy: "day" })
   const producer = await producerAt(broker.kafkaPort)
-  for (const timeMs of [startMs, 2 ** 60])
-    await producer.send({ topic: "times", messages: [{ key: "k", value: null, timestamp: String(BigInt(timeMs)) }] })
+  for (const timeMs of [startMs, -(2 ** 50)])
+    await producer.send({ topic: "times", messages: [{ key: "k", value: null, timestamp: String(timeMs) }] })
   await sent("times", 2)
   expect(await javaRows("times")).toMatchObject([
     { _key: "k", _value: null, _timestamp: "2026-01-31T09:00Z", _timestamp_millis: null },
-    { _timestamp: null, _timestamp_millis: String(2n ** 60n) }
+    { _timestamp: null, _timestamp_millis: String(-(2 ** 50)) }
   ])
   const filters = JSON.stringify(["_timestamp IS NULL", "_timestamp >= '2026-01-31T00:00:00+00:00'"])
   expect(await peers.python("times", `[table.scan(one).to_arrow()["_offset"].to_pylist() for one in ${filters}]`)).toEqual([
@@ -159,6 +180,7 @@ it("adds, renames, widens and drops fields, and stops at a change that Iceberg c
     rows.map((row) => ({ ...row, count: String(row.count), ratio: String(row.ratio) }))
   )
   expect(await peers.java("plan", "avro", { where: JSON.stringify({ type: "eq", term: "count", value: 1 }) })).toBe(1)
+  expect(await peers.python("avro", 'len(table.scan("count = 1 AND ratio = 0.5").to_arrow())')).toBe(1)
 
   await produce("avro", "AVRO", avro([{ name: "count", type: "double" }]), [{ count: 1.5 }])
   const { lag, problem } = await admin.status("connectors/avro", (status) => status.problem !== undefined)
@@ -172,15 +194,15 @@ it("adds, renames, widens and drops fields, and stops at a change that Iceberg c
   ])
 })
 
-it("follows the numbers of Protobuf's fields, and continues a table to which pyiceberg has appended", async () => {
+it("follows the numbers of Protobuf's fields, and continues a table from which pyiceberg has deleted a row", async () => {
   const schemaOf = (name: string) => `syntax = "proto3"; message Event { uint64 ${name} = 1; }`
   await connect("proto")
-  await produce("proto", "PROTOBUF", schemaOf("before"), [{ before: 2n ** 64n - 1n }])
-  await sent("proto", 1)
-  await peers.python("proto", "table.append(table.scan().to_arrow())")
-  await produce("proto", "PROTOBUF", schemaOf("after"), [{ after: 1 }])
+  await produce("proto", "PROTOBUF", schemaOf("before"), [{ before: 5 }, { before: 2n ** 64n - 1n }])
   await sent("proto", 2)
-  const rows = [{ after: String(2n ** 64n - 1n) }, { after: String(2n ** 64n - 1n) }, { after: "1" }]
+  await peers.python("proto", 'table.delete("_offset = 0")')
+  await produce("proto", "PROTOBUF", schemaOf("after"), [{ after: 1 }])
+  await sent("proto", 3)
+  const rows = [{ after: String(2n ** 64n - 1n) }, { after: "1" }]
   expect([await javaRows("proto"), await pythonRows("proto")]).toMatchObject([rows, rows])
 })
 

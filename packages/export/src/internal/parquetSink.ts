@@ -79,11 +79,13 @@ export const parquetSink = (columns: ReadonlyArray<Column>): Sink => {
   }
   return {
     write: (rows) => {
-      const columnData = columns.map(({ name, type }, at) => ({
+      const columnData = columns.map(({ id, name, type }, at) => ({
         name,
         data: rows.map((row) => row[at]),
         offsetIndex: false,
         statistics: hasStatistics(type),
+        // Every reader of Iceberg tables has this encoding. Otherwise, booleans would be encoded as runs.
+        ...(id !== undefined && type.type === "boolean" && { encoding: "PLAIN" as const }),
         ...(rows.some((row) => hasNegativeZero(type, row[at])) && { encoding: "PLAIN" as const })
       }))
       void file.write({ columnData, rowGroupSize: rows.length })
