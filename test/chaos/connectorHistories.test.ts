@@ -129,6 +129,27 @@ it.runIf(isFull)("a rollback is found although the node restarts before it reach
   await becomes(() => valuesIn(files), "abcdefg")
 })
 
+it.runIf(isFull)("a Parquet connector that a copy lacks is created again after a restart", async () => {
+  const [root, broker] = [scratch(), await started()]
+  const [files, snapshot] = ["files", "snapshot"].map((name) => join(root, name))
+  const options = { type: "parquet", folder: files, topic: "orders", flushSeconds: 1 }
+  await adminOf(broker).put("topics/orders", { partitions: 1 })
+  await send(broker, "orders", "ab")
+  await broker.stop()
+  cpSync(broker.dataDir, snapshot, { recursive: true })
+  await broker.start()
+  await send(broker, "orders", "cd")
+  await adminOf(broker).put("connectors/files", options)
+  await becomes(() => valuesIn(files), "abcd")
+  await broker.kill9()
+  const rolledBack = await started(snapshot)
+  await send(rolledBack, "orders", "efg")
+  await rolledBack.kill9()
+  await rolledBack.start()
+  await adminOf(rolledBack).put("connectors/files", options)
+  await becomes(() => valuesIn(files), "abcdefg")
+})
+
 it.runIf(isFull)("partitions that a recovery has emptied are sent under new ids, and are copied again", async () => {
   const [hook, remote] = [await idempotentServer(), await started()]
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
