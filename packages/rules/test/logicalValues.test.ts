@@ -6,6 +6,7 @@ import { Action } from "../src/core/Action.js"
 import { compileLines } from "../src/core/batchLines.js"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
+import { type Holds, postgresValue } from "../src/core/postgresValue.js"
 import { Query } from "../src/core/Query.js"
 import { Template } from "../src/core/Template.js"
 import { parseJson, RuleError, toJson } from "../src/core/Values.js"
@@ -265,6 +266,85 @@ describe("schema_encode to another type", () => {
     expect(double.decode(time as Buffer, 0, false)).toEqual({ x: 2 ** 53 })
     const map = valueOf(`schema_encode('s', '{"x":{"id":9007199254740993}}')`, frameOf(double, {}, struct))
     expect(struct.decode(map as Buffer, 0, false)).toMatchObject({ x: { fields: { id: { number_value: 2 ** 53 } } } })
+  })
+})
+
+describe("arithmetic on a time", () => {
+  const schema = avro({ day: date, ms: long("timestamp-millis"), us: long("timestamp-micros"), clock: long("time-micros") })
+  const base = { day: 19_675, ms: 1_700_000_000_123, us: 1_700_000_001_623_000, clock: 1_000_000 }
+  const frameFor = (writesTimesAsText: boolean, target?: ParsedSchema) => {
+    const frame = frameOf(schema, base, target)
+    frame.environment.writesTimesAsText = () => writesTimesAsText
+    return frame
+  }
+
+  it.each([
+    ["d.us + 1", "1700000001623001", '"2023-11-14T22:13:21.623001Z"'],
+    ["d.ms - 123", "1700000000000", '"2023-11-14T22:13:20.000Z"'],
+    ["1 + d.day", "19676", '"2023-11-15"'],
+    ["floor(d.us / 60000000) * 60000000", "1699999980000000", '"2023-11-14T22:13:00.000000Z"'],
+    ["[d.ms / 1000, d.ms + 0.5, d.us - d.ms, int(d.us) + 1]", "[1700000000.123,1700000000123.5,1500000,1700000001623001]"],
+    ["[d.ms + 1500 = d.us, d.day + 1 > d.us, d.ms + 1 > 5, d.day + 1 = '2023-11-15']", "[true,true,true,true]"],
+    ["unix_ts_to_rfc3339(d.us + 1)", '"2023-11-14T22:13:21+00:00"']
+  ])("%s in JSON", (expression, number, text = number) =>
+    expect([resultOf(expression, frameFor(false)), resultOf(expression, frameFor(true))]).toEqual([number, text])
+  )
+
+  describe.each([false, true])("with times as text: %s", (isText) => {
+    it.each<[string, Holds, RegExp]>([
+      ["d.us + 1", "timestamp", /^2023-11-14T22:13:21.6230010*Z$/],
+      ["d.day + 1", "timestamp", /^2023-11-15T00:00:00.0*Z$/],
+      ["d.day + 1", "date", /^2023-11-15$/],
+      ["d.ms div 1000", "timestamp", /^2023-11-14T22:13:20.0*Z$/],
+      ["d.us * 0.001", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
+      ["d.ms + (d.us - d.ms)", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
+      ["(d.ms + d.us) / 2", "timestamp", /^2023-11-14T22:13:20.8730*Z$/],
+      ["d.us - d.ms", "interval", /^1.500s$/],
+      ["(d.us - d.ms) / 1000000", "interval", /^1.5$/],
+      ["(d.us - d.ms) * 2", "interval", /is ambiguous/],
+      ["d.clock + 1", "other", /^00:00:01.0000010*$/],
+      ["d.us + 1", "integer", /^1700000001623001$/]
+    ])("%s in PostgreSQL's %s", (expression, holds, expected) => {
+      const frame = frameFor(isText)
+      const stored = () => {
+        try {
+          return String(postgresValue(holds, false, valueOf(expression, frame), frame))
+        } catch (error) {
+          return (error as RuleError).message
+        }
+      }
+      expect(stored()).toMatch(expected)
+    })
+
+    it.each<[string, ParsedSchema, unknown]>([
+      ["d.ms", x(long("timestamp-micros")), 1_700_000_000_123_000],
+      ["d.ms + 1", x(long("timestamp-micros")), 1_700_000_000_124_000],
+      ["d.ms * 1000", x(long("timestamp-micros")), 1_700_000_000_123_000],
+      ["d.us div 1000000 * 1000000", x(["null", long("timestamp-millis")]), 1_700_000_001_000],
+      ["d.us + 1", x(long("timestamp-millis")), /at most 3 digits/],
+      ["d.us + 1", x(["null", long("timestamp-millis")]), /x/],
+      ["d.us + 1", x(["null", "long"]), 1_700_000_001_623_001],
+      ["int(d.us)", x(long("timestamp-millis")), 1_700_000_001_623_000],
+      ["d.us + 1", proto("google.protobuf.Timestamp"), { seconds: 1_700_000_001, nanos: 623_001_000 }],
+      ["d.us - d.ms", proto("google.protobuf.Duration"), { seconds: 1, nanos: 500_000_000 }]
+    ])("%s through a template into a schema: %#", (expression, target, expected) => {
+      const frame = frameFor(isText, target)
+      frame.output = { d: valueOf("d", frame) }
+      for (const payload of [`{"x":\${${expression}}}`, `\${map_put('x', ${expression}, map_new())}\n`]) {
+        const render = () => new Action({ to: "queue", queue: "q", schema: "s", payload }, false).render(frame, () => "")
+        if (expected instanceof RegExp) expect(render).toThrow(expected)
+        else expect(target.decode(render().content.payload as Buffer, 0, false), payload).toEqual({ x: expected })
+      }
+    })
+
+    it.each([
+      ["${ms + 1}", "1700000000124000000"],
+      ["${ms * 1000000 + 7}", "1700000000123000007"]
+    ])("in the InfluxDB timestamp %s", (timestamp, expected) => {
+      const frame = frameFor(isText)
+      frame.output = valueOf("d", frame) as Record<string, unknown>
+      expect(compileLines("influxdb", `m v=\${ms + 1} ${timestamp}`)(frame, "")).toBe(`m v=1700000000124 ${expected}\n`)
+    })
   })
 })
 

@@ -6,15 +6,9 @@ import { payloadStepsMax } from "../limits.js"
 import type { Conversion } from "../logical/Conversion.js"
 import { Decimal } from "../logical/Decimal.js"
 import { LogicalValue, meaningOf } from "../logical/LogicalValue.js"
-import { TimeValue } from "../logical/TimeValue.js"
+import { timeMeaningOf } from "../logical/TimeCount.js"
+import { TextTime, TimeValue } from "../logical/TimeValue.js"
 import { isFields, Steps } from "./values.js"
-
-/** A time whose JSON form is always text. A number would not show its unit. */
-class TextTime extends TimeValue {
-  override get json(): string {
-    return this.text
-  }
-}
 
 /** Converts the logical values of one payload, in bounded work: a decimal of three bytes can have hundreds of digits. */
 export class LogicalReader {
@@ -35,6 +29,10 @@ export class LogicalReader {
     return value === undefined && !(base instanceof Uint8Array) ? base : new LogicalValue(name, value, base)
   }
 }
+
+/** The value to give to a conversion's `write`. */
+export const meaningFor = ({ plainUnitNs }: Conversion, given: unknown): unknown =>
+  plainUnitNs === undefined ? meaningOf(given) : timeMeaningOf(given, plainUnitNs)
 
 export type PlainKind = "integer" | "string" | "bytes" | "fields" | "other"
 

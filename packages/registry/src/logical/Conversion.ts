@@ -19,6 +19,8 @@ export interface Conversion {
   read(base: unknown): unknown
   /** Returns the value of the base type, or undefined if the type cannot hold this meaning. */
   write(value: unknown): unknown
+  /** For a time: the unit in which `write` reads a plain number, or NaN if it takes none. */
+  readonly plainUnitNs?: number
   /** For a message whose meaning can be a map: whether this map holds the message's own fields instead. */
   isBase?(map: Fields): boolean
 }
@@ -87,6 +89,7 @@ const bigDecimal: Conversion = {
 
 const counted = (kind: TimeKind, scale: number): Conversion => ({
   expected: kind === "date" ? "a date" : `a ${kind} with at most ${scale} digits after the second`,
+  plainUnitNs: Number(new TimeValue(kind, 1n, scale).unitNs),
   read: (base) => {
     if (!isInteger(base, 64)) return undefined
     const isOutsideDay = kind === "time" && (base < 0 || base >= dayMs * 10n ** BigInt(scale - 3))
@@ -287,16 +290,16 @@ const list = message(
 )
 
 const messagesByName = new Map<string, Conversion & { readonly names: string }>([
-  ["google.protobuf.Timestamp", timestamp],
-  ["google.protobuf.Duration", protobufDuration],
+  ["google.protobuf.Timestamp", { ...timestamp, plainUnitNs: 1e6 }],
+  ["google.protobuf.Duration", { ...protobufDuration, plainUnitNs: Number.NaN }],
   ["google.protobuf.Struct", struct],
   ["google.protobuf.Value", jsonValue],
   ["google.protobuf.ListValue", list],
   ..."Double Float Int32 Int64 UInt32 UInt64 Bool String Bytes"
     .split(" ")
     .map((type) => [`google.protobuf.${type}Value`, wrapper] as const),
-  ["google.type.Date", date],
-  ["google.type.TimeOfDay", timeOfDay],
+  ["google.type.Date", { ...date, plainUnitNs: Number.NaN }],
+  ["google.type.TimeOfDay", { ...timeOfDay, plainUnitNs: Number.NaN }],
   ["google.type.Decimal", textDecimal],
   ["confluent.type.Decimal", confluentDecimal]
 ])

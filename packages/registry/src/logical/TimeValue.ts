@@ -126,3 +126,10 @@ export class TimeValue {
     return this.text
   }
 }
+
+/** A time whose JSON form is always text. A number would not show its unit. */
+export class TextTime extends TimeValue {
+  override get json(): string {
+    return this.text
+  }
+}

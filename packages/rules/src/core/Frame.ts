@@ -35,6 +35,8 @@ export interface Environment {
   schemaSteps?(): number
   /** Whether a JSON template writes all text as a string, as it does at compatibility level 1. Absent: it does not. */
   quotesAllText?(): boolean
+  /** Whether a time that is computed is written as text, as it is from compatibility level 5 on. Absent: it is written as a number. */
+  writesTimesAsText?(): boolean
   /** Whether a tombstone counts as a record with empty fields, as it does below compatibility level 5. Absent: it does not. */
   ignoresTombstones?(): boolean
 }

@@ -3,6 +3,7 @@
  *
  * Invariant: a value stays a value. It cannot add a field to JSON, and the caller says how it is encoded in a URL.
  */
+import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { compileExpression, type Names } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { parseExpression } from "./parse.js"
@@ -75,7 +76,8 @@ export class Template {
   private readonly isJson: boolean
 
   /**
-   * A template of a payload has the spelling `verbatim`. `outsideQuotes` replaces each value that does not stand between double quotes.
+   * A template of a payload has the spelling `verbatim`. `outsideQuotes` replaces each value that does not stand between double quotes,
+   * and gets it with its logical type.
    * @throws RuleError
    */
   constructor(
@@ -99,7 +101,7 @@ export class Template {
         payloadUse,
         isInString,
         isJsonValue: !isInString && /[:,[]$/.test(literal.trimEnd()) && /^\s*[,\]}]/.test(this.literals[at + 1]),
-        value: isInString || outsideQuotes === undefined ? value : (frame) => outsideQuotes(value(frame))
+        value: isInString || outsideQuotes === undefined ? value : (frame) => outsideQuotes(typed(frame))
       }
     })
     this.isJson = /^\s*(\[\s*)*\{\s*["$]/.test(source) || (/^\s*[[{]/.test(source) && isJson(this.literals.join("0")))
@@ -159,7 +161,8 @@ export class Template {
   /** Parses the filled template as JSON. Times, decimals and bytes keep their types. @throws RuleError */
   parsed(frame: Frame): unknown {
     const json = new TypedJson(frame)
-    if (this.onlyExpression !== undefined) {
+    // A template from a file often ends with a line break.
+    if (this.placeholders.length === 1 && this.literals.join("").trim() === "") {
       const [{ text, typed }] = this.placeholders
       const value = typed(frame)
       const meaning = unwrapped(value)
@@ -168,7 +171,7 @@ export class Template {
     }
     if (!this.isJson) return json.parse(asText(this.bytes(frame)))
     const write = (value: unknown, { isInString, isJsonValue }: Placeholder): string =>
-      isJsonValue && typeof unwrapped(value) === "object"
+      isJsonValue && (value instanceof TimeCount || typeof unwrapped(value) === "object")
         ? json.write(value)
         : (isInString ? inString : outsideString)(unwrapped(value), frame, this.spelling)
     return json.parse(this.fill(frame, write, "typed"))

@@ -4,6 +4,7 @@
  */
 import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
+import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import { stringifyExact } from "@effectmq/schemas/ExactJson"
 import type { Frame } from "./Frame.js"
@@ -29,7 +30,7 @@ export class TypedJson {
 
   private replace(given: unknown, depth: number): unknown {
     const [meaning, written] = [unwrapped(given), this.frame.replace(given, depth)]
-    if (meaning instanceof TimeValue || meaning instanceof Decimal) return this.tokenOf(given)
+    if (meaning instanceof TimeValue || meaning instanceof Decimal || given instanceof TimeCount) return this.tokenOf(given)
     // A field of bytes gets the bytes, and any other field gets their JSON form.
     return Buffer.isBuffer(meaning) ? this.tokenOf(new LogicalValue("bytes", written, meaning)) : written
   }

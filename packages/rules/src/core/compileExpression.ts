@@ -12,6 +12,7 @@ import { numberFunctions } from "./functions/numbers.js"
 import { sprintfSyntax, textFunctions } from "./functions/texts.js"
 import { timeFunctions } from "./functions/times.js"
 import type { Expression } from "./parse.js"
+import { operateOnTimes, unitOf } from "./timeArithmetic.js"
 import { failAt } from "./tokenize.js"
 import {
   asArray,
@@ -125,7 +126,7 @@ const compileCall = ({ items, name, start }: Extract<Expression, { is: "call" }>
 /** For a place that needs the meaning of a logical value and not its type, such as an operand or a condition. */
 export const compileUnwrapped = (expression: Expression, names: Names): Evaluate => {
   const evaluate = compileExpression(expression, names)
-  const mayBeLogical = ["name", "field", "index", "call", "case"].includes(expression.is)
+  const mayBeLogical = ["name", "field", "index", "call", "case", "binary"].includes(expression.is)
   return mayBeLogical ? (frame) => unwrapped(evaluate(frame)) : evaluate
 }
 
@@ -189,15 +190,20 @@ export const compileExpression = (expression: Expression, names: Names): Evaluat
       }
     }
     case "binary": {
-      const [left, right, operate] = [operand(expression.left), operand(expression.right), operators[expression.operator]]
+      const { operator } = expression
+      const [left, right, operate] = [compile(expression.left), compile(expression.right), operators[operator]]
       const text = names.sql.slice(expression.start, Math.min(expression.end, expression.start + 80))
       return (frame) => {
-        const one = left(frame)
-        const other = right(frame)
+        const givenLeft = left(frame)
+        const givenRight = right(frame)
+        const one = unwrapped(givenLeft)
+        const other = unwrapped(givenRight)
         if (one instanceof DecimalText) frame.chargeFor(one)
         if (other instanceof DecimalText) frame.chargeFor(other)
+        const isPlain = typeof givenLeft !== "object" && typeof givenRight !== "object"
         try {
-          return operate(one, other, frame)
+          if (isPlain || (unitOf(givenLeft) ?? unitOf(givenRight)) === undefined) return operate(one, other, frame)
+          return operateOnTimes(operator, operate, givenLeft, givenRight, frame)
         } catch (error) {
           throw error instanceof RuleError ? new RuleError(`${text}: ${error.message}`) : error
         }

@@ -6,6 +6,7 @@
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import type { Frame } from "./Frame.js"
 import { Template } from "./Template.js"
+import { unwrappedTime } from "./timeArithmetic.js"
 import { fail, operandOf } from "./Values.js"
 
 export const withoutBreak = (value: string): string => (/[\r\n]/.test(value) ? fail("a value has a line break") : value)
@@ -36,7 +37,8 @@ const unitNsByPrecision = new Map(
 /** Converts a time of a schema, or ISO 8601 text, to the unit in which the server reads timestamps. A rounded point could replace another. */
 const inPrecision =
   (precision: string) =>
-  (value: unknown): unknown => {
+  (given: unknown): unknown => {
+    const value = unwrappedTime(given, Number(unitNsByPrecision.get(precision)))
     const time = typeof value === "string" ? TimeValue.parse(value) : value
     if (!(time instanceof TimeValue)) return operandOf(value)
     const unitNs = unitNsByPrecision.get(precision) ?? fail("the URL's precision is not a known unit")

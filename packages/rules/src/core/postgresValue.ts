@@ -3,8 +3,10 @@
  */
 import { durationParts } from "@effectmq/registry/logical/Conversion"
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
+import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import { DecimalText, integerOf, isExactNumber, VerbatimNumber } from "@effectmq/schemas/ExactJson"
+import { unwrappedTime } from "./timeArithmetic.js"
 import { type Budget, fail, isMap, limits, operandOf, shown, toBytes, unwrapped } from "./Values.js"
 
 /** What a column, or each element of an array column, holds. */
@@ -54,9 +56,19 @@ const intervalOf = (value: unknown): string | undefined => {
 const asIntegerIfWhole = (value: unknown): unknown =>
   value instanceof DecimalText && !(value instanceof VerbatimNumber) ? (integerOf(value) ?? value) : value
 
+/** The unit in which a column of times reads a plain number. */
+const plainUnitNsByHolds: Partial<Record<Holds, number>> = { timestamp: 1e6, date: Number.NaN, interval: 1e9 }
+
+const meaningFor = (holds: Holds, given: unknown): unknown => {
+  const plainUnitNs = plainUnitNsByHolds[holds]
+  if (plainUnitNs !== undefined) return unwrappedTime(given, plainUnitNs)
+  // The type `time` and the fields of a composite type can also be times.
+  return (holds === "other" && given instanceof TimeCount ? given.time : undefined) ?? unwrapped(given)
+}
+
 const scalarFor = (holds: Holds, given: unknown, budget: Budget): unknown => {
   if (holds === "bytes") return `\\x${toBytes(given, budget).toString("hex")}`
-  const value = unwrapped(given)
+  const value = meaningFor(holds, given)
   if (value instanceof TimeValue) {
     if (holds === "integer" || holds === "number") return value.units
     if (holds === "text") return value.json

@@ -147,6 +147,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
         encode: (value, use) => codecs.encode(tenant, value, use),
         schemaSteps: () => codecs.stepsTaken,
         quotesAllText: () => !hasChange(metadata.image(), "json-templates"),
+        writesTimesAsText: () => parts.currentSettings()["connectors.timestampsAsText"],
         ignoresTombstones: () => !hasChange(metadata.image(), "tombstones")
       })
     }

@@ -5,10 +5,10 @@
 import { isExactNumber } from "@effectmq/schemas/ExactJson"
 import { limits } from "../../limits.js"
 import { Decimal } from "../../logical/Decimal.js"
-import { LogicalValue, meaningOf } from "../../logical/LogicalValue.js"
+import { LogicalValue } from "../../logical/LogicalValue.js"
 import { TimeValue } from "../../logical/TimeValue.js"
 import { PayloadError, within } from "../../PayloadError.js"
-import { type PlainKind, plainValueFor } from "../logicalValues.js"
+import { meaningFor, type PlainKind, plainValueFor } from "../logicalValues.js"
 import { bytesOf, expected, type Fields, isFields, isInteger, own, Steps, tooDeep } from "../values.js"
 import { type AvroField, type AvroType, conversionOf, logicalNameOf, nameOf, valueOfDefault, widthOf } from "./AvroType.js"
 
@@ -100,7 +100,7 @@ export class AvroWriter {
   private converted(type: AvroType, given: unknown): unknown {
     const conversion = conversionOf(type)
     if (conversion === undefined) return undefined
-    const value = meaningOf(given)
+    const value = meaningFor(conversion, given)
     if (fits(type, value)) return value
     this.steps.take(4)
     const base = conversion.write(value)
@@ -109,7 +109,10 @@ export class AvroWriter {
 
   /** Returns -1 if no branch holds the value. */
   private branchOf(branches: ReadonlyArray<AvroType>, given: unknown): number {
-    const isPlainFit = (branch: AvroType) => fits(branch, conversionOf(branch) ? meaningOf(given) : plainValueOf(branch, given))
+    const isPlainFit = (branch: AvroType) => {
+      const conversion = conversionOf(branch)
+      return fits(branch, conversion ? meaningFor(conversion, given) : plainValueOf(branch, given))
+    }
     const isLogicalFit = (branch: AvroType) => this.converted(branch, given) !== undefined
     let index = -1
     if (given instanceof LogicalValue) {

@@ -3,9 +3,9 @@
  */
 import type { DescMessage } from "@bufbuild/protobuf"
 import { type Conversion, messageConversionOf } from "../../logical/Conversion.js"
-import { LogicalValue, meaningOf } from "../../logical/LogicalValue.js"
+import { LogicalValue } from "../../logical/LogicalValue.js"
 import { TimeValue } from "../../logical/TimeValue.js"
-import { type LogicalReader, plainValueFor } from "../logicalValues.js"
+import { type LogicalReader, meaningFor, plainValueFor } from "../logicalValues.js"
 import { expected, type Fields, isFields, own, setOwn } from "../values.js"
 
 const conversionsByMessage = new WeakMap<DescMessage, Conversion | undefined>()
@@ -38,7 +38,7 @@ export const messageFieldsOf = (type: DescMessage, given: unknown): unknown => {
   if (given instanceof LogicalValue) {
     if (given.name === type.typeName) return given.base
   } else if (isFields(given) && !(given instanceof TimeValue) && (conversion.isBase?.(given) ?? true)) return given
-  const fields = conversion.write(meaningOf(given))
+  const fields = conversion.write(meaningFor(conversion, given))
   if (fields === undefined) throw expected(conversion.expected)
   return fields
 }

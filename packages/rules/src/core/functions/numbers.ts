@@ -5,6 +5,7 @@ import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { DecimalText, integerDigitsMax, isExactNumber, narrowed, partsOf } from "@effectmq/schemas/ExactJson"
 import { roundedDecimal } from "../arithmetic.js"
 import { type Builtin, type Builtins, builtin, unary } from "../Frame.js"
+import { unitOf, withUnit } from "../timeArithmetic.js"
 import {
   asBigInt,
   asInteger,
@@ -143,8 +144,14 @@ const withOperands = ({ arity, call }: Builtin): Builtin => ({
   call: (values, frame) => call(values.map(operandOf), frame)
 })
 
+const keepingUnit = ({ arity, call }: Builtin): Builtin => ({
+  arity,
+  call: (values, frame) => withUnit(call(values, frame), unitOf(values[0]), frame)
+})
+
 export const numberFunctions: Builtins = {
   ...Object.fromEntries(Object.entries(computing).map(([name, one]) => [name, withOperands(one)])),
+  ...Object.fromEntries(["abs", "ceil", "floor", "round"].map((name) => [name, keepingUnit(withOperands(computing[name]))])),
   subbits,
   str: unary(toText),
   str_utf8: unary(toText),

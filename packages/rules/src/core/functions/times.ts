@@ -1,9 +1,11 @@
 /**
  * Functions of time. The broker's own zone is UTC.
  */
+import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import { narrowed } from "@effectmq/schemas/ExactJson"
 import { type Builtins, builtin, type Frame } from "../Frame.js"
+import { unwrappedTime } from "../timeArithmetic.js"
 import { asInteger, asNumber, asText, fail, operandOf, shown, unwrapped } from "../Values.js"
 
 const perSecondByUnit = new Map<unknown, number>([
@@ -25,7 +27,7 @@ const inUnit = (ns: bigint, unit: unknown): number | bigint => narrowed(floorOf(
 const nowOf = ({ environment }: Frame): bigint => BigInt(Math.floor(environment.nowMs())) * 1_000_000n
 /** A time of a schema has its own unit. */
 const timeOf = (given: unknown, unit: unknown): bigint => {
-  const meaning = unwrapped(given)
+  const meaning = given instanceof TimeCount ? unwrappedTime(given, Number(nanosecondsPer(unit))) : unwrapped(given)
   if (meaning instanceof TimeValue) return meaning.nanoseconds
   const time = operandOf(meaning)
   const whole = typeof time === "bigint" ? time : BigInt(Math.floor(asNumber(time)))
@@ -104,7 +106,7 @@ export const timeFunctions: Builtins = {
   now_rfc3339: builtin(0, 1, ([unit = "second"], frame) => rfc3339(nowOf(frame), unit)),
   unix_ts_to_rfc3339: builtin(1, 2, ([time, unit = "second"]) => rfc3339(timeOf(time, unit), unit)),
   rfc3339_to_unix_ts: builtin(1, 2, ([given, unit = "second"]) => {
-    if (unwrapped(given) instanceof TimeValue) return inUnit(timeOf(given, unit), unit)
+    if (given instanceof TimeCount || unwrapped(given) instanceof TimeValue) return inUnit(timeOf(given, unit), unit)
     const text = asText(given).replace(" ", "T")
     return inUnit(read(text, `%Y-%m-%dT%H:%M:%S${text.includes(".") ? ".%N" : ""}%:z`, undefined), unit)
   }),
