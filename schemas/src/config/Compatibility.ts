@@ -85,7 +85,7 @@ const changesByName = {
   "timestamps-as-text": {
     level: 5,
     description:
-      "SQL rules and connectors write an Avro timestamp-millis as ISO 8601 text, and not as a number. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
+      "SQL rules and connectors write an Avro timestamp-millis, and a computed time such as d.at + 1000, as ISO 8601 text, and not as a number. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
     defaultsBefore: { "connectors.timestampsAsText": false }
   },
   "ordered-shovels": {

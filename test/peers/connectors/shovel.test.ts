@@ -3,7 +3,7 @@
  */
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
-import { adminOf, amqpAt, mqttAt, reaches } from "../../support/Pipelines.js"
+import { adminOf, amqpAt, mqttAt, producerAt, reaches } from "../../support/Pipelines.js"
 import { until } from "../../support/Until.js"
 import { startRabbit } from "../amqp/RabbitPeer.js"
 
@@ -93,6 +93,29 @@ it("a shovel repeats nothing into a queue that is full", async () => {
   await admin.countersReach("connectors/bounded", { sent: 500, lag: 0 })
   await reaches(got, 500)
   expect(got.sort((one, other) => one - other)).toEqual(all)
+})
+
+it.each(["classic", "quorum"])("a shovel keeps the order of a partition through a full %s queue", async (type) => {
+  const { channel } = await amqpAt(rabbit.port)
+  // A large message is refused while a small one after it would still fit.
+  const limits = { "x-queue-type": type, "x-max-length-bytes": 2000, "x-overflow": "reject-publish" }
+  await channel.assertQueue(type, { arguments: limits })
+  await admin.put(`topics/${type}`, { partitions: 1 })
+  const all = Array.from({ length: 60 }, (_, n) => String(n).padEnd(n % 3 === 0 ? 600 : 3))
+  const producer = await producerAt(broker.kafkaPort)
+  await producer.send({ topic: type, messages: all.map((value) => ({ value })) })
+  await admin.put(`connectors/${type}`, { type: "shovel", topic: type, start: "earliest", to: { url, queue: type } })
+  await admin.status(`connectors/${type}`, ({ problem }) => problem?.includes("may be full") === true)
+  const got: Array<string> = []
+  await channel.prefetch(1)
+  await channel.consume(type, (message) => {
+    if (message === null) return
+    got.push(String(message.content))
+    channel.ack(message)
+  })
+  await admin.countersReach(`connectors/${type}`, { sent: all.length, deadLetters: 0, lag: 0 })
+  await reaches(got, all.length)
+  expect(got).toEqual(all)
 })
 
 it("a wrong password is reported without being shown", async () => {
