@@ -77,7 +77,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "connector postgres": ["archive postgres://mq:secret@db.example.com/shop orders --topic orders"],
   "connector parquet": [
     "lake /srv/lake/orders --topic orders --flush 5m",
-    "lake /srv/lake --topic orders --catalog https://catalog.example.com --table shop.orders"
+    "lake /srv/lake --topic orders --catalog http://lake:8181 --table a.b"
   ],
   "connector list": [""],
   "connector show": ["notify"],
