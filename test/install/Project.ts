@@ -2,14 +2,13 @@
  * A project of somebody else: an empty folder far from this repository, with what npm installs into it. There is no compiler of C in it.
  */
 import { execFile, execFileSync, spawnSync } from "node:child_process"
-import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { accessSync, constants, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { fileURLToPath } from "node:url"
 import { freePort } from "../support/BrokerProcess.js"
 import { Tool } from "../support/Tool.js"
-import { until } from "../support/Until.js"
 
 export const root = fileURLToPath(new URL("../../", import.meta.url))
 
@@ -52,6 +51,10 @@ export class Project {
     writeFileSync(join(this.folder, name), text)
   }
 
+  read(name: string): string {
+    return readFileSync(join(this.folder, name), "utf8")
+  }
+
   install(...packages: ReadonlyArray<string>): Promise<string> {
     return npm(this.folder, "install", ...packages)
   }
@@ -63,16 +66,21 @@ export class Project {
     return new Tool(execPath, [join(this.folder, "node_modules", "effectmq", "dist", "effectmq.js"), ...args])
   }
 
-  /** Starts a broker by the command line that was installed, and has it deliver a message. */
-  async serves(driver = "@photostructure/sqlite"): Promise<string> {
+  /** Starts a broker on the project's data directory, by the command line that was installed. */
+  start(mqttPort = 0): Tool {
+    const others = ["mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.enabled=false`)
+    const settings = [...others, `mqtt.tcp.port=${mqttPort}`, "admin.http.port=0"]
+    return this.effectmq("start", "--data-dir", join(this.folder, "data"), ...settings.flatMap((setting) => ["--set", setting]))
+  }
+
+  /** Starts a broker, and has it deliver a message. The default driver is not built, because the project has no compiler. */
+  async serves(): Promise<string> {
     const port = await freePort()
-    const settings = ["mqtt.ws.enabled=false", "kafka.tcp.enabled=false", `mqtt.tcp.port=${port}`, "admin.http.port=0"]
-    const data = join(this.folder, "data")
-    const broker = this.effectmq("start", "--data-dir", data, ...settings.flatMap((setting) => ["--set", setting]))
+    const broker = this.start(port)
     try {
       await broker.says(/ serves /)
       await broker.says(/http:\/\/127\.0\.0\.1:\d+/)
-      await until(() => (broker.stdout + broker.stderr).includes(driver), `the log names ${driver}`)
+      await broker.says(/@photostructure\/sqlite/)
       const [admin = ""] = /http:\/\/127\.0\.0\.1:\d+/.exec(broker.stdout) ?? []
       const page = await (await fetch(admin)).text()
       if (!page.includes("<title>EffectMQ</title>")) throw new Error(`no dashboard: ${page.slice(0, 200)}`)

@@ -3,7 +3,7 @@
  * empty project, without a compiler, and they run there.
  */
 import { execFile } from "node:child_process"
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs"
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
@@ -11,8 +11,11 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
+import { checkBesideEffect4 } from "./checkBesideEffect4.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
+import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
+import { checkSqliteDrivers, hasBuiltSqlite } from "./checkSqliteDrivers.js"
 import { docBlocks } from "./DocBlocks.js"
 import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
@@ -41,15 +44,28 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   const tarball = (name: string) =>
     join(tarballs, readdirSync(tarballs).find((file) => new RegExp(`^${name}-\\d`).test(file)) ?? name)
 
-  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path", async () => {
+  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path and licence", async () => {
     await project.install(tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     expect(project.mcpTools()).toContain("doctor")
     await checkManual(project)
     await checkPromisedPaths(project)
+    checkNotices(project)
   })
 
-  it.runIf(isFull)("so it does with pnpm", async () => {
+  it("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
+    await project.install("effect@4.2.2")
+    await project.install("--foreground-scripts", tarball("effectmq"))
+    expect(await project.serves()).toBe("hello")
+    await checkBesideEffect4(project)
+  })
+
+  it.runIf(isFull)("the libraries ask for Effect 3 under pnpm too", async () => {
+    await pnpm(project.folder, "add", "effect@4.2.2", tarball("effectmq"))
+    await checkBesideEffect4(project)
+  })
+
+  it.runIf(isFull)("with pnpm, the tarball delivers, runs the manual and has every promised path", async () => {
     await pnpm(project.folder, "add", tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     await checkManual(project)
@@ -63,12 +79,13 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     expect(await Tool.run(execPath, [join(project.folder, "orders.mjs")])).toContain("ann owes 1200")
   })
 
-  const binary = join("node_modules", "better-sqlite3", "build", "Release", "better_sqlite3.node")
-  it.runIf(existsSync(join(root, binary)))("it runs on @effect/sql-sqlite-node once better-sqlite3 is built", async () => {
-    await project.install("--ignore-scripts", tarball("effectmq"))
-    cpSync(join(root, binary), join(project.folder, binary))
-    expect(await project.serves("@effect/sql-sqlite-node")).toBe("hello")
-  })
+  it.runIf(hasBuiltSqlite)(
+    "it runs on @effect/sql-sqlite-node once that is built, with the fallback's data and lock",
+    async () => {
+      await project.install("--ignore-scripts", tarball("effectmq"))
+      await checkSqliteDrivers(project)
+    }
+  )
 
   it.runIf(isFull)(
     "the steps of the Dockerfile make a container's files, in which the broker starts and is healthy",

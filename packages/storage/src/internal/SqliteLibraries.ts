@@ -31,10 +31,20 @@ export const openBetterSqlite = (filename: string): NativeDatabase => {
   return new Database(filename, { timeout: 0 })
 }
 
-export const openPrebuilt = (filename: string): NativeDatabase => {
-  const library = load("@photostructure/sqlite", () => require("@photostructure/sqlite")) as { readonly DatabaseSync: Library }
-  return new library.DatabaseSync(filename)
+const loadPrebuilt = (): Library => {
+  try {
+    const library = load("@photostructure/sqlite", () => require("@photostructure/sqlite")) as { readonly DatabaseSync: Library }
+    return library.DatabaseSync
+  } catch (cause) {
+    throw new Error(
+      "the fallback SQLite driver does not load on this machine. To build the default driver, which can take a few minutes, " +
+        'run "npm install better-sqlite3@12 --ignore-scripts" and "npm rebuild better-sqlite3 --foreground-scripts"',
+      { cause }
+    )
+  }
 }
+
+export const openPrebuilt = (filename: string): NativeDatabase => new (loadPrebuilt())(filename)
 
 /** False where it is not installed, not compiled, or compiled for another version of Node. */
 export const hasBetterSqlite = (): boolean => {

@@ -1,7 +1,7 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
@@ -22,6 +22,20 @@ const pageSize = 1000
 const hostsAtOnce = 8
 
 export const escaped = encodeURIComponent
+
+/** `flat` takes many times as long for long lists. */
+export const joined = <A>(lists: ReadonlyArray<ReadonlyArray<A>>): ReadonlyArray<A> => ([] as Array<A>).concat(...lists)
+
+/** Converts the items of a list that may be long, and leaves out those for which the result is undefined. */
+export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B | undefined): Effect.Effect<ReadonlyArray<B>> =>
+  Effect.suspend(() => {
+    const results: Array<B> = []
+    const add = (item: A): void => {
+      const result = convert(item)
+      if (result !== undefined) results.push(result)
+    }
+    return Effect.as(visitInSteps(items, add), results)
+  })
 
 /** The admin API, about one virtual host. */
 export class Host {
@@ -49,7 +63,9 @@ export class Host {
       const all: Array<B> = []
       for (let after = ""; ; ) {
         const page = yield* this.get<ReadonlyArray<A>>(`${path}?limit=${pageSize}${after}`)
-        for (const item of page) all.push(convert(item))
+        yield* inSteps(function* () {
+          for (const item of page) yield all.push(convert(item))
+        })
         if (page.length < pageSize) return all
         after = `&after=${escaped(page.at(-1)?.name ?? "")}`
         yield* nextTurn
@@ -114,21 +130,20 @@ export class ViewRequest {
       const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
       const ofHost = (host: Host) => Effect.map(unlessMissing(list(host)), (items) => items ?? [])
-      return (yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce })).flat()
+      return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })
   }
 }
 
 /** RabbitMQ sends the rate of a figure in a field beside it. */
-export const withRates = (figures: ReadonlyArray<readonly [name: string, value: number, rate: number]>) =>
-  Object.fromEntries(
-    figures.flatMap(
-      ([name, value, rate]): ReadonlyArray<readonly [string, unknown]> => [
-        [name, value],
-        [`${name}_details`, { rate }]
-      ]
-    )
-  )
+export const withRates = (figures: ReadonlyArray<readonly [name: string, value: number, rate: number]>) => {
+  const fields: Record<string, unknown> = {}
+  for (const [name, value, rate] of figures) {
+    fields[name] = value
+    fields[`${name}_details`] = { rate }
+  }
+  return fields
+}
 
 export const unlessMissing = <A>(answer: Answer<A>): Answer<A | undefined> =>
   Effect.catchIf(
