@@ -20,7 +20,7 @@ export interface FileSchema {
 
 export interface OpenCall {
   readonly call: "open"
-  readonly format: ExportFormat
+  readonly format: ExportFormat | "iceberg"
   readonly schema: FileSchema | undefined
   readonly reservedNames: ReadonlyArray<string>
   readonly keepsBaseTypes: boolean
@@ -32,11 +32,18 @@ export interface WriteCall {
   readonly batch: Uint8Array
   readonly partitions: Int32Array
   readonly offsets: Float64Array
+  /** Producers can choose times that are too far apart for one batch. */
+  readonly timestampsMs: Float64Array
   /** By id or guid: those that these records are the first to name. */
   readonly schemas: ReadonlyArray<readonly [number | string, SchemaSource]>
 }
 
-export type EncoderCall = OpenCall | WriteCall | { readonly call: "end" | "close" }
+/** For the format `iceberg`: see `IcebergSink`. The fields and the metrics are answered as JSON. */
+export type IcebergCall =
+  | { readonly call: "fields" | "metrics" }
+  | { readonly call: "identify"; readonly ids: ReadonlyArray<number> }
+
+export type EncoderCall = OpenCall | WriteCall | IcebergCall | { readonly call: "end" | "close" }
 
 export interface Called {
   readonly file: number
