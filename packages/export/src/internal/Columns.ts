@@ -17,6 +17,8 @@ export type Row = ReadonlyArray<unknown>
 export interface Sink {
   write(rows: ReadonlyArray<Row>): Uint8Array
   end(): Uint8Array
+  /** Whether the file shows all of these cells of the schema's columns. Absent: it does. */
+  holds?(cells: Row): boolean
 }
 
 const own: ReadonlyArray<Column> = [
@@ -71,15 +73,16 @@ export class Columns {
     this.cellCount = cellsIn({ type: "struct", fields: this.all })
   }
 
-  rowOf({ headers, key, offset, partition, timestampMs, value }: TopicRecord, resolved: Resolved | undefined): Row {
+  rowOf({ headers, key, offset, partition, timestampMs, value }: TopicRecord, resolved: Resolved | undefined, sink?: Sink): Row {
+    const cells = this.cellsOf(resolved?.cells ?? null)
     return [
-      ...this.cellsOf(resolved?.cells ?? null),
+      ...cells,
       partition,
       BigInt(offset),
       BigInt(timestampMs),
       ...textOrBytes(key),
       headersOf(headers),
-      ...textOrBytes(resolved === undefined || resolved.hasLoss ? value : undefined)
+      ...textOrBytes(resolved === undefined || resolved.hasLoss || sink?.holds?.(cells) === false ? value : undefined)
     ]
   }
 

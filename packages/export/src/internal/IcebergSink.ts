@@ -54,10 +54,20 @@ const hasMillis = (column: ColumnType): boolean => {
   return column.type !== "decimal" && "scale" in column && column.scale === 3
 }
 
+const millisMax = (2n ** 63n - 1n) / 1000n
+
+/** Producers use the greatest `long` for "never", and 64 bits cannot count its microseconds. */
+const fitsMicros = (column: ColumnType, cell: unknown): boolean => {
+  if (cell === null || !hasMillis(column)) return true
+  if (column.type === "list") return (cell as Row).every((item) => fitsMicros(column.item, item))
+  if (column.type === "struct") return column.fields.every(({ name, type }) => fitsMicros(type, (cell as Cells)[name]))
+  return (cell as bigint) >= -millisMax && (cell as bigint) <= millisMax
+}
+
 const inMicros = (column: ColumnType, cell: unknown): unknown => {
   if (cell === null || !hasMillis(column)) return cell
   if (column.type === "list") return (cell as Row).map((item) => inMicros(column.item, item))
-  if (column.type !== "struct") return BigInt(cell as number | bigint) * 1000n
+  if (column.type !== "struct") return fitsMicros(column, cell) ? BigInt(cell as number | bigint) * 1000n : null
   return Object.fromEntries(column.fields.map(({ name, type }) => [name, inMicros(type, (cell as Cells)[name])]))
 }
 
@@ -112,6 +122,10 @@ export class IcebergSink implements Sink {
     const ownAt = columns.findIndex(({ name }) => name === "_topic_partition")
     this.leaves = [...leaves.slice(0, ownAt).flat().slice(0, measuredColumnsMax), ...leaves.slice(ownAt).flat()]
     this.file = parquetSink(columns)
+  }
+
+  holds(cells: Row): boolean {
+    return cells.every((cell, at) => fitsMicros(this.columns[at].type, cell))
   }
 
   write(given: ReadonlyArray<Row>): Uint8Array {

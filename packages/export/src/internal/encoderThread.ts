@@ -39,7 +39,7 @@ class File {
       const { key, value } = cursor
       const headers = cursor.headers()
       const record = { partition: partitions[at], offset: offsets[at], timestampMs: timestampsMs[at], key, value, headers }
-      rows.push(this.columns.rowOf(record, value && this.values?.read(value, headers)))
+      rows.push(this.columns.rowOf(record, value && this.values?.read(value, headers), this.sink))
       if (rows.length * this.columns.cellCount >= cellsMax || at === offsets.length - 1)
         parts.push(this.sink.write(rows.splice(0)))
     }
