@@ -4,6 +4,9 @@
  * Invariant: a transaction locks its partition's position before it writes a row, and moves the position before it commits.
  *
  * Release 0.7.0 creates the table without the column `evidence`. It can use a table that has the column, and leaves the value unchanged.
+ *
+ * Only the table's owner can add that column. Any other user stores the evidence in further rows, whose `connector` begins with `evidence:`.
+ * Their `log` holds a letter that gives the order, and a part of the text. This needs no privilege that a position does not need.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
@@ -11,12 +14,13 @@ import pg from "pg"
 import { type Batch, type Partition, PositionLost, type StoredPosition } from "../Connector.js"
 import type { Job } from "../Job.js"
 
+export type EvidencePlace = "column" | "rows" | "nowhere"
+
 export interface PositionsConnection {
   readonly client: pg.Client
   /** The table of positions, as SQL. */
   readonly positions: string
-  /** Whether it has the column `evidence`. */
-  readonly hasEvidence: boolean
+  readonly evidenceIn: EvidencePlace
 }
 
 const where = "WHERE connector = $1 AND log = $2 AND partition = $3"
@@ -45,19 +49,33 @@ export const addEvidenceSql = (positions: string): string => `ALTER TABLE ${posi
 
 const insufficientPrivilege = "42501"
 
-/** Adds the column `evidence` if it is missing. Returns false if the user may not, because only the table's owner can add a column. */
-export const prepareEvidence = async (client: pg.Client, positions: string): Promise<boolean> => {
+/** Adds the column `evidence` if it is missing and the user may. */
+export const prepareEvidence = async (client: pg.Client, positions: string): Promise<EvidencePlace> => {
   const found = await client.query("SELECT FROM pg_attribute WHERE attrelid = $1::regclass AND attname = 'evidence'", [positions])
-  if (found.rowCount === 1) return true
+  if (found.rowCount === 1) return "column"
   try {
     // The two statements of one query share a transaction. Other connectors wait behind this lock, so its timeout is short.
     await client.query(`SET LOCAL lock_timeout = '5s'; ${addEvidenceSql(positions)}`)
-    return true
+    return "column"
   } catch (error) {
-    if (error instanceof pg.DatabaseError && error.code === insufficientPrivilege) return false
-    throw error
+    if (!(error instanceof pg.DatabaseError && error.code === insufficientPrivilege)) throw error
   }
+  const updatable = await client.query("SELECT WHERE has_column_privilege($1::regclass, 'log', 'UPDATE')", [positions])
+  return updatable.rowCount === 1 ? "rows" : "nowhere"
 }
+
+/** An entry of the primary key's index has at most 2,704 bytes. */
+const partsOf = (evidence: string): ReadonlyArray<string> =>
+  (evidence.match(/.{1,1500}/g) ?? []).map((part, at) => String.fromCharCode(65 + at) + part)
+
+/** A row that is no longer needed keeps only its letter, because the user may lack the privilege to delete it. */
+const storePartsSql = (positions: string): string => `
+  WITH updated AS (
+    UPDATE ${positions} SET log = coalesce(($3::text[])[ascii(log) - 64], left(log, 1))
+    WHERE connector = $1::text AND partition = $2::integer RETURNING log)
+  INSERT INTO ${positions} SELECT $1, part, $2, 0 FROM unnest($3::text[]) AS part WHERE part NOT IN (SELECT log FROM updated)`
+
+const evidenceKeyOf = ([connector, log]: ReadonlyArray<string | number>): string => `evidence:${connector}/${log}`
 
 /** Identifies the server, the database and the table. The only URL parameter that counts is `options`, because it can set `search_path`. */
 export const targetIdOf = ({ table, url }: OptionsOf<"postgres">): number => {
@@ -72,10 +90,15 @@ export class PostgresPositions {
 
   constructor(private readonly job: Job) {}
 
-  async read({ client, hasEvidence, positions }: PositionsConnection, partition: Partition): Promise<StoredPosition | undefined> {
+  async read({ client, evidenceIn, positions }: PositionsConnection, partition: Partition): Promise<StoredPosition | undefined> {
     const key = this.keyOf(partition)
-    const query = `SELECT next_offset${hasEvidence ? ", evidence" : ""} FROM ${positions} ${where}`
-    const row = (await client.query<{ next_offset: string; evidence?: string | null }>(query, key)).rows.at(0)
+    // The rows still count after the owner has added the column, until the next batch fills it.
+    const query = `SELECT next_offset, coalesce(${evidenceIn === "column" ? "evidence, " : ""}(
+      SELECT string_agg(substr(log, 2), '' ORDER BY ascii(log)) FROM ${positions} WHERE connector = $4 AND partition = $3)) AS evidence
+      FROM ${positions} ${where}`
+    const row = (
+      await client.query<{ next_offset: string; evidence: string | null }>(query, [...key, evidenceKeyOf(key)])
+    ).rows.at(0)
     const stored = row && { until: Number(row.next_offset), evidence: row.evidence ?? undefined }
     this.seenByPartition.set(key.join(), stored?.until ?? 0)
     return stored
@@ -97,16 +120,14 @@ export class PostgresPositions {
   }
 
   /** Moves the locked position from `from` to `until`, and commits the transaction. */
-  async commit(
-    { client, hasEvidence, positions }: PositionsConnection,
-    batch: Batch,
-    from: number,
-    until: number
-  ): Promise<void> {
+  async commit({ client, evidenceIn, positions }: PositionsConnection, batch: Batch, from: number, until: number): Promise<void> {
     const key = this.keyOf(batch)
-    const evidence = hasEvidence && until > from ? batch.evidenceAt?.(until) : undefined
-    if (evidence === undefined) await client.query(`UPDATE ${positions} SET next_offset = $4 ${where}`, [...key, until])
-    else await client.query(`UPDATE ${positions} SET next_offset = $4, evidence = $5 ${where}`, [...key, until, evidence])
+    const evidence = until > from ? batch.evidenceAt?.(until) : undefined
+    if (evidence !== undefined && evidenceIn === "column")
+      await client.query(`UPDATE ${positions} SET next_offset = $4, evidence = $5 ${where}`, [...key, until, evidence])
+    else await client.query(`UPDATE ${positions} SET next_offset = $4 ${where}`, [...key, until])
+    if (evidence !== undefined && evidenceIn === "rows")
+      await client.query(storePartsSql(positions), [evidenceKeyOf(key), batch.partition, partsOf(evidence)])
     await client.query("COMMIT")
     this.seenByPartition.set(key.join(), until)
   }

@@ -15,11 +15,11 @@ const batchBytesMax = 1024 * 1024
 const prepare = async (job: Job, client: pg.Client, options: OptionsOf<"postgres">): Promise<Connection> => {
   const table = await tableOf(client, options)
   const positions = await preparePositions(client, options.table)
-  const hasEvidence = await prepareEvidence(client, positions)
-  if (!hasEvidence) {
+  const evidenceIn = await prepareEvidence(client, positions)
+  if (evidenceIn === "nowhere") {
     job.note(`a rollback of the data directory can go unnoticed until the table's owner runs: ${addEvidenceSql(positions)}`)
   }
-  return { client, table, positions, hasEvidence }
+  return { client, table, positions, evidenceIn }
 }
 
 export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
