@@ -150,6 +150,27 @@ it.runIf(isFull)("a Parquet connector that a copy lacks is created again after a
   await becomes(() => valuesIn(files), "abcdefg")
 })
 
+it.runIf(isFull)("a Parquet connector that a backup lacks waits until the operator decides", async () => {
+  const [root, broker] = [scratch(), await started()]
+  const [files, backup, dataDir] = ["files", "backup", "restored"].map((name) => join(root, name))
+  const options = { type: "parquet", folder: files, topic: "orders", flushSeconds: 1 }
+  const [kept, lost] = ["a".repeat(50), "b".repeat(500)]
+  await adminOf(broker).put("topics/orders", { partitions: 1 })
+  await send(broker, "orders", kept)
+  expect((await broker.command("backup", backup)).code).toBe(0)
+  await send(broker, "orders", lost)
+  await adminOf(broker).put("connectors/files", options)
+  await becomes(() => valuesIn(files), kept + lost)
+  await broker.kill9()
+  expect(await broker.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
+  const restored = await started(dataDir)
+  await send(restored, "orders", "c")
+  await adminOf(restored).put("connectors/files", options)
+  await adminOf(restored).status("connectors/files", ({ errors }) => JSON.stringify(errors).includes("set connectors.undecided"))
+  expect(await restored.command("config", "set", "connectors.undecidedRecords", "skip")).toMatchObject({ code: 0 })
+  await becomes(() => valuesIn(files), `${kept}${lost}c`)
+})
+
 it.runIf(isFull)("partitions that a recovery has emptied are sent under new ids, and are copied again", async () => {
   const [hook, remote] = [await idempotentServer(), await started()]
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })

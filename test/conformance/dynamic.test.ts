@@ -43,8 +43,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "mqtt.advertised.host",
       "mqtt.serverReference"
     ]
-    // These keys need a connector: see sinks.test.ts.
-    const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText"]
+    // These keys need a connector: see sinks.test.ts and test/chaos/connectorHistories.test.ts.
+    const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText", "connectors.undecidedRecords"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect([...world.shown, ...ofClusters, ...ofConnectors, "node.clockGraceMinutes"].sort()).toEqual([...dynamic].sort())
   })

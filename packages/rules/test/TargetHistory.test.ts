@@ -92,6 +92,8 @@ class Target {
 
 class Broker {
   directory: Directory = { start: 0, log: [], positions: new Map(), forks: [], openings: undefined }
+  undecidedRecords = "stop"
+  readonly notes: Array<string> = []
   private count = 0
   private lastId = 100
   private openedAt = 0
@@ -143,7 +145,9 @@ class Broker {
     }
     this.life ??= await run(LogLife.open(shard, topic, positions, undefined, history))
     const settings = { run: name, startOffsets: {}, isPaused }
-    const job = { kind: "connector", name, settings, tally: { skipped: 0 }, note: () => {} } as unknown as Job
+    const host = { currentSettings: () => ({ "connectors.undecidedRecords": this.undecidedRecords }) }
+    const note = (text: string) => this.notes.push(text)
+    const job = { kind: "connector", name, host, settings, tally: { skipped: 0 }, note } as unknown as Job
     const position = new ReaderPosition(job, target.sink, { topic, shard, life: this.life, positions })
     await run(position.resume())
     while (!isPaused) {
@@ -229,12 +233,52 @@ describe.each(["position", "ranges"])("a target with a %s", (kind) => {
     expect(repeated()).toBeLessThan(500 / 4)
   })
 
-  it.each(["running", "missing"] as const)("gets nothing twice after a restore (the connector was %s)", async (before) => {
-    const { broker, copy, target } = await sent(before)
-    broker.restore(copy)
+  it.each([
+    ["is known to both", 0],
+    ["is known only to the log", 20]
+  ])("gets nothing twice after a restore, if the backup's opening %s", async (_, restarts) => {
+    const { broker, copy, target } = await sent()
+    for (let round = 0; round < restarts; round++) {
+      broker.start()
+      broker.append(1)
+      await broker.send(target)
+    }
+    broker.restore({ ...copy, openings: copy.openings?.map((opening) => ({ ...opening, offset: 0 })) })
     broker.append(700)
     await broker.send(target)
-    expect(target.numbers).toEqual(numbers(1, 1300))
+    expect(target.numbers).toEqual(numbers(1, 1300 + restarts))
+  })
+
+  it("waits for the operator after the restore of a backup without the connector, and then gets nothing twice", async () => {
+    const { broker, copy, target } = await sent("missing")
+    broker.restore(copy)
+    broker.append(700)
+    await expect(broker.send(target)).rejects.toThrow(/to 99 of partition 0 of orders.*set connectors.undecidedRecords/)
+    broker.undecidedRecords = "skip"
+    await broker.send(target)
+    expect(broker.notes.join()).toContain("they are skipped")
+    broker.undecidedRecords = "stop"
+    broker.start()
+    broker.append(1)
+    await broker.send(target)
+    expect(target.numbers).toEqual(numbers(1, 1301))
+  })
+
+  it("does not skip a new record that has the time of a lost one", async () => {
+    const { broker, copy, target } = await sent("missing")
+    broker.start(copy)
+    broker.directory.log.push(100)
+    broker.restore(broker.copy())
+    await expect(broker.send(target, "again")).rejects.toThrow("set connectors.undecidedRecords")
+    broker.undecidedRecords = "repeat"
+    await broker.send(target, "again")
+    expect(target.numbers.slice(-2)).toEqual([100, 100])
+    expect(broker.notes.join()).toContain("they are sent again")
+    const { length } = target.numbers
+    broker.undecidedRecords = "stop"
+    broker.start()
+    await broker.send(target, "again")
+    expect(target.numbers).toHaveLength(length)
   })
 
   it.each(["running", "missing"] as const)(
@@ -255,7 +299,10 @@ describe.each(["position", "ranges"])("a target with a %s", (kind) => {
     broker.append(1)
     broker.compact(0, 600, 301)
     broker.directory.start = 200
-    if (!hasOpenings) broker.directory.openings = undefined
+    if (!hasOpenings) {
+      broker.directory.openings = undefined
+      broker.undecidedRecords = "skip"
+    }
     broker.start()
     await broker.send(target, "again")
     expect([target.numbers, broker.directory.forks]).toEqual([numbers(1, 601), []])

@@ -1,7 +1,7 @@
 /**
  * Keys that say where connectors may read their secrets, and how they send records.
  */
-import { flag, optionalText, textList } from "./Key.js"
+import { flag, oneOf, optionalText, textList } from "./Key.js"
 
 export const connectorKeys = {
   "connectors.secrets.folder": optionalText({
@@ -18,5 +18,9 @@ export const connectorKeys = {
   "connectors.timestampsAsText": flag({
     fallback: true,
     doc: "Whether SQL rules and connectors write an Avro `timestamp-millis` and a computed time as ISO 8601 text, like all other times. Otherwise it is a number, which a reader can take for another unit."
+  }),
+  "connectors.undecidedRecords": oneOf(["stop", "repeat", "skip"], {
+    fallback: "stop",
+    doc: "What a PostgreSQL or Parquet connector does if it cannot tell whether its target has some records, for example after the restore of a backup that lacks the connector. `stop` raises an alarm, `repeat` can store them twice, and `skip` can lose them."
   })
 }

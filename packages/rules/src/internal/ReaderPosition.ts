@@ -24,7 +24,7 @@ import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { type Branch, branchAt, commonForks, divergenceOf, forksAfter } from "../core/forks.js"
-import { type LogRecord, type Outage, outageOf, type Partition, type Sink } from "./Connector.js"
+import { type LogRecord, Outage, outageOf, type Partition, type Sink } from "./Connector.js"
 import type { Job } from "./Job.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
@@ -60,7 +60,9 @@ export class ReaderPosition {
   ) {
     this.isOwn = job.kind === "connector" && log.topic().name === ownTopicOf(job.name)
     const stored = sink.storedPosition?.bind(sink)
-    this.target = stored && new TargetHistory(job.settings.run, stored, log, (forkId) => this.placeOf({ forkId }))
+    this.target =
+      stored &&
+      new TargetHistory(job.settings.run, stored, log, (forkId) => this.placeOf({ forkId }), this.repeatsUndecided.bind(this))
   }
 
   /** Names the branch that the position is in. */
@@ -246,6 +248,17 @@ export class ReaderPosition {
       this.offset = Math.min(lastFrom, branch.until)
       this.target?.continueAt(this.offset)
     })
+  }
+
+  private repeatsUndecided(from: number, until: number): Effect.Effect<boolean, Outage> {
+    const choice = this.job.host.currentSettings()["connectors.undecidedRecords"]
+    const doubt = `the target has offsets ${from} to ${until - 1} of ${this.name()}, but nothing shows whether they are the same records`
+    if (choice === "stop") {
+      const advice = "set connectors.undecidedRecords to repeat if a data directory was ever rolled back, and otherwise to skip"
+      return Effect.fail(new Outage(`${doubt}: ${advice}`))
+    }
+    this.job.note(`${doubt}: they are ${choice === "repeat" ? "sent again" : "skipped"}, as connectors.undecidedRecords says`)
+    return Effect.succeed(choice === "repeat")
   }
 
   /** Forks from before that version of the metadata are older than the position. */

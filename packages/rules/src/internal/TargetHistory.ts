@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import { decodeEvidence, type Evidence, encodeEvidence, extendEvidence, type MarkedRecord, noEvidence } from "../core/Evidence.js"
 import { type Branch, forksOfTarget, isPrivate } from "../core/forks.js"
 import type { Outage, Partition, Sink } from "./Connector.js"
-import { findDivergence, recordAt } from "./findDivergence.js"
+import { type ComparedLog, findDivergence, recordAt } from "./findDivergence.js"
 import type { LogLife } from "./LogLife.js"
 
 /** The evidence for the positions within one batch. */
@@ -33,7 +33,8 @@ export class TargetHistory {
     private readonly run: string,
     private readonly storedPosition: NonNullable<Sink["storedPosition"]>,
     private readonly log: { readonly shard: Shard; readonly life: LogLife },
-    private readonly placeOf: (forkId: number | undefined) => Partition
+    private readonly placeOf: (forkId: number | undefined) => Partition,
+    private readonly repeatsUndecided: ComparedLog["repeatsUndecided"]
   ) {}
 
   forks(): ReadonlyArray<Fork> {
@@ -60,9 +61,8 @@ export class TargetHistory {
       // A rollback does not affect a shared store, and other nodes may have appended to it.
       if (stored === undefined || !Number.isFinite(life.openedAt)) return undefined
       const neededFrom = Math.min(position, life.openedAt)
-      const found =
-        (yield* findDivergence(evidence, { shard, openings: life.openings(), until: branch.until, neededFrom })) ??
-        this.divergenceWithoutEvidence(branch, neededFrom)
+      const log = { shard, openings: life.openings(), until: branch.until, neededFrom, repeatsUndecided: this.repeatsUndecided }
+      const found = (yield* findDivergence(evidence, log)) ?? this.divergenceWithoutEvidence(branch, neededFrom)
       if (found === undefined) return undefined
       const offset = Math.max(found, branch.from)
       const fork = yield* life.forkPrivately(offset, branch.forkId, this.forkIds)

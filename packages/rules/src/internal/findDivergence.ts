@@ -3,6 +3,7 @@
  *
  * Invariant: the result is never after the first record that the target lacks. It is exact if the log and the evidence have an opening in
  * common, because a log that was put back is opened where the copy ended. Otherwise it is the offset after the last mark that agrees.
+ * A record that nothing can decide is left to the operator. Its timestamp can prove that it is new, but never that the target has it.
  */
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { Opening } from "@effectmq/schemas/state/PartitionForks"
@@ -20,6 +21,8 @@ export interface ComparedLog {
   readonly until: number
   /** The reader needs no records before this offset. It is the result if no mark agrees. */
   readonly neededFrom: number
+  /** Whether to send these offsets again, although the target may have them. It fails until the operator has chosen. */
+  repeatsUndecided(from: number, until: number): Effect.Effect<boolean, Outage>
 }
 
 /** If this many of the last marks agree, the earlier ones are not read. */
@@ -57,29 +60,35 @@ const verdictOn = (shard: Shard, { checksum, offset }: Mark): Effect.Effect<Verd
         record === undefined ? "removed" : checksumOf(record) === checksum ? "same" : "other"
       )
 
-/** For offsets at which no mark can be compared: whether the time of a record there proves that the target has never got it. */
-const hasUnsentRecord = (shard: Shard, marks: ReadonlyArray<Mark>, from: number, until: number) =>
+/**
+ * For offsets at which no mark can be compared. `unsent`: the time of a record proves that the target has never got it. `undecided`: the
+ * reader needs a record that the target may or may not have.
+ */
+const scanUnmarked = ({ neededFrom, shard }: ComparedLog, marks: ReadonlyArray<Mark>, from: number, until: number) =>
   Effect.gen(function* () {
     const reader = new CommittedReader(shard)
     let at = 0
+    let lastOffset = -1
     const isUnsent = (record: MarkedRecord): boolean => {
       if (record.offset < from || record.offset >= until) return false
+      lastOffset = record.offset
       while (at < marks.length && marks[at].offset < record.offset) at++
       return at === marks.length || !isInTimeOf(marks[at], record)
     }
     for (let offset = Math.max(from, shard.startOffset()); offset < until; ) {
       const { batches, nextOffset } = yield* read(reader, offset, scanBytes)
-      for (const batch of batches) if ((yield* findIn(batch, isUnsent)) !== undefined) return true
+      for (const batch of batches) if ((yield* findIn(batch, isUnsent)) !== undefined) return "unsent"
       // No reader can have passed an open transaction, or the end of the log.
-      if (nextOffset <= offset) return true
+      if (nextOffset <= offset) return "unsent"
       offset = nextOffset
     }
-    return false
+    return lastOffset >= neededFrom ? "undecided" : "unneeded"
   })
 
 /** The offset after the last mark that agrees, if the content before `until` differs. `isTrusted`: the openings show no divergence there. */
-const compareContent = ({ marks: all }: Evidence, { neededFrom, shard }: ComparedLog, until: number, isTrusted: boolean) =>
+const compareContent = ({ marks: all }: Evidence, log: ComparedLog, until: number, isTrusted: boolean) =>
   Effect.gen(function* () {
+    const { neededFrom, openings, shard } = log
     const marks = all.filter(({ offset }) => offset < until)
     if (marks.length === 0) return undefined
     const recent = yield* Effect.forEach(marks.slice(-recentMarks), (mark) => verdictOn(shard, mark))
@@ -91,8 +100,13 @@ const compareContent = ({ marks: all }: Evidence, { neededFrom, shard }: Compare
       if (verdict === "other") return agreedUntil ?? Math.min(neededFrom, mark.offset)
       if (verdict === "same") agreedUntil = mark.offset + 1
     }
-    const differs = yield* hasUnsentRecord(shard, all, agreedUntil ?? marks[0].offset, until)
-    return differs ? (agreedUntil ?? Math.min(neededFrom, until - 1)) : undefined
+    const found = yield* scanUnmarked(log, all, agreedUntil ?? marks[0].offset, until)
+    if (found === "unsent") return agreedUntil ?? Math.min(neededFrom, until - 1)
+    // A log that was put back is opened where it diverges, so the records of one opening belong to one history.
+    const lastOpening = openings.findLast(({ offset }) => offset < until)
+    if (found === "unneeded" || (lastOpening !== undefined && lastOpening.offset < (agreedUntil ?? 0))) return undefined
+    const from = Math.max(agreedUntil ?? 0, neededFrom)
+    return (yield* log.repeatsUndecided(from, until)) ? from : undefined
   })
 
 /** Undefined: the target's records before `log.until` are those of the log. */
