@@ -99,7 +99,7 @@ export const mutants = {
     path: replication,
     find: "if (termHere !== previousTerm && previousIndex > log.commitIndex) {",
     replace: "if (previousIndex > log.lastIndex) {",
-    seed: 9
+    seed: 13
   },
   "committed before a majority has it": {
     path: quorum,
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 149
+    seed: 239
   }
 }
