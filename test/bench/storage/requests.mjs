@@ -145,6 +145,14 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
     const means = meansOf(memory)
     // The caches of a shorter run are still filling.
     const isFlat = seconds < 3600 || means[4] + means[5] <= memoryGrowthMax * (means[2] + means[3])
+    const goals = {
+      cost: cost <= putsMax,
+      "time in the log": logSeconds <= 120,
+      "writers not slowed": refused + slowed === 0,
+      "cold read": isRead,
+      memory: isFlat
+    }
+    const missed = Object.keys(goals).filter((name) => !goals[name])
     return {
       PUTs: writing.puts,
       GETs: writing.gets,
@@ -155,7 +163,7 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
       "mean MiB of memory in each sixth": `${means.map((mean) => mean.toFixed(1)).join(" ")} (peak ${Math.round(Math.max(...memory))})`,
       "takeover, beside 2 requests a partition": taking.puts + taking.gets - 2 * partitions,
       "cold read": reading === undefined ? "" : `${(reading.gets / mib).toFixed(2)} GETs per MiB, ${repeated} repeated`,
-      met: cost <= putsMax && logSeconds <= 120 && refused + slowed === 0 && isRead && isFlat ? "yes" : "no"
+      met: missed.length === 0 ? "yes" : `no (${missed.join(", ")})`
     }
   })
 }
