@@ -240,7 +240,7 @@ export const expectEqualLogs = async (source: Site, copy: Site, topic: string, p
 }
 
 export class Broker extends Site {
-  private constructor(readonly process: BrokerProcess) {
+  constructor(readonly process: BrokerProcess) {
     super(process.kafkaPort)
   }
 

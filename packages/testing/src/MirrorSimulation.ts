@@ -18,7 +18,7 @@ import { dialFrom } from "./internal/cluster/dialFrom.js"
 import { compareSites, orderWorkload, runAt, writeAfterPromotion } from "./internal/cluster/mirrorWorkload.js"
 import { Nemesis } from "./internal/cluster/Nemesis.js"
 import { Run } from "./internal/cluster/Run.js"
-import { transactionWorkload } from "./internal/cluster/transactionWorkload.js"
+import { transactionTopic, transactionWorkload } from "./internal/cluster/transactionWorkload.js"
 import type { FaultKind, Scenario } from "./Scenario.js"
 import { SeededRandom } from "./SeededRandom.js"
 import type { Composition, NodeServices } from "./SimulatedMachine.js"
@@ -93,7 +93,9 @@ const drive = async (run: Run, scenario: MirrorScenario): Promise<void> => {
           (groupsById.size > 0 && [...groupsById.values()].every(({ inSync }) => inSync.length === site.length)))
     )
   await run.until("the groups are replicated", () => ([source, target].every(isReplicated) ? [] : ["a site is not ready"]))
-  const workloads = [transactionWorkload(runAt(run, source)), orderWorkload(runAt(run, source))]
+  // A mirror stops if a fault outlasts the retention of tombstones, so the topic keeps the default.
+  const settings = transactionTopic.settings.filter(({ key }) => key !== "delete.retention.ms")
+  const workloads = [transactionWorkload(runAt(run, source), false, settings), orderWorkload(runAt(run, source))]
   await run.until("the clients begin", () => run.clients.filter(({ successes }) => successes < 2).map(({ name }) => name))
   const options = { brokers: source.map(({ nodeId }) => `${hostOf(nodeId)}:9092`), topics: ["*"] }
   const sourceClusterId = imagesOf(source)[0].cluster?.clusterId ?? ""

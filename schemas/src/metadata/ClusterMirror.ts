@@ -102,6 +102,8 @@ export const MirroredTopic = Schema.Struct({
   ...MirrorMark.fields,
   /** For a topic that had records before the mirror: the offset up to which each partition equals the source's, or null once its owner has checked it. */
   unchecked: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
+  /** By partition, a time at which the copy lacked no tombstone of the source. Default: when the topic was created. */
+  completeAtMs: Schema.optional(Schema.Array(Schema.Int)),
   /** Why the topic is never copied again. */
   stopped: Schema.optional(Schema.String),
   divergent: Schema.optional(Schema.Array(DivergentRange)),

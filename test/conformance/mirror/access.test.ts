@@ -1,7 +1,7 @@
 /**
  * How a mirror logs in at its source, what its local user may do, and the ACLs and schemas that it copies.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
@@ -58,11 +58,14 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
   it("logs in with SASL, OAuth or a client certificate, and shows no secret", async () => {
     const at = (login: string) => `kafka://${login}@${source.address}`
     const { caFile, clientCertFile, clientKeyFile } = certificates
+    const combinedFile = join(secrets, "combined.pem")
+    writeFileSync(combinedFile, Buffer.concat([clientCertFile, clientKeyFile].map((file) => readFileSync(file))))
     const ways = {
       plain: [at(`copier:${encodeURIComponent(password)}`)],
       scram: [at("copier:${file:source}"), "--mechanism", "SCRAM-SHA-256"],
       oauth: [at(`sensor:${encodeURIComponent(clientSecret)}`), "--token-url", `${provider.issuer}/token`],
-      tls: [`kafkas://localhost:${tlsPort}`, "--ca-file", caFile, "--cert-file", clientCertFile, "--key-file", clientKeyFile]
+      tls: [`kafkas://localhost:${tlsPort}`, "--ca-file", caFile, "--cert-file", clientCertFile, "--key-file", clientKeyFile],
+      combined: [`kafkas://localhost:${tlsPort}`, "--ca-file", caFile, "--cert-file", combinedFile, "--key-file", combinedFile]
     }
     for (const [name, words] of Object.entries(ways)) {
       expect(await create(name, ...words), name).toMatchObject({ code: 0, stderr: "" })
@@ -120,6 +123,30 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
     )
   })
 
+  it("binds no filter that its user may not read", async () => {
+    await target.admin("PUT", "users/blind", { password })
+    await target.admin("PUT", "acl/rules/blind", { effect: "deny", who: { user: "blind" }, action: "subscribe", filter: "pay/#" })
+    await source.createTopic("bound", 1, { "effectmq.mqtt.filter": "pay/#" })
+    await target.admin("PUT", "mirrors/bound", { brokers: [source.address], topics: ["bound"], user: "blind" })
+    await target.shows("bound", /may not create the topic bound/)
+    expect((await target.api("GET", "topics/bound")).status).toBe(404)
+  })
+
+  it("adopts no topic that its user may create but not write", async () => {
+    const options = { brokers: [source.address], topics: ["kept"] }
+    await source.createTopic("kept")
+    await target.admin("PUT", "mirrors/kept", options)
+    await expectEqualLogs(source, target, "kept")
+    await target.admin("DELETE", "mirrors/kept")
+    await target.admin("PUT", "users/maker", { password })
+    const rule = { who: { user: "maker" }, filter: "kept" }
+    await target.admin("PUT", "acl/rules/make", { ...rule, effect: "allow", action: "configure", operation: "create" })
+    await target.admin("PUT", "acl/rules/keep", { ...rule, effect: "deny", action: "publish", operation: "write" })
+    await target.admin("PUT", "mirrors/kept", { ...options, user: "maker" })
+    await target.shows("kept", /may not write the topic kept/)
+    await target.produce("kept", 0, ["still writable"])
+  })
+
   it("copies ACLs and schemas with their ids, and reports an id that is taken", async () => {
     const registry = async (at: number, method: string, path: string, body?: object): Promise<Fields> => {
       const request = {
@@ -157,5 +184,13 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
       "subject late: Another schema has the id 4"
     )
     expect(await copiedRules()).toEqual([])
+
+    // A wildcard reaches the topics that the mirror does not choose, so their denials must come with it.
+    await source.admin("PUT", "acl/rules/all", { effect: "allow", who: { user: "alice" }, action: "subscribe", filter: "+" })
+    await target.api("POST", "mirrors/typed/promote")
+    expect(await copiedRules()).toMatchObject([
+      { effect: "deny", filter: "unrelated" },
+      { effect: "allow", filter: "+" }
+    ])
   })
 })

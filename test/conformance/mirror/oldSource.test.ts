@@ -34,11 +34,13 @@ const batchAt = (offset: number, more: Partial<BatchPlan> = {}): Buffer => {
 }
 
 /** It has one compacted partition, whose start is in the middle of its first batch. */
-const startSource = async () => {
+const startSource = async (configs: Readonly<Record<string, string>> = {}) => {
   const log = {
     batches: [batchAt(first)],
     startOffset: first + 1,
-    emptyAnswersLeft: 2
+    emptyAnswersLeft: 2,
+    brokerCount: 1,
+    configRequestCount: 0
   }
   const endOffset = () => batchEndOffset(log.batches[log.batches.length - 1])
   const answers: Record<string, (request: Fields) => Fields> = {
@@ -46,12 +48,21 @@ const startSource = async () => {
       apiKeys: Object.entries(versionsByApi).map(([name, maxVersion]) => ({ apiKey: tableNamed(name).key, maxVersion }))
     }),
     Metadata: () => ({
-      brokers: [{ host: "127.0.0.1", port }],
+      brokers: Array.from({ length: log.brokerCount }, (_, nodeId) => ({ nodeId, host: "127.0.0.1", port })),
       clusterId: "old",
       topics: [{ name: "orders", partitions: [{}] }]
     }),
     DescribeConfigs: () => ({
-      results: [{ resourceName: "orders", configs: [{ name: "cleanup.policy", value: "compact", configSource: 1 }] }]
+      results: [
+        {
+          resourceName: "orders",
+          configs: Object.entries({ "cleanup.policy": "compact", ...configs }).map(([name, value]) => ({
+            name,
+            value,
+            configSource: 1
+          }))
+        }
+      ]
     }),
     ListGroups: () => ({ groups: [{ groupId: "billing" }] }),
     OffsetFetch: () => ({ topics: [{ name: "orders", partitions: [{ committedOffset: first + 2 }] }] }),
@@ -86,6 +97,7 @@ const startSource = async () => {
         writer.uint32(0)
         table.writeResponseHeader(writer, version, correlationId)
         table.writeResponse(writer, version, answers[table.name](table.readRequest(reader, version)))
+        if (table.name === "DescribeConfigs") log.configRequestCount++
         writer.view().writeInt32BE(writer.position - 4)
         socket.write(writer.view())
       }
@@ -143,4 +155,44 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
   await reaches(base + 18)
   log.batches.splice(-2, 2, commitAt(base + 19, 2))
   await target.shows("old", /compacted away the markers of transactions/)
+})
+
+it.each([
+  ["a gap follows the copy", (batches: Array<Buffer>) => batches.push(batchAt(first + 10))],
+  ["the source has none of the copy's last records", (batches: Array<Buffer>) => batches.splice(0, 2, batchAt(first + 7))]
+])("stops after an outage beyond delete.retention.ms if %s", { timeout: 30_000 }, async (_, compact) => {
+  const retentionMs = 1000
+  const [{ log, port }, target] = await Promise.all([startSource({ "delete.retention.ms": `${retentionMs}` }), Broker.start()])
+  onTestFinished(() => target.remove())
+  log.batches.push(batchAt(first + 4))
+  await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
+  await until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === first + 7, "the gap is copied")
+  await target.process.kill9()
+  const expiredAtMs = Date.now() + retentionMs
+  compact(log.batches)
+  await until(() => Date.now() > expiredAtMs, "the tombstones may have expired")
+  await target.process.start()
+  await target.shows("old", /longer than delete.retention.ms.*"state":"stopped"/)
+  expect(await target.offset("orders", 0, -1)).toBe(first + 7)
+  await until(async () => JSON.stringify(await target.admin("GET", "alarms")).includes("mirror-stopped"), "the alarm is raised")
+})
+
+it("records when it was last complete, refuses impossible answers, and can fail over afterwards", {
+  timeout: 30_000
+}, async () => {
+  const [{ log, port }, target] = await Promise.all([startSource({ "delete.retention.ms": "1000" }), Broker.start()])
+  onTestFinished(() => target.remove())
+  await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
+  await until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === first + 3, "the batch is copied")
+  const copiedAtMs = Date.now()
+  await until(() => log.configRequestCount > 1, "the mirror's slowest job has run again")
+  log.batches.push(batchAt(2 ** 52))
+  await target.shows("old", /too far ahead/)
+  log.batches.pop()
+  log.brokerCount = 1025
+  await target.shows("old", /more than 1024 brokers/)
+  expect((await target.admin("POST", "mirrors/old/failover")).state).toBe("promoted")
+  const resources = [{ resourceType: 2, resourceName: "orders", configurationKeys: ["effectmq.mirror.origin"] }]
+  const [{ value }] = (await target.call("DescribeConfigs", 4, { resources })).results[0].configs
+  expect(JSON.parse(value).completeAtMs).toBeGreaterThan(copiedAtMs)
 })

@@ -55,7 +55,7 @@ export type ClusterOperation =
   | "idempotent-write"
 
 /** What an ACL on the cluster says. ClusterAction is stored as `write`, which has no other meaning there. */
-export const clusterRuling = ({ permissions }: Client, operation: ClusterOperation): boolean | undefined =>
+export const clusterRuling = ({ permissions }: Pick<Client, "permissions">, operation: ClusterOperation): boolean | undefined =>
   permissions.operation?.(operation === "cluster-action" ? "write" : operation, clusterTarget)
 
 /** For requests that are otherwise for superusers. */
@@ -116,18 +116,18 @@ export const maySeeConfigs = (client: Client, topic: Topic): boolean => {
 }
 
 /** By the topic's own name, whatever an ACL on the cluster says. */
-export const mayCreateByName = ({ permissions }: Client, name: string): boolean =>
+export const mayCreateByName = ({ permissions }: Pick<Client, "permissions">, name: string): boolean =>
   permissions.operation?.("create", name) ??
   (permissions.publish(name, false) && permissions.grantsByAction?.("publish", name) !== false)
 
-const mayCreateUnbound = (client: Client, name: string): boolean => {
+const mayCreateUnbound = (client: Pick<Client, "permissions">, name: string): boolean => {
   const ruling = clusterRuling(client, "create")
   // As in Kafka, a grant on the cluster or on the topic is enough.
   return ruling === undefined ? mayCreateByName(client, name) : ruling || client.permissions.operation?.("create", name) === true
 }
 
 /** Binding a filter lets its maker read what is published there, and what the broker copies into the topic. */
-export const mayCreate = (client: Client, name: string, mqttFilter?: string | undefined): boolean => {
+export const mayCreate = (client: Pick<Client, "permissions">, name: string, mqttFilter?: string | undefined): boolean => {
   if (!mayCreateUnbound(client, name)) return false
   const { permissions } = client
   return mqttFilter === undefined || (permissions.subscribe(mqttFilter) && (!holdsCopies(name) || permissions.subscribe(name)))

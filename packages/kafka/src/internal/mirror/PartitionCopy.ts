@@ -5,6 +5,8 @@
  * - The position is the partition's own end, so there is no checkpoint to lose. A batch is appended only at its own offset.
  * - After every change of the connection or of the source's leader epoch, the last local batches are fetched again and compared. Nothing
  *   is appended or trimmed until they agree, because the source may have been restored or truncated meanwhile.
+ * - A copy that has been incomplete for longer than `delete.retention.ms` takes nothing that the source has compacted, because tombstones
+ *   for its own records may be gone.
  */
 import { batchBaseOffset, batchEndOffset, batchProducerId, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -15,6 +17,7 @@ import { compacts } from "@effectmq/storage/Shard"
 import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import type { Partition } from "../../topics/Partition.js"
 import { firstDifference, wholeBatches } from "./batches.js"
+import { storedCompleteAtMs, tombstoneRetentionMsOf } from "./completeness.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
 
@@ -31,6 +34,8 @@ export interface FetchedPartition {
 const comparedOffsetsIfCompacted = 1000
 const compareBytesMax = 1024 * 1024
 const snapshotPollMs = 5
+/** Each 2^31 offsets of a gap take an empty batch, and all of them are in memory at once. */
+const gapOffsetsMax = 2 ** 46
 
 const restored = "so the source was restored or truncated"
 
@@ -80,6 +85,8 @@ export class PartitionCopy {
   retryAtMs = 0
   /** The copy has everything that the source had at this time. */
   caughtUpAtMs = performance.now()
+  /** The same by the cluster's clock, and only as far as this owner has seen it. An empty copy counts as complete. */
+  completeAtMs = 0
   contact: { readonly endOffset: number; readonly atMs: number } | undefined
   skippedCount = 0
   /** The next offset to fetch. It is below the local end while batches are compared. */
@@ -87,7 +94,11 @@ export class PartitionCopy {
   private link: { readonly connection: object; readonly leaderEpoch: number } | undefined
   /** The next fetch only asks whether the source has the local end at all. */
   private isProbingEnd = false
-  private target: { readonly endOffset: number; readonly atMs: number } | undefined
+  private target: { readonly endOffset: number; readonly atMs: number; readonly askedAtMs: number } | undefined
+  /** When the last fetch began, by the cluster's clock. Its answer may be read much later, if the process is suspended. */
+  private askedAtMs = 0
+  /** The current link has shown a record that the copy has too, or has added one. */
+  private hasCommonRecord = false
 
   constructor(
     private readonly context: MirrorContext,
@@ -107,7 +118,9 @@ export class PartitionCopy {
       this.position = await this.comparisonStart()
       this.link = { connection, leaderEpoch }
       this.isProbingEnd = false
+      this.hasCommonRecord = false
     }
+    this.askedAtMs = Math.floor(agreedNowMs())
     return this.isProbingEnd ? shard.endOffset() : this.position
   }
 
@@ -132,8 +145,10 @@ export class PartitionCopy {
     if (this.isProbingEnd) return this.distrust()
     const batches = wholeBatches(fetched.records ?? Buffer.alloc(0))
     const reached = Math.max(this.position, batches.length === 0 ? 0 : batchEndOffset(batches[batches.length - 1]))
+    if (reached - localEnd > gapOffsetsMax) throw new Error(`the source continues at offset ${reached}, which is too far ahead`)
     const known = batches.filter((batch) => batchBaseOffset(batch) < localEnd)
     await this.compare(known)
+    this.hasCommonRecord ||= known.some((batch) => batchRecordCount(batch) > 0)
     if (reached < localEnd) {
       // A new leader's high watermark can be behind for a moment. Only its log's end shows a truncation.
       this.isProbingEnd = batches.length === 0 && fetched.highWatermark <= this.position
@@ -144,6 +159,9 @@ export class PartitionCopy {
     if (batches.length === 0 && reached < fetched.highWatermark) return this.noteProgress(fetched.highWatermark)
     const fresh = batches.slice(known.length)
     const resumesAt = Math.min(fetched.logStartOffset, fresh.length === 0 ? reached : batchBaseOffset(fresh[0]))
+    const filled = denseBatches(fresh, localEnd, reached)
+    if (Math.max(shard.startOffset(), fetched.logStartOffset) >= localEnd) this.completeAtMs = this.askedAtMs
+    else this.checkTombstones(filled)
     if (resumesAt > localEnd && localEnd > 0) await this.abandonBefore(resumesAt)
     const hasRecords = async (producerId: number, firstOffset: number): Promise<boolean> => {
       const isOfTransaction = (batch: Buffer) =>
@@ -158,14 +176,29 @@ export class PartitionCopy {
       return false
     }
     const open = producers.transactions.firstOffsetsByProducer
-    const dense = await withLostMarkers(denseBatches(fresh, localEnd, reached), open, hasRecords)
+    const dense = await withLostMarkers(filled, open, hasRecords)
     if (dense === undefined)
       throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
     if (!this.context.isCopying) return
     await appendAtOffsets(this.partition, dense)
     this.position = reached
+    this.hasCommonRecord ||= fresh.length > 0
     await this.trim(Math.min(fetched.logStartOffset, reached))
     this.noteProgress(fetched.highWatermark)
+  }
+
+  /** Throws if compaction may have removed tombstones from these batches, or all the records that would have shown a truncation. */
+  private checkTombstones(batches: ReadonlyArray<Buffer>): void {
+    const isCompacted = (batch: Buffer) => batchRecordCount(batch) < batchEndOffset(batch) - batchBaseOffset(batch)
+    if (batches.length === 0 || (this.hasCommonRecord && !batches.some(isCompacted))) return
+    const { index, shard, topic } = this.partition
+    const copied = this.context.copiedTopics().get(topic.name)
+    if (copied === undefined) throw new Error("the topic is not in the mirror any more")
+    const completeAtMs = Math.max(this.completeAtMs, storedCompleteAtMs(copied, index))
+    if (agreedNowMs() - completeAtMs <= tombstoneRetentionMsOf(copied.topic)) return
+    throw new Diverged(
+      `the copy was behind for longer than delete.retention.ms, and the source has compacted its log at offset ${shard.endOffset()}, so deletions may be missing`
+    )
   }
 
   /** The offset of the last local batch that has records, or an earlier one. */
@@ -217,11 +250,13 @@ export class PartitionCopy {
 
   private noteProgress(highWatermark: number): void {
     const localEnd = this.partition.shard.committedOffset()
-    const current = { endOffset: highWatermark, atMs: performance.now() }
+    const current = { endOffset: highWatermark, atMs: performance.now(), askedAtMs: this.askedAtMs }
     this.contact = { endOffset: highWatermark, atMs: Math.floor(agreedNowMs()) }
     this.target ??= current
     if (localEnd < this.target.endOffset) return
-    this.caughtUpAtMs = (localEnd >= highWatermark ? current : this.target).atMs
+    const { askedAtMs, atMs } = localEnd >= highWatermark ? current : this.target
+    this.caughtUpAtMs = atMs
+    this.completeAtMs = Math.max(this.completeAtMs, askedAtMs)
     this.target = localEnd >= highWatermark ? undefined : current
   }
 }

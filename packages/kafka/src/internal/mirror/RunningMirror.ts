@@ -6,10 +6,11 @@
 import { groupsOf, runsSingleJobs } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { checkAdopted } from "./checkAdopted.js"
+import { storeCompleteness } from "./completeness.js"
 import { copyAcls } from "./copyAcls.js"
 import { copyOffsets } from "./copyOffsets.js"
 import { copySchemas } from "./copySchemas.js"
-import { Fetchers } from "./Fetchers.js"
+import { copyKey, Fetchers } from "./Fetchers.js"
 import type { MirrorContext } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { Pauses } from "./Pauses.js"
@@ -60,6 +61,7 @@ export class RunningMirror {
       this.repeat("metadata", tickMs, () => this.refreshMetadata()),
       this.repeat("offsets", offsetsMs, async () => (this.source === undefined ? nothing : copyOffsets(context, this.source))),
       this.repeat("topics", metadataMs, async () => (this.isHome ? this.copyTopics() : nothing)),
+      this.repeat("completeness", metadataMs, () => this.storeCompleteness()),
       copiesAcls === true && this.repeat("ACLs", catalogMs, async () => (this.isHome ? copyAcls(context) : nothing)),
       schemaRegistry !== undefined &&
         this.repeat("schemas", catalogMs, async () =>
@@ -161,6 +163,12 @@ export class RunningMirror {
     this.warnedAtMsByJob.set("fetch", performance.now())
     const { index, topic } = failing.partition
     context.log("warn", "a mirror cannot copy a partition now", { topic: topic.name, partition: index, problem: failing.problem })
+    return nothing
+  }
+
+  private async storeCompleteness(): Promise<Findings> {
+    const { copiesByKey } = this.fetchers
+    await storeCompleteness(this.context, (topic, index) => copiesByKey.get(copyKey(topic, index))?.completeAtMs ?? 0)
     return nothing
   }
 

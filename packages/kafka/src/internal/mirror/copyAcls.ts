@@ -40,11 +40,17 @@ export const copyAcls = async (context: MirrorContext): Promise<Findings> => {
 
   const prefix = `mirror.${identity.name}.`
   const [problems, warnings]: Array<Array<string>> = [[], []]
+  const grantedPrefixes = resources
+    .filter(({ acls, resourceType }) => resourceType === resource.topic && acls.some((acl) => acl.permissionType !== deny))
+    .flatMap(({ patternType, resourceName }) => (patternType !== literal ? [resourceName] : resourceName === "*" ? [""] : []))
   const rules = resources.flatMap(({ acls, ...named }) => {
     const { patternType, resourceName, resourceType } = named
     const isOneTopic = resourceType === resource.topic && patternType === literal && resourceName !== "*"
-    if (isOneTopic && !choosesTopic(options, resourceName)) return []
+    const isLeftOut = isOneTopic && !choosesTopic(options, resourceName)
+    // A copied grant with a wildcard or a prefix also reaches a topic that is left out, so its denials are still needed.
+    if (isLeftOut && !grantedPrefixes.some((granted) => resourceName.startsWith(granted))) return []
     return acls.flatMap((acl) => {
+      if (isLeftOut && acl.permissionType !== deny) return []
       const rule = ruleOf({ ...named, ...acl })
       if (typeof rule !== "string")
         return [{ ...rule, id: prefix + rule.id }]

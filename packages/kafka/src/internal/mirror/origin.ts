@@ -15,7 +15,9 @@ export const originConfigName = "effectmq.mirror.origin"
 const Origin = Schema.Struct({
   clusterId: Schema.String,
   topicId: Schema.String,
-  endOffsets: Schema.Array(Schema.Int.pipe(Schema.nonNegative()))
+  endOffsets: Schema.Array(Schema.Int.pipe(Schema.nonNegative())),
+  /** Both sides have received all their later records after this time. */
+  completeAtMs: Schema.optional(Schema.Int)
 })
 export type Origin = typeof Origin.Type
 
@@ -30,7 +32,8 @@ export const originOf = (image: Image, topic: Topic): Origin | undefined => {
   return {
     clusterId: state.sourceClusterId,
     topicId: state.sourceTopicId,
-    endOffsets: state.seals.map((seal) => seal?.endOffset ?? 0)
+    endOffsets: state.seals.map((seal) => seal?.endOffset ?? 0),
+    completeAtMs: Math.min(...state.seals.map((_, index) => state.completeAtMs?.[index] ?? topic.createdAtMs))
   }
 }
 

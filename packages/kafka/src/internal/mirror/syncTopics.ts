@@ -8,11 +8,13 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, type MirrorMark, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { Permissions } from "@effectmq/security/Authorizer"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { mayCreate } from "../../topics/rights.js"
 import { topicNameProblem } from "../../topics/TopicMaker.js"
 import { fieldsOf, mqttFilterName, textsOf } from "../../topics/topicConfigs.js"
 import { copiedConfigs, type SourceConfig } from "./core/copiedConfigs.js"
 import { choosesTopic } from "./core/patterns.js"
+import { mayCopyInto } from "./Fetchers.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { type Origin, originConfigName, originOf, parseOrigin } from "./origin.js"
@@ -27,14 +29,10 @@ type Configs = ReadonlyArray<SourceConfig>
 
 const topicsPerRequest = 100
 
-const mayCreate = (permissions: Permissions, name: string): boolean =>
-  permissions.operation?.("create", name) ??
-  (permissions.publish(name, false) && permissions.grantsByAction?.("publish", name) !== false)
-
 /** The right to create a topic includes its configs. A filter exposes the topic's records to its subscribers. */
 const checkRights = (context: MirrorContext, name: string, filter?: string): void => {
   const refusal =
-    context.refusalTo(`create the topic ${name}`, (permissions) => mayCreate(permissions, name)) ??
+    context.refusalTo(`create the topic ${name}`, (permissions) => mayCreate({ permissions }, name, filter || undefined)) ??
     (filter && context.refusalTo(`publish to all of ${filter}`, (permissions) => permissions.publishesAll?.(filter) === true))
   if (refusal) throw new Error(refusal)
 }
@@ -71,11 +69,12 @@ const createOrConfigure = async (context: MirrorContext, source: SourceMetadata,
 const sharedHistoryOf = (context: MirrorContext, source: SourceMetadata, remote: SourceTopic, topic: Topic, configs: Configs) => {
   const image = context.host.metadata.image()
   const names = (origin: Origin | undefined, clusterId: string | undefined, topicId: string) =>
-    origin?.clusterId === clusterId && origin?.topicId === topicId ? origin.endOffsets : undefined
+    origin?.clusterId === clusterId && origin?.topicId === topicId ? origin : undefined
   const told = parseOrigin(configs.find(({ name }) => name === originConfigName)?.value)
   const theirs = names(told, image.cluster?.clusterId, context.topics.uuidOf(topic))
   const ours = names(originOf(image, topic), source.clusterId, remote.topicId)
-  if (theirs !== undefined && ours?.some((offset, index) => offset > (theirs[index] ?? 0)) !== true) return theirs
+  if (theirs !== undefined && ours?.endOffsets.some((offset, index) => offset > (theirs.endOffsets[index] ?? 0)) !== true)
+    return theirs
   // This cluster has taken the topic over, so a wildcard must not make it read-only again.
   if (ours !== undefined && !context.options.topics.includes(topic.name))
     throw new Error("it was promoted here: exclude it, or name it without a wildcard to follow the source again")
@@ -95,8 +94,12 @@ const adopt = async (context: MirrorContext, source: SourceMetadata, remote: Sou
   const shared = sharedHistoryOf(context, source, remote, topic, configs)
   if (shared === undefined) throw new Error("it exists here, and is not a copy of the source's topic: delete it, or exclude it")
   checkRights(context, topic.name)
-  const unchecked = Array.from({ length: topic.partitions }, (_, index) => shared[index] ?? 0)
-  const state = { topicId: topic.topicId, ...markOf(context, source, remote), unchecked }
+  // The source's word must not be enough to make a topic of other users read-only.
+  const refusal = context.refusalTo(`write the topic ${topic.name}`, (permissions) => mayCopyInto(permissions, topic))
+  if (refusal !== undefined) throw new Error(refusal)
+  const unchecked = Array.from({ length: topic.partitions }, (_, index) => shared.endOffsets[index] ?? 0)
+  const completeAtMs = unchecked.map(() => Math.min(shared.completeAtMs ?? topic.createdAtMs, Math.floor(agreedNowMs())))
+  const state = { topicId: topic.topicId, ...markOf(context, source, remote), unchecked, completeAtMs }
   const steps = [
     Definitions.put(mirroredTopics, topic.name, state, stored?.revision ?? 0),
     Definitions.unchanged(clusterMirrors, identity.name, mirror.revision)

@@ -104,8 +104,12 @@ const judgeProducer = (run: TransactionRun, { attempts, finalOffset, name }: Tra
 }
 
 /** `hasTopic`: it is there from the start. */
-export const transactionWorkload = (run: TransactionRun, hasTopic = false): Workload => {
-  const { cleanup, name: topic, partitions: count, settings } = transactionTopic
+export const transactionWorkload = (
+  run: TransactionRun,
+  hasTopic = false,
+  settings: ReadonlyArray<{ readonly key: string; readonly value: string }> = transactionTopic.settings
+): Workload => {
+  const { cleanup, name: topic, partitions: count } = transactionTopic
   const partitions = Array.from({ length: count }, (_, index) => ({ topic, index }))
   let exists = hasTopic
   const ensureTopic = async (client: TransactionClient) => {

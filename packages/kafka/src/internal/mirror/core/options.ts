@@ -22,10 +22,14 @@ export const referenceIn = (text: string): { readonly source: "env" | "file"; re
 
 export const withoutSecrets = (options: MirrorOptions): MirrorOptions => {
   const hide = (text: string) => (referenceIn(text) === undefined ? "***" : text)
+  // One PEM file often holds a certificate together with its key.
+  const hideIfKey = (text: string | undefined) => (text?.includes("PRIVATE KEY") === true ? "***" : text)
   const { sasl, schemaRegistry, tls } = options
   return {
     ...options,
-    ...(tls?.key !== undefined && { tls: { ...tls, key: hide(tls.key) } }),
+    ...(tls !== undefined && {
+      tls: { ca: hideIfKey(tls.ca), certificate: hideIfKey(tls.certificate), key: tls.key && hide(tls.key) }
+    }),
     ...(sasl !== undefined && { sasl: { ...sasl, password: hide(sasl.password) } }),
     ...(schemaRegistry?.password !== undefined && {
       schemaRegistry: { ...schemaRegistry, password: hide(schemaRegistry.password) }

@@ -54,6 +54,9 @@ export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K,
 
 const timestampByEnd = { start: -2, end: -1, stable: -1 } as const
 
+/** The mirror connects to every broker that the source names. */
+const brokersMax = 1024
+
 interface Link {
   readonly ready: Promise<SourceConnection>
   connection?: SourceConnection
@@ -115,6 +118,7 @@ export class SourceCluster {
         throw error
       })
     if (!answer.clusterId) throw new Error("the source has not told its cluster id")
+    if (answer.brokers.length > brokersMax) throw new Error(`the source names more than ${brokersMax} brokers`)
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
     const topicsByName = new Map<string, SourceTopic>()
     for (const { errorCode, name, partitions, topicId } of answer.topics) {
@@ -125,6 +129,7 @@ export class SourceCluster {
       topicsByName.set(name, { name, topicId, partitions: leaders })
     }
     this.knownBrokers = [...brokersById.values()]
+    this.forgetFormerBrokers()
     // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
     if ([...topicsByName.values()].some(({ partitions }) => partitions.some(({ leader }) => leader === undefined)))
       this.distrust()
@@ -185,6 +190,15 @@ export class SourceCluster {
     this.isClosed = true
     for (const { connection } of this.linksByKey.values()) connection?.close("the mirror has stopped")
     this.linksByKey.clear()
+  }
+
+  /** Closes the oldest connections if the source has named ever new addresses. Those that are still needed are opened again. */
+  private forgetFormerBrokers(): void {
+    for (const [key, { connection }] of this.linksByKey) {
+      if (this.linksByKey.size <= 3 * brokersMax) return
+      connection?.close("the source has named too many addresses")
+      this.linksByKey.delete(key)
+    }
   }
 
   private async connect(address: BrokerAddress, onDialed: (connection: SourceConnection) => void): Promise<SourceConnection> {

@@ -1,0 +1,86 @@
+/**
+ * A mirror in a cluster of three nodes, and the writers that `copying.test.ts` does not have.
+ */
+import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from "vitest"
+import { buildBatch } from "../../../packages/kafka/test/support/batches.js"
+import { RemotingClient } from "../../clients/rocketmq/RemotingClient.js"
+import { freePort } from "../../support/BrokerProcess.js"
+import { ClusterProcesses } from "../../support/ClusterProcesses.js"
+import { Broker, caughtUp } from "../../support/MirrorSites.js"
+import { until } from "../../support/Until.js"
+import type { Fields } from "../RawKafkaClient.js"
+
+describe("a mirror's target", { timeout: 60_000 }, () => {
+  let source: Broker
+
+  beforeAll(async () => {
+    source = await Broker.start()
+  }, 60_000)
+  afterAll(() => source.remove())
+
+  it("shows the status of all its nodes, and is promoted through any of them", async () => {
+    const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+    const nodes = cluster.nodeIds.map((nodeId) => new Broker(cluster.node(nodeId)))
+    onTestFailed(() => console.log(nodes.map(({ process }) => process.output.slice(-1500)).join("\n")))
+    onTestFinished(async () => {
+      for (const node of nodes) node.close()
+      await cluster.remove()
+    })
+    await cluster.holdTheSame()
+    const partitions = [0, 1, 2, 3, 4, 5]
+    await source.createTopic("wide", partitions.length)
+    for (const partition of partitions) {
+      await source.produce("wide", partition, ["a", "b"])
+      await source.commit(`group-${partition}`, "wide", partition, 1)
+    }
+    await nodes[0].admin("PUT", "mirrors/wide", { brokers: [source.address], topics: ["wide"] })
+    for (const node of nodes) await node.shows("wide", /"partitions":6,"unknownPartitions":0,"lag":0/)
+    const leaderIds: Array<number> = (await nodes[0].call("Metadata", 9, { topics: [{ name: "wide" }] })).topics[0].partitions
+      .toSorted((left: Fields, right: Fields) => left.partitionIndex - right.partitionIndex)
+      .map(({ leaderId }: Fields) => leaderId)
+    expect(new Set(leaderIds).size).toBeGreaterThan(1)
+    const write = (partition: number) =>
+      nodes[leaderIds[partition] - 1].send("wide", partition, buildBatch({ records: [["local", 10, Date.now()]] }))
+    for (const partition of partitions) expect(await write(partition)).toMatchObject({ errorCode: 44 })
+
+    for (const partition of partitions) {
+      await source.produce("wide", partition, ["last"])
+      await source.commit(`group-${partition}`, "wide", partition, 3)
+    }
+    expect(await nodes[1].admin("POST", "mirrors/wide/promote")).toMatchObject({ state: "promoted", warnings: [] })
+    for (const node of nodes) await node.shows("wide", /^{"name":"wide","state":"promoted"/)
+    for (const partition of partitions) {
+      expect(await write(partition)).toMatchObject({ errorCode: 0, baseOffset: 3 })
+      const { nodeId } = await nodes[0].call("FindCoordinator", 3, { key: `group-${partition}` })
+      expect((await nodes[nodeId - 1].committed(`group-${partition}`, "wide", partition)).committedOffset).toBe(3)
+    }
+  })
+
+  it("refuses RocketMQ's producers and connectors, and can move a mirrored topic to another engine", async () => {
+    const port = await freePort()
+    const target = await Broker.start({ "rocketmq.enabled": true, "rocketmq.tcp.port": port })
+    onTestFailed(() => console.log(target.process.output.slice(-3000)))
+    onTestFinished(() => target.remove())
+    for (const topic of ["copied", "other"]) {
+      await source.createTopic(topic)
+      await source.produce(topic, 0, ["k"])
+    }
+    await target.admin("PUT", "mirrors/copied", { brokers: [source.address], topics: ["copied"] })
+    await caughtUp(source, target, "copied")
+
+    const client = await RemotingClient.open(port)
+    onTestFinished(() => void client.socket.destroy())
+    expect((await client.send("copied", "local")).code).toBeGreaterThan(0)
+    const words = ["connector", "kafka", "in", `kafka://${source.address}`, "other", "--into", "copied"]
+    expect(await target.process.command(...words)).toMatchObject({ code: 0, stderr: "" })
+    await until(async () => JSON.stringify(await target.admin("GET", "connectors/in")).includes("read-only"), "it is refused")
+    await target.admin("PATCH", "topics/copied", { engine: "memory" })
+    await source.produce("copied", 0, ["later"])
+    await caughtUp(source, target, "copied")
+    expect(await target.read("copied", 0)).toEqual(await source.read("copied", 0))
+
+    await target.admin("POST", "mirrors/copied/failover")
+    await until(async () => (await target.offset("copied", 0, -1)) === 3, "the connector writes")
+    expect((await client.send("copied", "local")).code).toBe(0)
+  })
+})
