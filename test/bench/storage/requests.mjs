@@ -11,8 +11,10 @@ import { register } from "node:module"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { Disk } from "@effectmq/storage/Disk"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -24,6 +26,8 @@ const mebibyte = 2 ** 20
 const roundMs = 250
 /** What a GET costs on AWS, as a share of a PUT. */
 const getPrice = 0.08
+/** The default of `storage.s3.diskCacheBytes`. The writing node has no such cache, because a simulated disk would count as its memory. */
+const diskCacheBytes = 1024 * mebibyte
 const batchBytesMin = 100
 /** With more, a batch at 1 MiB/s would hold little more than its header. */
 const batchesMax = 1000
@@ -72,7 +76,8 @@ const startNode = async (world, store, partitions, options = {}) => {
   const ObjectEngine = await world.outside(() => import("@effectmq/storage/ObjectEngine"))
   const node = world.process("node")
   const resultOf = (exit) => Effect.runSync(exit)
-  const layer = Layer.provide(ObjectEngine.layer({ name: "s3", ...options }), Layer.succeed(ObjectStore, store.service))
+  const below = Layer.merge(Layer.succeed(ObjectStore, store.service), Layer.succeed(Disk, new SimulatedDisk(() => 0)))
+  const layer = Layer.provide(ObjectEngine.layerStore({ name: "s3", ...options }), below)
   const engine = Context.get(resultOf(await node.start(layer)), ShardEngine)
   const open = (partition) =>
     engine.open({ tenant: "default", topic: "wide", partition }, { durability: "fsync", cleanup: "delete" })
@@ -134,7 +139,8 @@ const measure = (load, { batches, collectGarbage, say, seconds, shrink }) => {
     const logSeconds = Math.ceil(store.logAgeMsMax / 1000)
     first.node.kill()
     // The new owner does not merge, so that only its readers' requests are counted.
-    const taking = await counted(() => startNode(world, store, partitions, { cleanIntervalMs: 3_600_000 }))
+    const diskCache = { directory: "/cache", bytesMax: diskCacheBytes / shrink }
+    const taking = await counted(() => startNode(world, store, partitions, { cleanIntervalMs: 3_600_000, diskCache }))
     store.readsByRange = new Map()
     const reading = readsCold ? await counted(() => taking.result.run(readAll)) : undefined
     taking.result.node.kill()
