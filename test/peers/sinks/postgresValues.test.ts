@@ -155,6 +155,22 @@ it.each([
   }
 })
 
+it("a time reaches a numeric field of a composite type as its count", async () => {
+  await server.query(`CREATE DOMAIN millis AS bigint; CREATE TYPE stamp AS (ms millis, us numeric[], at timestamptz);
+    CREATE TYPE event AS (ms timestamptz, stamps stamp[]); CREATE TABLE events (event event)`)
+  const ms = long("timestamp-millis")
+  const stamp = recordOf("Stamp", { ms, us: { type: "array", items: long("timestamp-micros") } })
+  const schema = JSON.stringify(recordOf("Event", { ms, stamps: { type: "array", items: stamp } }))
+  const { id } = await admin.call("POST", "schemas/events-value/versions", { type: "AVRO", schema })
+  const encoded = parseSchema({ type: "AVRO", schema, dependencies: [] }).encode({ ms: 0, stamps: [{ ms: 5, us: [7] }] }, true)
+  await admin.put("topics/events", { partitions: 1 })
+  await admin.call("POST", "records/events", { payloadBase64: framed(id, encoded).toString("base64") })
+  const source = { topic: "events", columns: { event: "schema_decode(payload)" }, start: "earliest" }
+  await admin.put("connectors/events", { type: "postgres", url: server.url, table: "events", ...source })
+  await delivered("events")
+  expect(await server.query("SELECT event::text FROM events")).toEqual([{ event: '("1970-01-01 00:00:00+00","{""(5,{7},)""}")' }])
+})
+
 it("a JSON number keeps its digits, and a whole one fits an integer", async () => {
   await server.query("CREATE TABLE prices (price numeric, label text, doc jsonb, count int, counts int[])")
   await admin.put("topics/prices", { partitions: 1 })

@@ -4,7 +4,7 @@
  * Invariant: SQL text holds only names and types from the server's catalog. Each column's values are one array parameter.
  */
 import type { Frame } from "./Frame.js"
-import { type Holds, holdsOf, postgresValue } from "./postgresValue.js"
+import { type CompositeField, type Holds, holdsOf, plainFieldsOf, postgresValue } from "./postgresValue.js"
 import { isJson } from "./Template.js"
 import { type Fields, fail, getField, shown, textOrBytes, toJson, toText, unwrapped, wellFormed } from "./Values.js"
 
@@ -16,6 +16,7 @@ export interface TableColumn {
   /** The name in `pg_type` of its type, or of its domain's base type. */
   readonly baseType: string
   readonly hasDefault: boolean
+  readonly fields?: ReadonlyArray<CompositeField> | null
 }
 
 export interface Row {
@@ -29,6 +30,7 @@ export interface Row {
 interface SentColumn extends TableColumn {
   readonly isDirect: boolean
   readonly holds: Holds
+  readonly plainFields: ReadonlyMap<string, Holds>
 }
 
 /** In place of the omitted columns of a row that has only its keys, and deletes the row with those keys. */
@@ -50,9 +52,9 @@ const needsCare = /["\\\ud800-\udfff]/
 
 const quoted = (text: string): string => `"${needsCare.test(text) ? wellFormed(text).replace(/["\\]/g, "\\$&") : text}"`
 
-const cellOf = ({ baseType, holds, isDirect, name }: SentColumn, given: unknown, frame: Frame): string => {
+const cellOf = ({ baseType, holds, isDirect, name, plainFields }: SentColumn, given: unknown, frame: Frame): string => {
   if ((unwrapped(given) ?? null) === null) return isDirect ? "NULL" : '"{}"'
-  const value = postgresValue(holds, baseType[0] === "_", given, frame)
+  const value = postgresValue(holds, baseType[0] === "_", given, frame, plainFields)
   if (Buffer.isBuffer(value) && textOrBytes(value) === value) fail(`the column ${name} cannot hold binary data`)
   // In a column of text, `2.0` and `2` would be different keys.
   const spelling = holds === "number" || holds === "json" ? "verbatim" : "shortest"
@@ -78,7 +80,8 @@ export class PostgresTable {
     this.sentColumns = columns.map((column) => ({
       ...column,
       isDirect: (upsertKeys.includes(column.name) ? directKeyTypes : directTypes).has(column.baseType),
-      holds: holdsOf(column.baseType)
+      holds: holdsOf(column.baseType),
+      plainFields: plainFieldsOf(column.fields ?? [])
     }))
     this.check(upsertKeys)
   }

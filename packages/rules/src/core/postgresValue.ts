@@ -27,6 +27,25 @@ const typesByHolds: Readonly<Record<Exclude<Holds, "other">, RegExp>> = {
 export const holdsOf = (type: string): Holds =>
   (Object.keys(typesByHolds) as Array<keyof typeof typesByHolds>).find((holds) => typesByHolds[holds].test(type)) ?? "other"
 
+/** A field of a composite type. The path has its name after those of the fields around it. */
+export interface CompositeField {
+  readonly path: ReadonlyArray<string>
+  readonly baseType: string
+}
+
+const plainHolds: ReadonlySet<Holds> = new Set(["integer", "number", "text", "json"])
+
+/** Each name of a path is followed by a NUL character, which PostgreSQL allows in no name. */
+const within = (path: string, name: string): string => `${path}${name}\0`
+
+/** By their path, the fields that take a time as a column of their type does, and not as the text of a time. */
+export const plainFieldsOf = (fields: ReadonlyArray<CompositeField>): ReadonlyMap<string, Holds> =>
+  new Map(
+    fields
+      .map(({ baseType, path }) => [path.reduce(within, ""), holdsOf(baseType)] as const)
+      .filter(([, holds]) => plainHolds.has(holds))
+  )
+
 const yearOneMs = -62_135_596_800_000
 const yearTenThousandMs = Date.UTC(10_000, 0)
 
@@ -82,22 +101,28 @@ const scalarFor = (holds: Holds, given: unknown, budget: Budget): unknown => {
   return holds === "integer" || holds === "other" ? asIntegerIfWhole(value) : value
 }
 
-const nestedFor = (holds: Holds, given: unknown, budget: Budget, depth: number): unknown => {
-  const value = unwrapped(given)
-  if (value === null || value === undefined) return value
-  if (depth > limits.depthMax) fail(`a value is nested deeper than ${limits.depthMax}`)
-  budget.charge(1)
-  const inner = (item: unknown) => nestedFor(holds, item, budget, depth + 1)
-  if (Array.isArray(value)) return value.map(inner)
-  if (holds !== "other" || !isMap(value)) return scalarFor(holds, given, budget)
-  if (depth > 0 && given instanceof LogicalValue && given.name === "duration") return intervalOf(value)
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, inner(item)]))
-}
-
 /** `isArray`: the column has an array type. Throws `RuleError`. */
-export const postgresValue = (holds: Holds, isArray: boolean, value: unknown, budget: Budget): unknown => {
-  if (holds === "json") return unwrapped(value)
+export const postgresValue = (
+  holds: Holds,
+  isArray: boolean,
+  whole: unknown,
+  budget: Budget,
+  plainFields?: ReadonlyMap<string, Holds>
+): unknown => {
+  if (holds === "json") return unwrapped(whole)
   // The server also reads an array from text such as `{1,2}`.
-  if (isArray && !Array.isArray(unwrapped(value))) return unwrapped(value)
-  return isArray || holds === "other" ? nestedFor(holds, value, budget, 0) : scalarFor(holds, value, budget)
+  if (isArray && !Array.isArray(unwrapped(whole))) return unwrapped(whole)
+  if (!isArray && holds !== "other") return scalarFor(holds, whole, budget)
+  const nestedFor = (given: unknown, path: string, depth: number): unknown => {
+    const value = unwrapped(given)
+    const fieldHolds = plainFields?.get(path)
+    if (value === null || value === undefined || fieldHolds === "json") return value
+    if (depth > limits.depthMax) fail(`a value is nested deeper than ${limits.depthMax}`)
+    budget.charge(1)
+    if (Array.isArray(value)) return value.map((item) => nestedFor(item, path, depth + 1))
+    if (holds !== "other" || !isMap(value)) return scalarFor(fieldHolds ?? holds, given, budget)
+    if (depth > 0 && given instanceof LogicalValue && given.name === "duration") return intervalOf(value)
+    return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, nestedFor(item, within(path, name), depth + 1)]))
+  }
+  return nestedFor(whole, "", 0)
 }

@@ -68,9 +68,22 @@ const begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET CONSTRAINTS ALL IMMEDIA
   SELECT set_config(name, most, true) FROM (VALUES ('lock_timeout', '10s'), ('statement_timeout', '30s')) AS limits (name, most)
   WHERE current_setting(name)::interval NOT BETWEEN '1ms' AND most::interval`
 
+/** The fields in the composite types of the column `pg_attribute`, found through arrays and domains. */
+const fieldsQuery = `
+  WITH RECURSIVE parts (path, type) AS (
+    SELECT '[]'::jsonb, pg_attribute.atttypid
+    UNION ALL
+    SELECT path || coalesce(to_jsonb(field.attname), '[]'), coalesce(field.atttypid, nullif(typbasetype, 0), typelem)
+    FROM parts JOIN pg_type ON pg_type.oid = type
+      LEFT JOIN pg_attribute field ON field.attrelid = typrelid AND field.attnum > 0 AND NOT field.attisdropped
+    WHERE field.attname IS NOT NULL OR typbasetype <> 0 OR typcategory = 'A')
+  SELECT json_agg(json_build_object('path', path, 'baseType', typname) ORDER BY path, typname)
+  FROM (SELECT * FROM parts LIMIT 100000) AS found JOIN pg_type ON pg_type.oid = type WHERE path <> '[]' AND typtype = 'b'`
+
 const columnsQuery = `
   SELECT attname AS name, quote_ident(attname) AS "sqlName", format_type(atttypid, atttypmod) AS "sqlType",
-    coalesce(base.typname, own.typname) AS "baseType", atthasdef OR attidentity <> '' OR own.typdefault IS NOT NULL AS "hasDefault"
+    coalesce(base.typname, own.typname) AS "baseType", atthasdef OR attidentity <> '' OR own.typdefault IS NOT NULL AS "hasDefault",
+    (${fieldsQuery}) AS fields
   FROM pg_attribute JOIN pg_type own ON own.oid = atttypid LEFT JOIN pg_type base ON base.oid = own.typbasetype
   WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND attidentity <> 'a' ORDER BY attnum`
 
