@@ -64,6 +64,9 @@ export const shardOptionsOf = (topic: TopicConfig & Partial<Pick<Topic, "formerE
   }
 }
 
+export const tombstoneRetentionMsOf = (topic: TopicConfig): number =>
+  shardOptionsOf(topic).tombstoneRetentionMs ?? topicShardDefaults.tombstoneRetentionMs
+
 /** A copy of a moving partition has to see every tombstone, however long the copying takes. Otherwise it would keep deleted keys. */
 export const isCompactionPaused = ({ cleanup, copies }: Topic, partition: number): boolean =>
   compacts(cleanup) && copies?.some((copy) => copy.partition === partition && copy.from !== undefined) === true

@@ -90,8 +90,8 @@ export class Delayed {
   private readonly entriesById = new LargeMap<string, WaitingMessage>()
   private sizeBytes = 0
   private overheadBytes = 0
-  /** The ids of those whose publish has failed. */
-  private readonly retried = new Set<string>()
+  /** By id, the messages whose publish has failed. A retry publishes the same object, by which exchanges skip the queues that have it. */
+  private readonly retried = new Map<string, Message>()
   private retriedBytes = 0
   private readonly queue = new DueQueue<string>()
   /** Messages that are due only by a clock that is in doubt. */
@@ -321,7 +321,8 @@ export class Delayed {
 
   /** `isCurrent`: a refusal is final, because the metadata has caught up since the message was due. */
   private publishDue(entry: DelayedEntry, isCurrent: boolean): void {
-    const { id, message, scheduling } = entry
+    const { id, scheduling } = entry
+    const message = this.retried.get(id) ?? entry.message
     const publish = message.topic === exchangeTopic ? this.publishToExchange : this.publish
     if (publish === undefined) return void this.early.push(entry)
     const doubted = this.doubtedByPublisher.get(message.publisher)
@@ -337,7 +338,7 @@ export class Delayed {
       const times = [scheduling?.receivedAtMs ?? 0, entry.dueMs].map(Math.floor)
       message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
-    publish(message, new Firing(this, entry))
+    publish(message, new Firing(this, entry, message))
     // Nobody answers for QoS 0: it is taken over as it is published.
     if (message.qos === 0) this.cancel(id)
   }
@@ -375,10 +376,10 @@ export class Delayed {
   }
 
   /** The publish failed, or that it was done: it is tried again. */
-  again(entry: DelayedEntry): void {
+  again(entry: DelayedEntry, message: Message = entry.message): void {
     const waiting = entry instanceof WaitingMessage ? entry : waitingOf(entry)
     this.remember(waiting)
-    this.retried.add(entry.id)
+    this.retried.set(entry.id, message)
     this.retriedBytes += waiting.sizeBytes
     this.queue.push(this.time.nowMs() + retryMs, entry.id)
     this.arm()
@@ -390,7 +391,8 @@ class Firing implements Acknowledger {
 
   constructor(
     private readonly delayed: Delayed,
-    private readonly entry: DelayedEntry
+    private readonly entry: DelayedEntry,
+    private readonly message: Message
   ) {}
 
   deliverLater(_token: number, deliver: () => void): void {
@@ -398,18 +400,18 @@ class Firing implements Acknowledger {
   }
 
   acknowledged(_token: number, error: StorageError | undefined, _matched: number, source: number): void {
-    const { delayed, entry, deliver } = this
+    const { delayed, deliver, entry, message } = this
     // In the log it has reached whoever must get it once: what else failed is not worth doing that again.
-    const isLogged = source >= 0 && entry.message.qos === 2
+    const isLogged = source >= 0 && message.qos === 2
     if (error !== undefined && !isLogged) {
-      delayed.again(entry)
+      delayed.again(entry, message)
     } else if (isLogged || deliver === undefined) {
       delayed.cancel(entry.id)
       deliver?.()
     } else {
       delayed.cancel(entry.id, (error) => {
         if (error === undefined) deliver()
-        else delayed.again(entry)
+        else delayed.again(entry, message)
       })
     }
   }

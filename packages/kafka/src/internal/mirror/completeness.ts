@@ -3,15 +3,12 @@
  * was complete within that time cannot have missed one. The time is in the metadata, because the next owner needs it too.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { shardOptionsOf, topicShardDefaults } from "@effectmq/storage/TopicShard"
+import { tombstoneRetentionMsOf } from "@effectmq/storage/TopicShard"
 import type { CopiedTopic, MirrorContext } from "./MirrorContext.js"
 
 /** A time is stored again when it has advanced by this share of the retention. */
 const storedShare = 0.1
 const storedStepMsMin = 1000
-
-export const tombstoneRetentionMsOf = (topic: Topic): number =>
-  shardOptionsOf(topic).tombstoneRetentionMs ?? topicShardDefaults.tombstoneRetentionMs
 
 export const storedCompleteAtMs = ({ state, topic }: CopiedTopic, index: number): number =>
   state.completeAtMs?.[index] ?? topic.createdAtMs
