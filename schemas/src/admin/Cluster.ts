@@ -34,7 +34,7 @@ export const NodeReport = Schema.Struct({
   imageVersion: Schema.Int,
   /** Over everything applied, 64 hex digits: equal on two nodes at equal `appliedIndex`, or one of them is wrong. */
   chainHash: Schema.String,
-  /** Of the image at `imageVersion`, 64 hex digits. Empty if the image has more than 100,000 objects. */
+  /** The hash of the image at `imageVersion`, as 64 hex digits. It is empty if the image has more than 100,000 objects. */
   imageHash: Schema.String,
   /** Absent where its release does not say it. */
   standing: Schema.optional(NodeStanding),

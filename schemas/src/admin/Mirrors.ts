@@ -32,7 +32,7 @@ export const MirrorView = Schema.Struct({
   options: MirrorOptions,
   /** What fails now and is retried. */
   problems: Schema.Array(Schema.String),
-  /** What was left out or needs attention, and does not prevent a promotion. */
+  /** Each warning names something that was left out or needs attention. Warnings do not prevent a promotion. */
   warnings: Schema.Array(Schema.String),
   topics: Schema.Array(MirroredTopicView)
 })

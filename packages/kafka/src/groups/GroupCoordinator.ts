@@ -71,7 +71,7 @@ interface Kept extends ConvertibleGroup {
 type Done = (error: StorageError | undefined) => void
 
 const sweepIntervalMs = 60_000
-/** Of one group in one sweep. */
+/** One sweep expires at most this many offsets of a group. */
 const expiredOffsetsMax = 10_000
 
 export class GroupCoordinator {

@@ -14,7 +14,7 @@ export const limits = {
   settingsPerTopicMax: 64,
   /** Engines that a topic was in before, and may still be moved from. */
   formerEnginesMax: 16,
-  /** Of one tenant, at most: see `TenantShare`. A default: see `ConfiguredLimits`. */
+  /** The default limit on the users of one tenant. See `TenantShare` and `ConfiguredLimits`. */
   usersMax: 1_000_000,
   /** A default: see `ConfiguredLimits`. */
   aclRulesPerTenantMax: 100_000,

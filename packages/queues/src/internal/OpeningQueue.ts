@@ -44,7 +44,7 @@ export interface OpeningQueuePorts {
   readonly ownTopic?: string | undefined
   /** Stops the tries and forgets what is stored. */
   readonly discard: Effect.Effect<void, StorageError>
-  /** Of a queue that is opened on demand: it is needed. `isAwaited`: a client waits for an answer. */
+  /** Asks for a queue that is opened on demand. `isAwaited` is true if a client waits for an answer. */
   want?(isAwaited: boolean): void
 }
 
@@ -61,7 +61,7 @@ const letGo = (pressure: WritePressure, held: ReadonlyArray<Held>, visit: (one: 
   pressure.remove(held.reduce((sum, { message }) => sum + costOf(message), 0))
 }
 
-/** What waits for the queue. */
+/** The work that waits until the queue is open. */
 class Waiters {
   held: Array<Held> = []
   readonly consumers = new Set<Waiting>()

@@ -43,7 +43,7 @@ export class QueueShards implements QueueStorage {
     private readonly tenant: string,
     private readonly declaration: QueueDeclaration,
     private readonly queueId: string | undefined,
-    /** Of a queue without shards, it is chosen when the first lane needs it. */
+    /** If the queue has no shards yet, the topic is chosen when the first lane needs it. */
     private topic: string | undefined
   ) {}
 

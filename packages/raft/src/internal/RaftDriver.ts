@@ -55,7 +55,7 @@ export class RaftDriver {
   private closed = false
   private readonly inbox: Inbox
   private tickDue = false
-  /** Of the entries that this turn has applied. */
+  /** The total size of the entries that this turn has applied. */
   private appliedBytes = 0
   /** What a tick between two turns threw. */
   private failure: { readonly cause: unknown } | undefined

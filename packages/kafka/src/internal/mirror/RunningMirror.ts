@@ -45,7 +45,7 @@ export class RunningMirror {
   private source: SourceMetadata | undefined
   private sourceAtMs = Number.NEGATIVE_INFINITY
   private configsAtMs = Number.NEGATIVE_INFINITY
-  /** Of the last round that compared configs. They stay in the report until the next such round. */
+  /** The findings of the last round that compared configs. They stay in the report until the next such round. */
   private configFindings = nothing
   private changeCount = 0
 

@@ -26,7 +26,7 @@ const inWords = (type: FieldType | IcebergType): string =>
 const sourceKeyOf = (id: number): string => `effectmq.field.${id}`
 
 class Evolution {
-  /** Of each field and list element, depth first. */
+  /** The id of each field and list element, in depth-first order. */
   readonly ids: Array<number> = []
   readonly newProperties: Record<string, string> = {}
   isChanged = false

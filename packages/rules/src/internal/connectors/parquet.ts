@@ -6,7 +6,7 @@
  *     _evidence/<topic>-<id>-<partition>/<from>                      the `Evidence` for that end. Release 0.7.0 writes none.
  *     date=2026-01-31/hour=09/<topic>-<id>-<partition>-<from>.parquet   that batch's records of that hour
  *
- * A range is created before its evidence and its files, and only once. So whoever writes from an offset, after a crash or beside a deposed owner, writes
+ * A range is created before its evidence and its files, and only once. So a node that writes from an offset, after a crash or beside a deposed owner, writes
  * the same records under the same names, and passes over the files that exist.
  */
 import * as FileEncoder from "@effectmq/export/FileEncoder"
