@@ -14,8 +14,9 @@ export function* sortInSteps<A>(items: ReadonlyArray<A>, compare: (left: A, righ
   for (let width = runLength; width < from.length; width *= 2) {
     for (let start = 0; start < from.length; start += 2 * width) {
       const [middle, end] = [Math.min(start + width, from.length), Math.min(start + 2 * width, from.length)]
+      const isInOrder = middle === end || compare(from[middle - 1] as A, from[middle] as A) <= 0
       for (let at = start, left = start, right = middle; at < end; at++) {
-        const isLeft = right === end || (left < middle && compare(from[left] as A, from[right] as A) <= 0)
+        const isLeft = left < middle && (isInOrder || right === end || compare(from[left] as A, from[right] as A) <= 0)
         to[at] = from[isLeft ? left++ : right++] as A
         if (at % 2048 === 0) yield
       }

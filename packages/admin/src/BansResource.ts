@@ -4,7 +4,7 @@
 import { PutBanBody } from "@effectmq/schemas/admin/Bans"
 import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { banKey } from "@effectmq/metadata/core/Image"
+import { banKey, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { tenantRoleOf } from "@effectmq/security/Roles"
@@ -36,8 +36,8 @@ const checkMayBan = ({ kind, tenant, value: user }: Effect.Effect.Success<typeof
 const listBans = Effect.gen(function* () {
   const tenantId = yield* tenant
   const nowMs = yield* Clock.currentTimeMillis
-  const bans = [...(yield* Metadata).image().bansByKey.values()]
-  return ok(bans.filter((each) => each.tenant === tenantId && (each.untilMs === undefined || each.untilMs > nowMs)))
+  const bans = [...(yield* Metadata).image().bansByKey.valuesWithPrefix(nameKey(tenantId, ""))]
+  return ok(bans.filter(({ untilMs }) => untilMs === undefined || untilMs > nowMs))
 })
 
 const putBan = Effect.gen(function* () {

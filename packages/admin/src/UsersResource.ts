@@ -11,7 +11,7 @@ import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { configsKey, type Image, isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
+import { configsKey, type Image, isEveryNodeAtLeast, nameKey, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
@@ -40,7 +40,7 @@ import {
   readThenWrite,
   tenant
 } from "./AdminRequest.js"
-import { namesOf } from "./NamePages.js"
+import { finds, firstOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
 const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
@@ -99,14 +99,11 @@ const listUsers = Effect.gen(function* () {
   const wished = yield* query(NamesQuery)
   const tenantId = yield* knownTenant(wished.tenant)
   const image = (yield* Metadata).image()
-  const users = image.usersByName.values()
-  const found = yield* namesOf(
-    users,
-    (user) => user.name,
-    wished,
-    (user) => user.tenant === tenantId
-  )
-  return yield* okList(found, (user) => summaryOf(image, user))
+  const { after, contains = "", limit = Number.POSITIVE_INFINITY } = wished
+  const matches = finds(contains)
+  const users = image.usersByName.valuesWithPrefix(nameKey(tenantId, ""), after)
+  const { items } = yield* firstOf(users, ({ name }) => name !== after && matches(name), limit)
+  return yield* okList(items, (user) => summaryOf(image, user))
 })
 
 const showUser = Effect.gen(function* () {

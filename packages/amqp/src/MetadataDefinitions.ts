@@ -72,28 +72,13 @@ const order: ReadonlyArray<AmqpDefinition["kind"]> = ["operator-policy", "policy
 
 const tenantOfKey = (key: string): string => key.slice(0, key.indexOf("/"))
 
-/** Gathers the definitions of one tenant from the entries of the table, and converts each when it is needed. */
-class TenantDefinitions implements Iterable<Definition> {
-  private readonly lists = order.map((): Array<AmqpDefinition> => [])
-
-  constructor(private readonly tenant: string) {}
-
-  readonly add = ([key, definition]: readonly [string, AmqpDefinition]): void => {
-    if (key.startsWith(this.tenant) && key[this.tenant.length] === "/")
-      this.lists[order.indexOf(definition.kind)]?.push(definition)
-  };
-
-  *[Symbol.iterator](): Generator<Definition> {
-    for (const list of this.lists) for (const stored of list) yield fromStored(stored)
-  }
+/** Converts each of the tenant's definitions when it is needed. */
+function* definitionsOf({ amqpByKey }: Image, tenant: string): Generator<Definition> {
+  for (const kind of order) for (const stored of amqpByKey.valuesWithPrefix(nameKey(tenant, `${kind}/`))) yield fromStored(stored)
 }
 
-const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | undefined => {
-  if (!image.tenantsById.has(tenant)) return undefined
-  const found = new TenantDefinitions(tenant)
-  for (const entry of image.amqpByKey) found.add(entry)
-  return [...found]
-}
+const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | undefined =>
+  image.tenantsById.has(tenant) ? [...definitionsOf(image, tenant)] : undefined
 
 const hasSpellings = (table: FieldTable): boolean =>
   [...table.values()].some((field) => isInteger(field) || field.type === "A" || field.type === "F")
@@ -111,8 +96,8 @@ const equalBindings = (
   const destinations = new Set(deleted.map(({ binding }) => binding.destination))
   const identities = new Set(deleted.map(definitionKey))
   const keys: Array<string> = []
-  const look = visitInSteps(image.amqpByKey, ([key, stored]) => {
-    if (stored.kind !== "binding" || !destinations.has(stored.destination) || tenantOfKey(key) !== tenant) return
+  const look = visitInSteps(image.amqpByKey.valuesWithPrefix(nameKey(tenant, "binding/")), (stored) => {
+    if (stored.kind !== "binding" || !destinations.has(stored.destination)) return
     if (identities.has(definitionKey(fromStored(stored)))) keys.push(amqpDefinitionKey(stored))
   })
   return Effect.as(look, keys)
@@ -154,10 +139,9 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
   return {
     of: (tenant) => ofTenant(metadata.image(), tenant),
     read: (tenant) =>
-      Effect.suspend(() => {
-        const { amqpByKey } = metadata.image()
-        const found = new TenantDefinitions(tenant)
-        return Effect.as(visitInSteps(amqpByKey.sizeOf(tenant) === 0 ? [] : amqpByKey, found.add), found)
+      Effect.sync(() => {
+        const image = metadata.image()
+        return { [Symbol.iterator]: () => definitionsOf(image, tenant) }
       }),
     count: (tenant) => (metadata.image().tenantsById.has(tenant) ? metadata.image().amqpByKey.sizeOf(tenant) : undefined),
     tenants: () => [...metadata.image().tenantsById.keys()],

@@ -46,7 +46,10 @@ it("listeners hear only of what a snapshot has changed, and the event loop turns
 })
 
 it("a large image has no hash", () => {
-  const usersByName = Object.create(emptyImage.usersByName, { size: { value: 100_001 } })
+  const usersByName = Object.defineProperties(
+    emptyImage.usersByName.lazyMap((value) => value),
+    { size: { value: 100_001 } }
+  )
   expect(Effect.runSync(makeImageHash()({ ...emptyImage, usersByName }))).toBe("")
   expect(Effect.runSync(makeImageHash()(emptyImage))).toHaveLength(64)
 })

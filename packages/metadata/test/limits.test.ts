@@ -66,7 +66,10 @@ it("the configured limit of users holds for every command that creates one", () 
 })
 
 it("a tenant has at most 100,000 users while a node runs an earlier release", () => {
-  const usersByName = Object.create(emptyImage.usersByName, { size: { value: 100_000 }, sizeOf: { value: () => 100_000 } })
+  const usersByName = Object.defineProperties(
+    emptyImage.usersByName.lazyMap((value) => value),
+    { size: { value: 100_000 }, sizeOf: { value: () => 100_000 } }
+  )
   const beside = (version: string) => {
     const nodesById = Table.empty<never>()
       .set("1", { version: "0.7.1" } as never)
@@ -101,10 +104,13 @@ describe("the image holds so many and no more:", () => {
 
 describe("no tenant holds more than is still free:", () => {
   const withCounts = <V>(sizes: Readonly<Record<string, number>>, table = Table.perTenant<V>()): Table<V> =>
-    Object.create(table, {
-      size: { value: Object.values(sizes).reduce((sum, size) => sum + size) },
-      sizeOf: { value: (name: string) => sizes[name] ?? 0 }
-    })
+    Object.defineProperties(
+      table.lazyMap((value) => value),
+      {
+        size: { value: Object.values(sizes).reduce((sum, size) => sum + size) },
+        sizeOf: { value: (name: string) => sizes[name] ?? 0 }
+      }
+    )
   const exchange = (name: string) =>
     ({ kind: "exchange", name, type: "direct", autoDelete: false, internal: false, arguments: "" }) as const
   const configs = command("ChangeConfigs", { tenant, kind: "group", name: "g", values: [{ key: "k", value: "v" }], removed: [] })

@@ -8,7 +8,7 @@
  * - Only the password of the account in `default` is copied to other tenants. A tenant's administrator may have chosen any other.
  */
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -60,6 +60,19 @@ const image = Effect.map(Metadata, (metadata) => metadata.image())
 const namesakes = (of: Image, name: string): ReadonlyArray<User> =>
   [...of.tenantsById.keys()].flatMap((tenantId) => userOf(of, tenantId, name) ?? [])
 
+/** Groups the accounts of all tenants by name, in the order of the names. */
+function* namesakesByName(of: Image): Generator<undefined, ReadonlyArray<ReadonlyArray<User>>> {
+  const users: Array<User> = []
+  for (const user of of.usersByName.values()) if (users.push(user) % 256 === 0) yield
+  const groups: Array<Array<User>> = []
+  for (const user of yield* sortInSteps(users, ({ name: left }, { name: right }) => (left < right ? -1 : left > right ? 1 : 0))) {
+    const last = groups.at(-1)
+    if (last?.[0]?.name === user.name) last.push(user)
+    else if (groups.push([user]) % 256 === 0) yield
+  }
+  return groups
+}
+
 /** An import gives the exported hash to all accounts of the name. So without an account in `default`, they must all have it already. */
 const sharedHashOf = (users: ReadonlyArray<User>): string | undefined => {
   const atHome = users.find((user) => user.tenant === defaultTenant)
@@ -100,14 +113,10 @@ const listUsers = Effect.gen(function* () {
     })
   }
   const now = yield* image
-  const byName = new Map<string, Array<User>>()
-  yield* visitInSteps(now.usersByName.values(), (user) => {
-    if (byName.get(user.name)?.push(user) === undefined) byName.set(user.name, [user])
-  })
+  const names = yield* inSteps(() => namesakesByName(now))
   const rightsOf = yield* rightsReader
-  if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(byName.size))
-  const names = yield* inSteps(() => sortInSteps([...byName.keys()], (left, right) => (left < right ? -1 : 1)))
-  return yield* okList(names, (name) => summaryOf(now, byName.get(name) ?? [], rightsOf, withHashes))
+  if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(names.length))
+  return yield* okList(names, (users) => summaryOf(now, users, rightsOf, withHashes))
 })
 
 const named = Effect.gen(function* () {

@@ -79,14 +79,7 @@ export class DefinitionTable {
 
   /** The same order for equal tables. */
   *inOrder(): Generator<Definition> {
-    for (const definition of this.inOrderInSteps()) if (definition !== undefined) yield definition
-  }
-
-  /** The same order. It yields undefined where the caller may pause. */
-  *inOrderInSteps(): Generator<Definition | undefined> {
-    for (const [, byTenant] of this.byKind.inOrder()) {
-      for (const [, { byName }] of byTenant.inOrder()) for (const entry of byName.inOrderInSteps()) yield entry?.[1]
-    }
+    for (const byTenant of this.byKind.values()) for (const { byName } of byTenant.values()) yield* byName.values()
   }
 
   /** The keys of all sets that the two tables do not share. */

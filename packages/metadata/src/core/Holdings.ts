@@ -5,7 +5,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { groupsOf, isAlive, isOffline } from "./Groups.js"
 import { hostGroupOf } from "./Placement.js"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import type { Image } from "./Image.js"
+import { hasQueuesIn, type Image } from "./Image.js"
 import { isInternalTopic, ownerOf, sharesPartitions } from "./Placement.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 
@@ -44,13 +44,8 @@ export const holdingsOfGroups = (
   }
 
   const tenants = [...image.tenantsById.keys()].filter((tenant) => image.amqpByKey.sizeOf(tenant) > 0)
-  const virtualHosts = new Set(tenants.filter((tenant) => groupIds.includes(hostGroupOf(image, tenant))))
-  for (const [key, definition] of image.amqpByKey) {
-    if (virtualHosts.size === tenants.length) break
-    const placement = definition.kind === "queue" ? definition.placement : undefined
-    if (placement !== undefined && groupIds.includes(placement.group)) virtualHosts.add(key.slice(0, key.indexOf("/")))
-  }
-  return { partitions, virtualHosts: [...virtualHosts].sort() }
+  const isHeld = (tenant: string) => groupIds.includes(hostGroupOf(image, tenant)) || hasQueuesIn(image, tenant, groupIds)
+  return { partitions, virtualHosts: tenants.filter(isHeld) }
 }
 
 /** Named in full; the rest is counted. */

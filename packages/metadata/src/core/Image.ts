@@ -96,6 +96,13 @@ export const topicWithId = (image: Image, tenant: string, name: string, topicId:
   return topicId === undefined || topic?.topicId === topicId ? topic : undefined
 }
 
+/** Whether one of the tenant's queues is placed in one of these shard groups. */
+export const hasQueuesIn = (image: Image, tenant: string, groupIds: ReadonlyArray<number | undefined>): boolean => {
+  for (const queue of image.amqpByKey.valuesWithPrefix(nameKey(tenant, "queue/")))
+    if (queue.kind === "queue" && queue.placement !== undefined && groupIds.includes(queue.placement.group)) return true
+  return false
+}
+
 export const userOf = (image: Image, tenant: string, name: string): User | undefined =>
   image.usersByName.get(nameKey(tenant, name))
 

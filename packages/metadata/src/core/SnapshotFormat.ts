@@ -16,7 +16,7 @@ import * as Either from "effect/Either"
 import { apply } from "./apply.js"
 import { type ChainPoint, hashOfHex, hashToHex } from "./EntryChain.js"
 import { emptyImage, type Image } from "./Image.js"
-import { imageEventsInSteps } from "./imageToEvents.js"
+import { imageEvents } from "./imageToEvents.js"
 
 export const snapshotVersion = 1
 
@@ -73,11 +73,7 @@ export function* writeSnapshot(content: SnapshotContent, bytesMax: number): Gene
   const { backupNodeIds, origin } = content
   text = `${stableJson({ ...header, ...(origin && { origin: { ...origin } }), ...(backupNodeIds && { backupNodeIds }) })}\n`
   let lines = 0
-  for (const event of imageEventsInSteps(content.image)) {
-    if (event === undefined) {
-      yield undefined
-      continue
-    }
+  for (const event of imageEvents(content.image)) {
     text += `${metadataEventCodec.encode(event)}\n`
     if (++lines % eventsPerSlice === 0 || text.length >= sliceLengthMax) {
       yield* full()

@@ -1,48 +1,33 @@
 /**
- * A map from text that never changes: `set` and `delete` give a new one that shares what is the same.
+ * An immutable map from text, in the order of its keys' code units. `set` and `delete` return a new table that shares what is unchanged.
  *
- * Reading costs about a microsecond less than a network packet and more than a `Map`: hot code keeps what it needs.
+ * A lookup in a large table costs about a microsecond, which is more than in a `Map`, so hot code keeps the values that it needs.
  */
-import * as HashMap from "effect/HashMap"
-import * as Option from "effect/Option"
+import {
+  emptyTree,
+  leavesOf,
+  type TreeNode,
+  valueIn,
+  withConvertedValues,
+  withEntry,
+  withoutKey
+} from "../internal/SortedTree.js"
 
-const runLength = 4096
-
-/** Merges one or more sorted lists. */
-function* merged(runs: ReadonlyArray<ReadonlyArray<string>>): Generator<string, undefined> {
-  if (runs.length === 1) {
-    yield* runs[0] as ReadonlyArray<string>
-    return
-  }
-  const [lefts, rights] = [merged(runs.slice(0, runs.length >> 1)), merged(runs.slice(runs.length >> 1))]
-  let right = rights.next().value
-  for (const left of lefts) {
-    for (; right !== undefined && right < left; right = rights.next().value) yield right
-    yield left
-  }
-  for (; right !== undefined; right = rights.next().value) yield right
-}
-
-/** Sorts a few thousand texts at a time and merges them. It yields undefined where the caller may pause. */
-export function* sortedInSteps(texts: Iterable<string>): Generator<string | undefined> {
-  const runs: Array<Array<string>> = []
-  let run: Array<string> = []
-  for (const text of texts) {
-    if (run.push(text) < runLength) continue
-    runs.push(run.sort())
-    run = []
-    yield undefined
-  }
-  yield* merged([...runs, run.sort()])
-}
+const absent = Symbol("absent")
 
 export class Table<V> implements Iterable<readonly [string, V]> {
-  private constructor(
-    private readonly entriesByKey: HashMap.HashMap<string, V>,
-    private readonly sizesByTenant?: Table<number>
-  ) {}
+  /** The shape of the tree depends on the order of changes. It is hidden, so that a deep comparison of two tables sees only their entries. */
+  #tree: TreeNode | (() => TreeNode)
 
-  private static readonly none: Table<never> = new Table(HashMap.empty<string, never>())
+  private constructor(
+    tree: TreeNode | (() => TreeNode),
+    readonly size: number,
+    private readonly sizesByTenant?: Table<number>
+  ) {
+    this.#tree = tree
+  }
+
+  private static readonly none: Table<never> = new Table(emptyTree, 0)
 
   static empty<V>(): Table<V> {
     return Table.none as Table<V>
@@ -50,17 +35,20 @@ export class Table<V> implements Iterable<readonly [string, V]> {
 
   /** For keys that begin with a tenant and a slash: it also counts each tenant's entries. */
   static perTenant<V>(): Table<V> {
-    return new Table(HashMap.empty<string, V>(), Table.empty())
+    return new Table(emptyTree, 0, Table.empty())
+  }
+
+  private get root(): TreeNode {
+    if (typeof this.#tree === "function") this.#tree = this.#tree()
+    return this.#tree
   }
 
   /** A table of the converted values. It converts them when it is first read. */
   lazyMap<W>(convert: (value: V) => W): Table<W> {
-    let entries: HashMap.HashMap<string, W> | undefined
-    const get = () => (entries ??= HashMap.map(this.entriesByKey, convert))
-    return Object.defineProperty(new Table(HashMap.empty<string, W>()), "entriesByKey", { get })
+    return new Table(() => withConvertedValues(this.root, convert), this.size)
   }
 
-  /** Of a table that `perTenant` began. */
+  /** Only a table that `perTenant` began has these counts. */
   sizeOf(tenant: string): number {
     return this.sizesByTenant?.get(tenant) ?? 0
   }
@@ -72,50 +60,57 @@ export class Table<V> implements Iterable<readonly [string, V]> {
     return size === 0 ? this.sizesByTenant.delete(tenant) : this.sizesByTenant.set(tenant, size)
   }
 
-  get size(): number {
-    return HashMap.size(this.entriesByKey)
-  }
-
   get(key: string): V | undefined {
-    return Option.getOrUndefined(HashMap.get(this.entriesByKey, key))
+    return valueIn(this.root, key) as V | undefined
   }
 
   has(key: string): boolean {
-    return HashMap.has(this.entriesByKey, key)
+    return valueIn(this.root, key, absent) !== absent
   }
 
   set(key: string, value: V): Table<V> {
-    const entries = HashMap.set(this.entriesByKey, key, value)
-    return new Table(entries, this.counted(key, HashMap.size(entries) - this.size))
+    const { isNew, root } = withEntry(this.root, key, value)
+    return new Table(root, this.size + Number(isNew), this.counted(key, Number(isNew)))
   }
 
   delete(key: string): Table<V> {
-    return this.has(key) ? new Table(HashMap.remove(this.entriesByKey, key), this.counted(key, -1)) : this
+    const root = withoutKey(this.root, key)
+    return root === this.root ? this : new Table(root, this.size - 1, this.counted(key, -1))
   }
 
-  /** In no order. */
-  keys(): IterableIterator<string> {
-    return HashMap.keys(this.entriesByKey)
+  *keys(): IterableIterator<string> {
+    for (const { keys } of leavesOf(this.root)) yield* keys
   }
 
-  /** In no order. */
-  values(): IterableIterator<V> {
-    return HashMap.values(this.entriesByKey)
+  *values(): IterableIterator<V> {
+    for (const { items } of leavesOf(this.root)) yield* items as ReadonlyArray<V>
   }
 
-  /** In no order. */
   [Symbol.iterator](): Iterator<readonly [string, V]> {
-    return this.entriesByKey[Symbol.iterator]()
+    return this.inOrder()
   }
 
-  /** In the order of the keys' code units: the same for equal tables. Keys are sorted at once, values looked up as they are asked for. */
   *inOrder(): Generator<readonly [key: string, value: V]> {
-    for (const key of Array.from(this.keys()).sort()) yield [key, this.get(key) as V]
+    for (const { items, keys } of leavesOf(this.root))
+      for (let at = 0; at < keys.length; at++) yield [keys[at] as string, items[at] as V]
   }
 
-  /** The same order, in steps. It yields undefined where the caller may pause. */
-  *inOrderInSteps(): Generator<readonly [key: string, value: V] | undefined> {
-    for (const key of sortedInSteps(this.keys())) yield key === undefined ? undefined : [key, this.get(key) as V]
+  /** Yields the entries whose keys begin with `prefix`, without reading the others. With `from`, it skips the keys below `prefix + from`. */
+  *withPrefix(prefix: string, from = ""): Generator<readonly [key: string, value: V]> {
+    const least = prefix + from
+    for (const { items, keys } of leavesOf(this.root, least)) {
+      for (let at = 0; at < keys.length; at++) {
+        const key = keys[at] as string
+        if (key < least) continue
+        if (!key.startsWith(prefix)) return
+        yield [key, items[at] as V]
+      }
+    }
+  }
+
+  /** Yields the values of `withPrefix`. */
+  *valuesWithPrefix(prefix: string, from = ""): Generator<V> {
+    for (const [, value] of this.withPrefix(prefix, from)) yield value
   }
 
   sorted(): ReadonlyArray<readonly [key: string, value: V]> {

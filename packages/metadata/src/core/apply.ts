@@ -42,9 +42,8 @@ const topicNamed = (image: Image, key: string): Topic => {
 }
 
 const withoutTenant = <V>(table: Table<V>, tenant: string): Table<V> => {
-  const prefix = nameKey(tenant, "")
   let rest = table
-  for (const key of table.keys()) if (key.startsWith(prefix)) rest = rest.delete(key)
+  for (const [key] of table.withPrefix(nameKey(tenant, ""))) rest = rest.delete(key)
   return rest
 }
 

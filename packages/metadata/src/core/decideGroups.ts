@@ -5,7 +5,7 @@ import { LimitReached, UnknownNode } from "@effectmq/schemas/errors/MetadataErro
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { groupOf, isImplicit, quorumOf, reducedTo } from "./Groups.js"
-import type { Image } from "./Image.js"
+import { hasQueuesIn, type Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkText, invalid, invalidBecause } from "./validate.js"
@@ -44,7 +44,7 @@ export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locatio
 const implicitWithQueues = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
   const group = groupOf(image, nodeId)
   if (group === undefined || !isImplicit(group)) return []
-  return [...image.amqpByKey.values()].some((one) => one.kind === "queue" && one.placement?.group === nodeId) ? [group] : []
+  return [...image.tenantsById.keys()].some((tenant) => hasQueuesIn(image, tenant, [nodeId])) ? [group] : []
 }
 
 /** The groups that could never reach a quorum again without the node, as its removal leaves them. The others replace it by themselves. */

@@ -10,7 +10,6 @@ import * as Either from "effect/Either"
 import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import type { Table } from "./Table.js"
 import { checkInt, checkTenant } from "./validate.js"
 
 const checkQuota = (quota: TenantQuota) =>
@@ -34,26 +33,8 @@ export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, q
   return done(defined({ _tag: "TenantConfigured", tenant, quota: defined(quota), defaultQueueType }))
 }
 
-/** The tenant's keys in a table that `perTenant` began, in no order. The search ends with the last of them. */
-function* keysOf(table: Table<unknown>, tenant: string): Generator<string> {
-  const prefix = nameKey(tenant, "")
-  let left = table.sizeOf(tenant)
-  for (const key of table.keys()) {
-    if (left === 0) return
-    if (!key.startsWith(prefix)) continue
-    left--
-    yield key
-  }
-}
-
-const entriesOf = <V>(table: Table<V>, tenant: string): ReadonlyArray<readonly [key: string, value: V]> =>
-  [...keysOf(table, tenant)].sort().map((key) => [key, table.get(key) as V] as const)
-
-const hasQueues = (image: Image, tenant: string): boolean => {
-  const prefix = nameKey(tenant, "queue/")
-  for (const key of keysOf(image.amqpByKey, tenant)) if (key.startsWith(prefix)) return true
-  return false
-}
+const hasQueues = (image: Image, tenant: string): boolean =>
+  image.amqpByKey.withPrefix(nameKey(tenant, "queue/")).next().done !== true
 
 /** The events of a command must fit into 1 MiB. Above this many characters, one event replaces the list of deletions. */
 const listedLengthMax = 128 * 1024
@@ -61,11 +42,11 @@ const listedLengthMax = 128 * 1024
 const listedCountMax = listedLengthMax / 32
 
 function* contentDeletions(image: Image, tenant: string): Generator<MetadataEvent> {
-  for (const { id } of aclRulesOf(image, tenant)) yield { _tag: "AclDeleted", tenant, id }
-  for (const [, { kind, value }] of entriesOf(image.bansByKey, tenant)) yield { _tag: "BanDeleted", tenant, kind, value }
   const prefix = nameKey(tenant, "")
-  for (const [key] of entriesOf(image.amqpByKey, tenant)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
-  for (const [, configs] of entriesOf(image.configsByKey, tenant)) yield { _tag: "ConfigsPut", ...configs, values: [] }
+  for (const { id } of aclRulesOf(image, tenant)) yield { _tag: "AclDeleted", tenant, id }
+  for (const [, { kind, value }] of image.bansByKey.withPrefix(prefix)) yield { _tag: "BanDeleted", tenant, kind, value }
+  for (const [key] of image.amqpByKey.withPrefix(prefix)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
+  for (const [, configs] of image.configsByKey.withPrefix(prefix)) yield { _tag: "ConfigsPut", ...configs, values: [] }
 }
 
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {

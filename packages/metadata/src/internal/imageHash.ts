@@ -9,7 +9,7 @@ import { createHash } from "node:crypto"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import * as Effect from "effect/Effect"
 import { aclsOf, type Image } from "../core/Image.js"
-import { imageEventsInSteps } from "../core/imageToEvents.js"
+import { imageEvents } from "../core/imageToEvents.js"
 
 const eventsPerSlice = 256
 const hashedObjectsMax = 100_000
@@ -30,11 +30,7 @@ const hashOf = (image: Image): Effect.Effect<string> =>
     if (objectCountOf(image) > hashedObjectsMax) return ""
     const digest = createHash("sha256")
     let events = 0
-    for (const event of imageEventsInSteps(image)) {
-      if (event === undefined) {
-        yield* nextTurn
-        continue
-      }
+    for (const event of imageEvents(image)) {
       digest.update(metadataEventCodec.encode(event)).update("\n")
       if (++events % eventsPerSlice === 0) yield* nextTurn
     }

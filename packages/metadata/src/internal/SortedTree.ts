@@ -1,0 +1,117 @@
+/**
+ * An immutable B+ tree with text keys. A change copies the nodes on the path to its key and shares all others.
+ *
+ * Invariants
+ * - The keys of a node ascend by code units. A key of a branch is the least key below the child at the same index.
+ * - All leaves have the same depth. Only the root may be empty, and then it is a leaf.
+ */
+
+/** The items of a leaf are its values, and those of a branch are its children. */
+export interface TreeNode {
+  readonly isLeaf: boolean
+  readonly keys: ReadonlyArray<string>
+  readonly items: ReadonlyArray<unknown>
+}
+
+const widthMax = 32
+
+const nodeOf = (isLeaf: boolean, keys: ReadonlyArray<string>, items: ReadonlyArray<unknown>): TreeNode => ({
+  isLeaf,
+  keys,
+  items
+})
+
+export const emptyTree = nodeOf(true, [], [])
+
+/** Returns the index of the greatest key that is not above `key`, or -1. */
+const floorOf = (keys: ReadonlyArray<string>, key: string): number => {
+  let low = 0
+  for (let high = keys.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (key < (keys[middle] as string)) high = middle
+    else low = middle + 1
+  }
+  return low - 1
+}
+
+const childOf = (branch: TreeNode, at: number): TreeNode => branch.items[at] as TreeNode
+const leastKeyOf = (node: TreeNode): string => node.keys[0] as string
+
+export const valueIn = (root: TreeNode, key: string, ifAbsent?: unknown): unknown => {
+  for (let node = root; ; ) {
+    const at = floorOf(node.keys, key)
+    if (at < 0) return ifAbsent
+    if (node.isLeaf) return node.keys[at] === key ? node.items[at] : ifAbsent
+    node = childOf(node, at)
+  }
+}
+
+const withChild = ({ items, keys }: TreeNode, at: number, child: TreeNode): TreeNode =>
+  nodeOf(false, keys[at] === leastKeyOf(child) ? keys : keys.with(at, leastKeyOf(child)), items.with(at, child))
+
+const withChildren = ({ items, keys }: TreeNode, at: number, replaced: number, children: ReadonlyArray<TreeNode>): TreeNode =>
+  nodeOf(false, keys.toSpliced(at, replaced, ...children.map(leastKeyOf)), items.toSpliced(at, replaced, ...children))
+
+const halvesOf = ({ isLeaf, items, keys }: TreeNode): ReadonlyArray<TreeNode> => {
+  const half = keys.length >>> 1
+  return [nodeOf(isLeaf, keys.slice(0, half), items.slice(0, half)), nodeOf(isLeaf, keys.slice(half), items.slice(half))]
+}
+
+/** The result may be one item too wide, and the caller then splits it. */
+const put = (node: TreeNode, key: string, value: unknown, outcome: { isNew: boolean }): TreeNode => {
+  const { items, keys } = node
+  const floor = floorOf(keys, key)
+  if (node.isLeaf) {
+    if (floor >= 0 && keys[floor] === key) return nodeOf(true, keys, items.with(floor, value))
+    outcome.isNew = true
+    return nodeOf(true, keys.toSpliced(floor + 1, 0, key), items.toSpliced(floor + 1, 0, value))
+  }
+  const at = Math.max(0, floor)
+  const child = put(childOf(node, at), key, value, outcome)
+  return child.keys.length > widthMax ? withChildren(node, at, 1, halvesOf(child)) : withChild(node, at, child)
+}
+
+export const withEntry = (tree: TreeNode, key: string, value: unknown): { readonly root: TreeNode; readonly isNew: boolean } => {
+  const outcome = { root: tree, isNew: false }
+  const root = put(tree, key, value, outcome)
+  outcome.root = root.keys.length > widthMax ? withChildren(emptyTree, 0, 0, halvesOf(root)) : root
+  return outcome
+}
+
+const joined = (left: TreeNode, right: TreeNode): TreeNode =>
+  nodeOf(left.isLeaf, left.keys.concat(right.keys), [...left.items, ...right.items])
+
+const remove = (node: TreeNode, key: string): TreeNode => {
+  const at = floorOf(node.keys, key)
+  if (at < 0) return node
+  if (node.isLeaf) return node.keys[at] === key ? nodeOf(true, node.keys.toSpliced(at, 1), node.items.toSpliced(at, 1)) : node
+  const child = remove(childOf(node, at), key)
+  if (child === childOf(node, at)) return node
+  if (child.keys.length === 0) return withChildren(node, at, 1, [])
+  // Short neighbours are joined, so that the memory of deleted entries returns.
+  const fits = (other: number) =>
+    other >= 0 && other < node.keys.length && childOf(node, other).keys.length + child.keys.length <= widthMax / 2
+  if (fits(at - 1)) return withChildren(node, at - 1, 2, [joined(childOf(node, at - 1), child)])
+  if (fits(at + 1)) return withChildren(node, at, 2, [joined(child, childOf(node, at + 1))])
+  return withChild(node, at, child)
+}
+
+/** Returns the same tree if it lacks the key. */
+export const withoutKey = (tree: TreeNode, key: string): TreeNode => {
+  let root = remove(tree, key)
+  while (!root.isLeaf && root.keys.length <= 1) root = root.keys.length === 0 ? emptyTree : childOf(root, 0)
+  return root
+}
+
+export const withConvertedValues = ({ isLeaf, items, keys }: TreeNode, convert: (value: never) => unknown): TreeNode =>
+  nodeOf(
+    isLeaf,
+    keys,
+    items.map((item) => (isLeaf ? convert(item as never) : withConvertedValues(item as TreeNode, convert)))
+  )
+
+/** Yields the leaves in order, beginning with the one in which `from` belongs. */
+export function* leavesOf(node: TreeNode, from = ""): Generator<TreeNode> {
+  if (node.isLeaf) yield node
+  else for (let at = Math.max(0, floorOf(node.keys, from)); at < node.keys.length; at++) yield* leavesOf(childOf(node, at), from)
+}
