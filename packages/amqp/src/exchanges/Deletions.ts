@@ -101,7 +101,7 @@ export class Deletions {
   store(handle: HostedQueue | Exchange, done: Done): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
-    const early = (isExchange ? [...handle.bindingsByKey.values()] : []).concat(this.topology.bindingsTo(kind, name))
+    const early = (isExchange ? handle.bindingsByKey.valueArray() : []).concat(this.topology.bindingsTo(kind, name))
     const bindings = early.splice(-bindingsPerWriteMax)
     for (const { binding } of this.storingBindings) {
       const isDestination = binding.destinationKind === kind && binding.destination === name

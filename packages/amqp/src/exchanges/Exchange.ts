@@ -91,7 +91,7 @@ export class Exchange {
   /** Set when it leaves the topology. A later exchange of its name is another object. */
   isDeleted = false
   readonly matcher: Matcher
-  readonly bindingsByKey: Map<string, Binding> = new LargeMap()
+  readonly bindingsByKey = new LargeMap<string, Binding>()
   readonly isDelayed: boolean
   /** From a policy, where the declaration has none. */
   policyAlternate: string | undefined = undefined

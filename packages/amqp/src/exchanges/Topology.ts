@@ -72,7 +72,7 @@ export class Topology implements Routes {
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
-  private readonly bindingsByDestination = new Map<string, Map<string, Binding>>()
+  private readonly bindingsByDestination = new Map<string, LargeMap<string, Binding>>()
 
   constructor(
     private readonly random: () => number,
@@ -203,7 +203,7 @@ export class Topology implements Routes {
   }
 
   bindingsTo(kind: Binding["destinationKind"], name: string): ReadonlyArray<Binding> {
-    return [...(this.bindingsByDestination.get(destinationKey(kind, name))?.values() ?? [])]
+    return this.bindingsByDestination.get(destinationKey(kind, name))?.valueArray() ?? []
   }
 
   /** False where it was there already, or one of its ends is not. */
