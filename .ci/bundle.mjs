@@ -8,6 +8,7 @@ import { existsSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, u
 import { createRequire } from "node:module"
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
+import { loadInSteps } from "./loadInSteps.mjs"
 import { machineCode } from "./machineCode.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -93,7 +94,7 @@ export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [".ci/bundle.mjs", ...bundleInputs()]
+    const inputs = [".ci/bundle.mjs", ".ci/loadInSteps.mjs", ...bundleInputs()]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -153,6 +154,7 @@ export const bundle = async () => {
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },
       { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
+      { in: "packages/raft/dist/internal/store/pageCheckThread.js", out: "pageCheckThread" },
       { in: "packages/registry/dist/internal/inspectorThread.js", out: "inspectorThread" },
       { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" }
     ],
@@ -164,6 +166,7 @@ export const bundle = async () => {
   linkBinaries(metafile)
   const made = new Set(Object.keys(metafile.outputs).map((path) => join(root, path)))
   for (const name of readdirSync(folder)) if (!made.has(join(folder, name))) rmSync(join(folder, name))
+  for (const entry of ["services/cli/dist/main.js", "services/server/dist/Main.js"]) loadInSteps(root, metafile, entry)
   const schemas = await bundleSchemaLibraries(build)
   const inputs = Object.keys({ ...metafile.inputs, ...schemas.metafile.inputs })
   writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))

@@ -11,7 +11,7 @@
  */
 import * as SqlClient from "@effect/sql/SqlClient"
 import type { Ballast } from "@effectmq/storage/Ballast"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk, type DiskError } from "@effectmq/storage/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import * as Context from "effect/Context"
@@ -19,11 +19,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { checkPagesInThread } from "./internal/store/checkPagesInThread.js"
 import { serve } from "./internal/store/ServedStore.js"
-import { checkTables, connect } from "./internal/store/SqliteFile.js"
+import { checkPages, checkTables, connect } from "./internal/store/SqliteFile.js"
 import { readContent } from "./internal/store/StoreContent.js"
 import { guarded } from "./internal/store/StoreFailure.js"
-import { checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
+import { bytesOf, checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
 import { withBallast } from "./internal/store/withBallast.js"
 import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftStore.js"
 
@@ -47,10 +48,11 @@ export interface SqliteRaftStoreOptions {
 /** Opens a SQLite database for the scope; the file is made where it is not. */
 export type OpenSqlite = (filename: string) => Layer.Layer<SqlClient.SqlClient>
 
-/** A store whose database is opened by `openSqlite`, on the given disk. */
-export const make = (
+/** `checkPagesFirst` runs before the file is opened. It succeeds with true if it has checked the pages. */
+const open = (
   options: SqliteRaftStoreOptions,
-  openSqlite: OpenSqlite
+  openSqlite: OpenSqlite,
+  checkPagesFirst: Effect.Effect<boolean, RaftStoreError | DiskError, Disk>
 ): Effect.Effect<RaftStoreService, RaftStoreError, Disk | Scope.Scope> => {
   const { filename, outerWitness } = options
   const clientOf = (path: string) => Effect.map(Layer.build(openSqlite(path)), Context.get(SqlClient.SqlClient))
@@ -60,8 +62,10 @@ export const make = (
     Effect.gen(function* () {
       if (outerWitness?.allowsNewStore === false) yield* refuseIfDeleted(filename, outerWitness.path)
       yield* makeIfMissing(filename, clientOf)
+      const arePagesChecked = yield* checkPagesFirst
       const database = withBallast(yield* connect(yield* clientOf(filename)), options.ballast)
       yield* checkTables(database)
+      if (!arePagesChecked) yield* checkPages(database)
       const content = yield* readContent(database)
       const wal = yield* openLog(filename)
       const witness = yield* openWitness(filename, content, outerWitness?.path)
@@ -72,11 +76,26 @@ export const make = (
   )
 }
 
+/** A store whose database is opened by `openSqlite`, on the given disk. */
+export const make = (
+  options: SqliteRaftStoreOptions,
+  openSqlite: OpenSqlite
+): Effect.Effect<RaftStoreService, RaftStoreError, Disk | Scope.Scope> => open(options, openSqlite, Effect.succeed(false))
+
 export const layerOver = (
   options: SqliteRaftStoreOptions,
   openSqlite: OpenSqlite
 ): Layer.Layer<RaftStore, RaftStoreError, Disk> => Layer.scoped(RaftStore, make(options, openSqlite))
 
+/** SQLite checks the pages of a smaller file in less time than a thread needs to start. */
+const threadCheckBytesMin = 16 * 1024 * 1024
+
 /** On this machine's disk. */
-export const layer = (options: SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError> =>
-  layerOver(options, (filename) => SqliteDriver.layer({ filename, driver: options.driver })).pipe(Layer.provide(NodeDisk.layer))
+export const layer = (options: SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError> => {
+  const { driver, filename } = options
+  const checkIfLarge = Effect.flatMap(bytesOf(filename), (bytes) =>
+    bytes < threadCheckBytesMin ? Effect.succeed(false) : checkPagesInThread({ driver, filename })
+  )
+  const store = open(options, (path) => SqliteDriver.layer({ filename: path, driver }), checkIfLarge)
+  return Layer.provide(Layer.scoped(RaftStore, store), NodeDisk.layer)
+}

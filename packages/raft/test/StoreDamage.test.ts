@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Stream from "effect/Stream"
 import { afterEach, beforeEach, describe, expect, it } from "vitest"
+import { checkPagesInThread } from "../src/internal/store/checkPagesInThread.js"
 import { RaftStore, type RaftStoreError, type RaftStoreService } from "../src/RaftStore.js"
 import * as SqliteRaftStore from "../src/SqliteRaftStore.js"
 import { chunksOf, commands, plain, saveSnapshot, snapshotOf } from "./support/StoreSamples.js"
@@ -74,6 +75,27 @@ const layDown = (files: ReadonlyMap<Suffix, Buffer>): void => {
     else writeFileSync(`${filename}${suffix}`, bytes)
   }
 }
+
+it("checks the pages of a large file in a thread, which finds damage that no checksum of a row shows", async () => {
+  const large = Array.from({ length: 17 }, (_, at) => Buffer.alloc(2 ** 20, at))
+  await use((store) =>
+    Effect.gen(function* () {
+      yield* store.persist({ hardState, entries: commands(1, 30, 4) })
+      yield* saveSnapshot(store, snapshotOf(9, 4, large), large, "keep")
+    })
+  )
+  expect(await Effect.runPromise(checkPagesInThread({ filename, driver: undefined }))).toBe(true)
+  expect(await use((store) => Effect.succeed(store.stored.snapshot?.chunks))).toEqual(Either.right(17))
+
+  // The header now names a page of a table as the first free page, so a later write would overwrite that page.
+  const bytes = readFileSync(filename)
+  bytes.writeUInt32BE(100, 32)
+  bytes.writeUInt32BE(1, 36)
+  writeFileSync(filename, bytes)
+  const refusal = await Effect.runPromise(Effect.flip(checkPagesInThread({ filename, driver: undefined })))
+  expect(refusal.reason).toBe("damaged")
+  expect(Either.getOrThrow(Either.flip(await use(() => Effect.void))).message).toBe(refusal.message)
+})
 
 describe.each(["killed while it was open", "closed"] as const)("a Raft store that was %s", (how) => {
   let whole: ReadonlyMap<Suffix, Buffer>

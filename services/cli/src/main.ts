@@ -51,4 +51,7 @@ const command = Effect.gen(function* () {
   )
 })
 
-runProcess(Effect.provide(command, NodeContext.layer), { isBroker: commandName === "start" && !helpWanted })
+// Loading the commands and parsing the arguments would otherwise make one long turn of the event loop.
+const afterTimers = Effect.provide(command, NodeContext.layer).pipe(Effect.delay("1 millis"))
+
+runProcess(afterTimers, { isBroker: commandName === "start" && !helpWanted })

@@ -43,6 +43,7 @@ import * as ClusterSettings from "./ClusterSettings.js"
 import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import * as Encryption from "./Encryption.js"
+import { afterTurn } from "./internal/afterTurn.js"
 import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
 import { healStores } from "./internal/healStores.js"
 import * as ClockFile from "./internal/ClockFile.js"
@@ -148,10 +149,10 @@ const roles = (
         Security.reported
       )
     ),
-    Layer.provideMerge(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer))),
-    Layer.provideMerge(Layer.provide(Protocols.layer(protocols), [Machine.network, SchemaValidation.deadLetters])),
+    Layer.provideMerge(afterTurn(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer)))),
+    Layer.provideMerge(Layer.provide(afterTurn(Protocols.layer(protocols)), [Machine.network, SchemaValidation.deadLetters])),
     Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
-    Layer.provideMerge(Messaging.layer(live.map(messagingOptions))),
+    Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
     Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
     Layer.provideMerge(
@@ -160,7 +161,7 @@ const roles = (
     Layer.provideMerge(
       Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced)
     ),
-    Layer.provideMerge(Security.layer(live)),
+    Layer.provideMerge(afterTurn(Security.layer(live))),
     Layer.provideMerge(Layer.mergeAll(shared.layer, NameReuse.layer, Encryption.rotation(live))),
     // From here upward the settings are those of the cluster.
     Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
@@ -185,13 +186,15 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
 ): Layer.Layer<ServerServices | Protocols.ServicesOf<P>, ServerError> => {
   const { settings } = serverSettings.atStart
   const whole: Layer.Layer<ServerServices, ServerError> = RegistryServer.layer.pipe(
-    Layer.provideMerge(AdminApi.layerStrict),
+    Layer.provideMerge(afterTurn(AdminApi.layerStrict)),
     Layer.provideMerge(SchemaAdmin.layer),
-    Layer.provideMerge(roles(serverSettings, replaced, protocols)),
+    Layer.provideMerge(afterTurn(roles(serverSettings, replaced, protocols))),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
-    Layer.provideMerge(common(serverSettings)),
+    Layer.provideMerge(afterTurn(common(serverSettings))),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
-    Layer.provideMerge(Layer.provideMerge(Encryption.guard(settings), DirectoryLock.layer(resolve(settings["data.dir"]))))
+    Layer.provideMerge(
+      Layer.provideMerge(Encryption.guard(settings), afterTurn(DirectoryLock.layer(resolve(settings["data.dir"]))))
+    )
   )
   // With the services of these very protocols.
   return whole as Layer.Layer<ServerServices | Protocols.ServicesOf<P>, ServerError>

@@ -78,7 +78,7 @@ const tellsOfDevice = (finding: string): boolean => {
   return ((code & 0xff) === ioCode && code !== shortReadCode) || finding.includes("failed to get page")
 }
 
-/** Refuses what is no whole Raft store of this format. */
+/** Refuses a file that is not a Raft store of this format. */
 export const checkTables = (database: Database): Effect.Effect<void, SqlError | Refusal> =>
   Effect.gen(function* () {
     if ((yield* pragma<number>(database, "application_id")) !== applicationId) {
@@ -93,6 +93,11 @@ export const checkTables = (database: Database): Effect.Effect<void, SqlError | 
     const found = yield* database.rows<{ readonly sql: string | null }>("SELECT sql FROM sqlite_schema ORDER BY rowid")
     const statements = found.map((row) => row.sql).filter((statement) => statement !== null)
     if (statements.join(";") !== tables.join(";")) return yield* refuse("damaged", "its tables are not those of a Raft store")
+  })
+
+/** Refuses a file whose pages do not form the tables. It reads the whole file in one turn of the event loop. */
+export const checkPages = (database: Database): Effect.Effect<void, SqlError | Refusal> =>
+  Effect.gen(function* () {
     const findings = yield* database.rows<{ readonly integrity_check: string }>("PRAGMA integrity_check(1)")
     const finding = findings[0]?.integrity_check
     if (finding === "ok") return

@@ -34,6 +34,18 @@ export const exists = (disk: DiskService, path: string): boolean => {
   }
 }
 
+export const bytesOf = (path: string): Effect.Effect<number, DiskError, Disk> =>
+  Effect.flatMap(Disk, (disk) =>
+    onDisk(() => {
+      const file = disk.open(path, "read")
+      try {
+        return disk.sizeBytes(file)
+      } finally {
+        disk.close(file)
+      }
+    })
+  )
+
 const removeAll = (disk: DiskService, path: string, suffixes: ReadonlyArray<string>): void => {
   for (const suffix of suffixes) if (exists(disk, `${path}${suffix}`)) disk.unlink(`${path}${suffix}`)
 }

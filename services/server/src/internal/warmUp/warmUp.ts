@@ -10,12 +10,14 @@ import * as AmqpProtocol from "@effectmq/amqp/AmqpProtocol"
 import * as KafkaProtocol from "@effectmq/kafka/KafkaProtocol"
 import * as MqttProtocol from "@effectmq/mqtt/MqttProtocol"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { Steps } from "@effectmq/schemas/Ticks"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
+import * as Scheduler from "effect/Scheduler"
 import * as Presets from "../protocolPresets.js"
 import { amqpScript } from "./amqpScript.js"
 import { Conversation, type Script } from "./Conversation.js"
@@ -50,6 +52,16 @@ const converse = (script: Script, port: number, password: string) =>
     (socket) => Effect.sync(() => socket.destroy())
   )
 
+/** The temporary broker waits for no I/O while it starts and stops, so its fibers must give way to the event loop by themselves. */
+const schedulerWithPauses = (): Scheduler.Scheduler => {
+  const steps = new Steps()
+  return Scheduler.make(
+    (task, priority, fiber) =>
+      steps.isDue() ? steps.resume(task) : Scheduler.defaultScheduler.scheduleTask(task, priority, fiber),
+    (fiber) => (steps.isDue() ? 0 : Scheduler.defaultScheduler.shouldYield(fiber))
+  )
+}
+
 /** Succeeds with the number of messages of each protocol. */
 const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reservedPorts: ReadonlyArray<number>) =>
   Effect.gen(function* () {
@@ -68,6 +80,7 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
     )
     return Object.fromEntries(yield* Effect.provide(counts, broker))
   }).pipe(
+    Effect.withScheduler(schedulerWithPauses()),
     Logger.withMinimumLogLevel(LogLevel.None),
     Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
   )

@@ -1,0 +1,38 @@
+/**
+ * SQLite checks the pages of a database in one statement, which reads the whole file and cannot pause. A large file is therefore checked by
+ * a thread of its own, before the store opens it.
+ */
+import { Worker } from "node:worker_threads"
+import type { SqliteDriver } from "@effectmq/storage/SqliteDriver"
+import * as Effect from "effect/Effect"
+import { RaftStoreError } from "../../RaftStore.js"
+
+export interface PageCheckRequest {
+  readonly filename: string
+  readonly driver: SqliteDriver | undefined
+}
+
+export type PageCheckResult = "whole" | Pick<RaftStoreError, "reason" | "message">
+
+/** Node cannot run the sources, so from there it takes the built file. */
+const script = new URL(
+  import.meta.url.endsWith(".ts") ? "../../../dist/internal/store/pageCheckThread.js" : "./pageCheckThread.js",
+  import.meta.url
+)
+
+/**
+ * Succeeds with false if the thread could not run, as in a user's own bundle that lacks its file. The caller must then check the pages itself.
+ * It cannot be interrupted, because the thread holds the file's lock until it has ended.
+ */
+export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boolean, RaftStoreError> =>
+  Effect.async<boolean, RaftStoreError>((resume) => {
+    let outcome: Effect.Effect<boolean, RaftStoreError> = Effect.succeed(false)
+    new Worker(script, { execArgv: [], workerData: request })
+      .on("message", (result: PageCheckResult) => {
+        outcome = result === "whole" ? Effect.succeed(true) : Effect.fail(new RaftStoreError(result))
+      })
+      .on("error", (cause) => {
+        outcome = Effect.as(Effect.logWarning(`${request.filename} cannot be checked in a thread: ${cause.message}`), false)
+      })
+      .on("exit", () => resume(outcome))
+  }).pipe(Effect.uninterruptible)

@@ -1,0 +1,26 @@
+/**
+ * The entry point of the thread that `checkPagesInThread` starts. It opens the database as the store does, checks it and closes it.
+ */
+import { parentPort, workerData } from "node:worker_threads"
+import { SqlClient } from "@effect/sql/SqlClient"
+import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
+import * as Effect from "effect/Effect"
+import type { PageCheckRequest, PageCheckResult } from "./checkPagesInThread.js"
+import { checkPages, checkTables, connect } from "./SqliteFile.js"
+import { guarded } from "./StoreFailure.js"
+
+const request = workerData as PageCheckRequest
+
+const check = Effect.flatMap(SqlClient, connect).pipe(
+  Effect.tap(checkTables),
+  Effect.tap(checkPages),
+  Effect.scoped,
+  Effect.provide(SqliteDriver.layer(request))
+)
+
+const result = Effect.match(guarded("opening", request.filename, check), {
+  onFailure: ({ message, reason }): PageCheckResult => ({ message, reason }),
+  onSuccess: (): PageCheckResult => "whole"
+})
+
+parentPort?.postMessage(await Effect.runPromise(result))
