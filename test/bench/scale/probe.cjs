@@ -78,6 +78,8 @@ const turns = {
       for (const { duration, startTime } of list.getEntries())
         turns.collections.push({ atUs: originUs + startTime * 1000, us: duration * 1000 })
     }).observe({ entryTypes: ["gc"] })
+    // Node's own start comes before its event loop.
+    turns.usedMs = usedNanoseconds() / 1e6
     turns.restart(10)
   }
 }

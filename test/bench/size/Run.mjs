@@ -113,6 +113,24 @@ export class Run {
     return this.step(name, () => sleep(this.seconds * 1000), 250)
   }
 
+  /** Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. */
+  async settleAndIdle(name) {
+    const usedMs = () => this.cluster.counters().map(({ cpu }) => cpu / 1000)
+    const isQuietDuring = async (wait) => {
+      const [before, fromMs] = [usedMs(), performance.now()]
+      await wait()
+      return usedMs().every((ms, at) => ms - before[at] < 0.15 * (performance.now() - fromMs))
+    }
+    // Such work may also begin during the measurement. Every attempt is printed.
+    for (let attempts = 0; attempts < 3; attempts++) {
+      await this.step("background work ends", async () => {
+        for (let looks = 0; looks < 60; looks++) if (await isQuietDuring(() => sleep(500))) return
+        return "still busy"
+      })
+      if (await isQuietDuring(() => this.idle(name))) return
+    }
+  }
+
   /** The heap and the buffers after a collection, and their growth for each of so many objects. */
   async memory(name, count) {
     const live = (await this.cluster.probe("memory")).map(liveBytesOf)

@@ -64,7 +64,7 @@ const queues = (given) => async (run, count) => {
   await channelStep(run, "first message to each", (channel) => sendToEach(channel, count))
   await channelStep(run, "second message to each", (channel) => sendToEach(channel, count))
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   await comeAndGo(run, "amq.direct")
   const policy = { pattern: ".*", appliesTo: "queues", priority: 0, definition: { "max-length": 1000 } }
   await run.step("a policy for all", () => run.api("PUT", "/amqp/policies/all", policy))
@@ -112,7 +112,7 @@ const bindings = async (run, count) => {
   })
   await run.step("import", () => define(run, "bindings", count, bindingOf))
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   await channelStep(run, "20,000 publishes", (channel) =>
     publishEach(channel, 20_000, (at) => channel.publish("events", `device.${at % count}.state`, payload))
   )
@@ -138,7 +138,7 @@ const backlog = async (run, count) => {
     await withChannel(run, (channel) => sendToEach(channel, 1))
   })
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   await run.read("/metrics", "/amqp/queues/q-0/messages")
   await run.crash(() => withChannel(run, async (channel) => assert.equal((await channel.checkQueue("q-0")).messageCount, count)))
   await run.memory("restarted", count)
