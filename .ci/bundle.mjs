@@ -34,6 +34,15 @@ const patternLibraries = {
     }))
 }
 
+/** The package does not install better-sqlite3, so the SQLite driver gets a module that can also use a prebuilt library. */
+const driverOverAnyLibrary = {
+  name: "sqlite-library",
+  setup: (build) =>
+    build.onResolve({ filter: /^better-sqlite3$/ }, ({ importer }) =>
+      importer.includes("sql-sqlite-node") ? { path: join(root, "packages/storage/dist/internal/BundledDatabase.js") } : undefined
+    )
+}
+
 /** The schema libraries are large, and loaded synchronously on first use: they go into a CommonJS file of their own. */
 const schemaLibraries = "packages/registry/dist/internal/schemaLibraries.js"
 const loadsFromOwnFile = {
@@ -135,7 +144,7 @@ export const commonOptions = () => ({
   external: [...Object.keys(machineCode()), ...optional],
   // This entry has its WebAssembly inline, and not in a file beside it.
   alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
-  plugins: [loadsFromOwnFile, patternLibraries],
+  plugins: [loadsFromOwnFile, patternLibraries, driverOverAnyLibrary],
   define: { __dirname: "bundleFolder" }
 })
 

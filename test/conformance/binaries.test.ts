@@ -17,7 +17,7 @@ process.dlopen = (module, path, ...rest) => {
   return dlopen(module, path, ...rest)
 }`
 
-it("with either SQLite as its only binary, a broker names the driver and has what the other stored before a crash", async () => {
+it("with either SQLite as its only binary, a broker names the driver or library and has what the other stored before a crash", async () => {
   const environment: Record<string, string> = {}
   const broker = await BrokerProcess.prepare({ environment })
   onTestFinished(() => broker.remove())

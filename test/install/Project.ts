@@ -73,7 +73,7 @@ export class Project {
     return this.effectmq("start", "--data-dir", join(this.folder, "data"), ...settings.flatMap((setting) => ["--set", setting]))
   }
 
-  /** Starts a broker, and has it deliver a message. The default driver is not built, because the project has no compiler. */
+  /** Starts a broker, and has it deliver a message. It uses the prebuilt SQLite library, because the project has no compiler. */
   async serves(): Promise<string> {
     const port = await freePort()
     const broker = this.start(port)

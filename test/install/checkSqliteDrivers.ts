@@ -1,7 +1,8 @@
 /**
- * Checks that the two SQLite drivers of an installed package open each other's data, and exclude each other from a data directory.
+ * Checks that the SQLite libraries of an installed package open each other's data, and exclude each other from a data directory.
  */
 import { cpSync, existsSync, rmSync } from "node:fs"
+import { isBuiltin } from "node:module"
 import { join } from "node:path"
 import { expect } from "vitest"
 import type { Tool } from "../support/Tool.js"
@@ -12,9 +13,10 @@ const binary = join("node_modules", "better-sqlite3", "build", "Release", "bette
 /** The project has no compiler, so it borrows the clone's binary. */
 export const hasBuiltSqlite = existsSync(join(root, binary))
 
-const [defaultDriver, fallbackDriver] = [/@effect\/sql-sqlite-node/, /@photostructure\/sqlite/]
+const servesOn = (library: string) => new RegExp(`@effect/sql-sqlite-node.*${library}`)
 
-/** The project must have installed the package with `--ignore-scripts`. */
+const borrowedPackages = ["better-sqlite3", "bindings", "file-uri-to-path"].map((name) => join("node_modules", name))
+
 export const checkSqliteDrivers = async (project: Project): Promise<void> => {
   const withBroker = async (use: (broker: Tool) => Promise<void>) => {
     const broker = project.start()
@@ -35,22 +37,24 @@ export const checkSqliteDrivers = async (project: Project): Promise<void> => {
   const expectLocked = () => withBroker((second) => second.says(/is in use by process/))
 
   await withBroker(async (broker) => {
-    await broker.says(fallbackDriver)
-    await topicCommand(broker, "create", "by-fallback")
-    cpSync(join(root, binary), join(project.folder, binary))
+    await broker.says(servesOn("@photostructure/sqlite"))
+    await topicCommand(broker, "create", "by-prebuilt")
+    for (const folder of borrowedPackages) cpSync(join(root, folder), join(project.folder, folder), { recursive: true })
     await expectLocked()
   })
   await withBroker(async (broker) => {
-    await broker.says(defaultDriver)
-    await topicCommand(broker, "create", "by-default")
-    rmSync(join(project.folder, binary))
+    await broker.says(servesOn("better-sqlite3"))
+    await topicCommand(broker, "create", "by-compiled")
+    // The binary still loads, so the next brokers avoid it only because of its version.
+    project.write("node_modules/better-sqlite3/package.json", JSON.stringify({ version: "13.0.0", main: "lib/index.js" }))
     await expectLocked()
   })
   await withBroker(async (broker) => {
-    await broker.says(fallbackDriver)
-    expect(await topicCommand(broker, "list")).toMatch(/by-default[\s\S]*by-fallback|by-fallback[\s\S]*by-default/)
+    await broker.says(servesOn("@photostructure/sqlite"))
+    expect(await topicCommand(broker, "list")).toMatch(/by-compiled[\s\S]*by-prebuilt|by-prebuilt[\s\S]*by-compiled/)
   })
 
   rmSync(join(project.folder, "node_modules", "effectmq", "dist", "prebuilds"), { recursive: true })
-  await withBroker((broker) => broker.says(/npm rebuild better-sqlite3 --foreground-scripts/))
+  const last = isBuiltin("node:sqlite") ? servesOn("node:sqlite") : /npm rebuild better-sqlite3 --foreground-scripts/
+  await withBroker((broker) => broker.says(last))
 }

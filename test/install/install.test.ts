@@ -55,7 +55,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
 
   it("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
     await project.install("effect@4.2.2")
-    await project.install("--foreground-scripts", tarball("effectmq"))
+    await project.install(tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
     await checkBesideEffect4(project)
   })
@@ -80,9 +80,10 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   })
 
   it.runIf(hasBuiltSqlite)(
-    "it runs on @effect/sql-sqlite-node once that is built, with the fallback's data and lock",
+    "it installs no package with an install script, and uses the project's better-sqlite3 with the same data and lock",
     async () => {
-      await project.install("--ignore-scripts", tarball("effectmq"))
+      await project.install(tarball("effectmq"))
+      expect(project.read("package-lock.json")).not.toContain("hasInstallScript")
       await checkSqliteDrivers(project)
     }
   )

@@ -2,7 +2,7 @@
  * Chooses the SQLite driver of the Raft store and the event store (docs/adr/0008-what-is-installed.md).
  * With both, errors are `SqliteError`, a locked file fails at once, and the file is not read before the caller's first statement.
  */
-import type { Reactivity } from "@effect/experimental/Reactivity"
+import { make as makeReactivity, Reactivity } from "@effect/experimental/Reactivity"
 import type { SqlClient } from "@effect/sql/SqlClient"
 import type { Connection } from "@effect/sql/SqlConnection"
 import { SqlError } from "@effect/sql/SqlError"
@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import { clientOver, errorOfFile } from "./SqliteConnection.js"
-import { hasBetterSqlite } from "./internal/SqliteLibraries.js"
+import { libraryName } from "./internal/SqliteLibraries.js"
 import * as SqliteClient from "./SqliteClient.js"
 
 /** The default, then the fallback. */
@@ -30,10 +30,16 @@ interface EffectDriver {
 
 const load = Effect.tryPromise((): Promise<EffectDriver> => import("@effect/sql-sqlite-node/SqliteClient" as string))
 
-/** The default driver where it loads, otherwise the fallback. */
-export const available: Effect.Effect<SqliteDriver> = Effect.gen(function* () {
-  return hasBetterSqlite() && (yield* Effect.isSuccess(load)) ? drivers[0] : drivers[1]
-})
+/** The default driver if it can open a database, otherwise the fallback. */
+export const available: Effect.Effect<SqliteDriver> = load.pipe(
+  Effect.flatMap((driver) => driver.make({ filename: ":memory:", disableWAL: true })),
+  Effect.scoped,
+  Effect.provideServiceEffect(Reactivity, makeReactivity),
+  Effect.matchCause({ onSuccess: () => drivers[0], onFailure: () => drivers[1] })
+)
+
+/** The name of the native library below the available driver. Dies if no library loads. */
+export const library: Effect.Effect<string> = Effect.sync(libraryName)
 
 const connect = (filename: string): Effect.Effect<Connection, never, Scope | Reactivity> =>
   Effect.gen(function* () {

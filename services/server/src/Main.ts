@@ -87,11 +87,12 @@ export const run = (
         state.restart = (reason) => Deferred.unsafeDone(restartReason, Effect.succeed(reason))
         yield* Deferred.succeed(started, context)
         const sqlite = yield* SqliteDriver.available
+        const sqliteLibrary = yield* SqliteDriver.library
         state.startMs = Math.round(performance.now() - beganAtMs)
         state.phase = "serving"
         if (!isQuiet && beganAtMs === 0) yield* print(bannerLines(settings, state, protocols))
         yield* Effect.logInfo("serving").pipe(
-          Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite })
+          Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite, sqliteLibrary })
         )
         const warning = roomWarning(serverSettings.live.current, openFilesMax())
         if (warning !== undefined) yield* Effect.logWarning(warning)
