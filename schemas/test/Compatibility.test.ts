@@ -53,6 +53,6 @@ it("a value that a composition has replaced in code stays", () => {
 })
 
 it("the manual lists every change under its level", () => {
-  const page = readFileSync(new URL("../../docs/how-to/upgrading.md", import.meta.url), "utf8")
+  const page = readFileSync(new URL("../../docs/reference/upgrades.md", import.meta.url), "utf8")
   expect(Object.entries(changes).filter(([name, { level }]) => !page.includes(`| ${level} | \`${name}\` |`))).toEqual([])
 })
