@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/how-to/disaster-recovery.md, with the commands of that page.
+ * The procedures of disaster recovery, with the commands of the manual.
  */
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -11,7 +11,7 @@ import { filesBelow, keyFileWith, marker, newMasterKey, revealing } from "../sup
 import { Runbook } from "../support/Runbook.js"
 import { until } from "../support/Until.js"
 
-const page = "docs/how-to/disaster-recovery.md"
+const pages = ["docs/how-to/disaster-recovery.md", "docs/reference/recovery.md", "docs/how-to/change-addresses.md"]
 const partitions = [0, 1, 2, 3, 4, 5]
 const waitMsMax = 90_000
 
@@ -54,7 +54,7 @@ const expectKeys = async (book: Runbook, nodeId: number, keys: ReadonlyArray<str
 it("one survivor of an encrypted cluster serves everything again, and the lost nodes stay out", {
   timeout: 600_000
 }, async () => {
-  const book = new Runbook(page)
+  const book = new Runbook(...pages)
   const encrypted = { "encryption.keyFile": keyFileWith(newMasterKey()) }
   await book.prepare([1, 2, 3, 4, 5], [1, 2, 3], encrypted)
   const old = await start(book, [1, 2, 3])
@@ -127,7 +127,7 @@ it("one survivor of an encrypted cluster serves everything again, and the lost n
 })
 
 it("several survivors continue from the one that has the most", { timeout: 600_000 }, async () => {
-  const book = new Runbook(page)
+  const book = new Runbook(...pages)
   const nodeIds = [1, 2, 3, 4, 5]
   await book.prepare(nodeIds, nodeIds, { "cluster.replicas": 5, "cluster.groupsPerNode": 1 })
   await start(book, nodeIds)
@@ -155,7 +155,7 @@ it("several survivors continue from the one that has the most", { timeout: 600_0
 })
 
 it("separate services recover with one voter, and with none", { timeout: 600_000 }, async () => {
-  const book = new Runbook(page)
+  const book = new Runbook(...pages)
   const encrypted = { "encryption.keyFile": keyFileWith(newMasterKey()) }
   await book.prepare([1, 2, 4], [1, 2], { ...encrypted, "node.roles": ["meta"] })
   await book.prepare([11, 12, 13], [1, 2], { ...encrypted, "node.roles": ["journal"] })
@@ -184,7 +184,7 @@ it("separate services recover with one voter, and with none", { timeout: 600_000
 })
 
 it("all nodes move to new addresses at once", async () => {
-  const book = new Runbook(page)
+  const book = new Runbook(...pages)
   const nodeIds = [1, 2, 3]
   await book.prepare(nodeIds, nodeIds)
   await start(book, nodeIds)
@@ -195,7 +195,7 @@ it("all nodes move to new addresses at once", async () => {
     book.configure(nodeId, { "cluster.rpc.port": await book.portOf(`new-${nodeId}`) })
     addresses.push(book.address(nodeId, "cluster.rpc"))
   }
-  await followAll(book, "Change all addresses")
+  await followAll(book, "Restart with the new addresses")
   await expect
     .poll(async () => (await book.serving(nodeIds, ["online"])).nodes.map(({ address }) => address), { timeout: waitMsMax })
     .toEqual(addresses)

@@ -28,8 +28,8 @@ export class Runbook {
   private readonly serversByNode = new Map<number, Run>()
   private readonly page: string
 
-  constructor(page: string) {
-    this.page = readFileSync(new URL(`../../${page}`, import.meta.url), "utf8")
+  constructor(...pages: ReadonlyArray<string>) {
+    this.page = pages.map((page) => readFileSync(new URL(`../../${page}`, import.meta.url), "utf8")).join("\n")
     onTestFailed(() => {
       for (const [nodeId, { output }] of this.serversByNode) console.log(`node ${nodeId}\n${output.slice(-5000)}`)
     })

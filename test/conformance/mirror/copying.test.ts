@@ -251,12 +251,9 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
       "site-b.example.com:9092": b.address,
       "/mnt/backups": a.process.dataDir
     }
-    const page = "docs/how-to/disaster-recovery.md"
-    const [follow, switchSites, failOver, comeBack, report, copyAgain, ...others] = stepsOf(
-      page,
-      "A second site",
-      { "site A": a, "site B": b },
-      replacements
+    const headings = ["Follow the first site", "Switch sites on purpose", "Fail over", "Bring the lost site back"]
+    const [follow, switchSites, failOver, comeBack, report, copyAgain, ...others] = headings.flatMap((heading) =>
+      stepsOf("docs/how-to/second-site.md", heading, { "site A": a, "site B": b }, replacements)
     )
     expect(others).toEqual([])
     for (const topic of ["orders", "payments"]) await a.createTopic(topic)
