@@ -1,4 +1,4 @@
-# Build it in a folder with the tarball of effectmq: see install.md.
+# Build it in a folder with the tarball of effectmq: see container.md.
 FROM node:22-slim
 WORKDIR /opt/effectmq
 COPY effectmq-*.tgz ./

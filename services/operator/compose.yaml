@@ -1,4 +1,4 @@
-# Three nodes on one machine: see docs/how-to/container.md.
+# Three nodes on one machine: see docs/how-to/compose.md.
 name: effectmq
 
 x-node: &node
