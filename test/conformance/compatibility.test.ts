@@ -43,9 +43,9 @@ const directoryOf = async (version: string) => {
   return folder
 }
 
-const start = async (version: string) => {
+const start = async (version: string, given: Record<string, boolean> = {}) => {
   const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "storage.memory.bytesMax": 1024 * 1024 }
-  const broker = await startInProcess({ ...settings, "data.dir": await directoryOf(version) })
+  const broker = await startInProcess({ ...settings, ...given, "data.dir": await directoryOf(version) })
   const clients = clientsOf(broker)
   onTestFinished(() => clients.close().then(broker.stop))
   const raise = async (level: unknown) => {
@@ -114,7 +114,7 @@ it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async
   expect(configured.hidden).toEqual({ value: 2 ** 28, source: "default of compatibility level 2" })
   const { level, pending } = await clients.api("GET", "cluster/compatibility")
   expect([level, pending[0].name]).toEqual([2, "disk-reserve"])
-  expect(pending[1].defaults).toEqual([
+  expect(pending[2].defaults).toEqual([
     { key: "mqtt.countMemoryOverhead", before: false, after: true, isConfigured: false, needsRestart: false },
     { key: "mqtt.delayed.bytesMax", before: 2 ** 28, after: 2 ** 30, isConfigured: true, needsRestart: false }
   ])
@@ -123,6 +123,18 @@ it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async
   expect(statuses).toEqual([400, 400, 400, 400, 409, 200, 200, 409])
   expect(await clients.api("GET", "config/mqtt.countMemoryOverhead")).toMatchObject({ value: true, source: "default" })
   expect(await clients.api("GET", "config/mqtt.delayed.bytesMax")).toMatchObject({ value: 5 })
+})
+
+it("anonymous clients cannot delete topics until level 3", async () => {
+  const { broker, clients, raise } = await start("0.7.0", { "auth.allowAnonymous": true })
+  await clients.api("PUT", "topics/orders", {})
+  const admin = new Kafka({ brokers: [`127.0.0.1:${broker.kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
+  await admin.connect()
+  onTestFinished(() => admin.disconnect())
+  await expect(admin.deleteTopics({ topics: ["orders"] })).rejects.toThrow(/authoriz/i)
+  expect(await raise(3)).toBe(200)
+  await admin.deleteTopics({ topics: ["orders"] })
+  expect(await admin.listTopics()).toEqual([])
 })
 
 it("a tombstone stays a record with empty fields for rules and webhooks until level 5", async () => {

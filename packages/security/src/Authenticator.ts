@@ -94,7 +94,7 @@ export interface AuthenticatorService {
   readonly open: () => boolean
   /**
    * True if anonymous clients are accepted and no client can log in, because there are no users and no other logins. Unlike an open broker,
-   * such a broker can be reached from other machines. Absent: false.
+   * such a broker can be reached from other machines. It is false below compatibility level 3, and if the member is absent.
    */
   readonly isAnonymousOnly?: () => boolean
   /**

@@ -11,6 +11,7 @@
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { userOf } from "@effectmq/metadata/core/Image"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
@@ -337,7 +338,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
           })
         ),
       open: isOpen,
-      isAnonymousOnly: () => allowAnonymous && hasNoLogins(),
+      isAnonymousOnly: () => allowAnonymous && hasNoLogins() && hasChange(metadata.image(), "anonymous-management"),
       recognizes: ({ certificateCommonName = "", tenant, username }) =>
         username === undefined ||
         (useCertificates() && certificateCommonName !== "") ||

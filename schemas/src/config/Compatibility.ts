@@ -76,6 +76,11 @@ const changesByName = {
     description: "Publishers are stopped shortly before a disk is full, so that consumers and administration can continue.",
     defaultsBefore: { "storage.reserveBytes": 0 }
   },
+  "anonymous-management": {
+    level: 3,
+    description:
+      "With auth.allowAnonymous and no users, Kafka and RocketMQ clients on any machine can change and delete the topics and groups that the ACL does not restrict."
+  },
   "memory-overhead": {
     level: 4,
     description:
