@@ -13,7 +13,7 @@ const binary = join("node_modules", "better-sqlite3", "build", "Release", "bette
 /** The project has no compiler, so it borrows the clone's binary. */
 export const hasBuiltSqlite = existsSync(join(root, binary))
 
-const servesOn = (library: string) => new RegExp(`@effect/sql-sqlite-node.*${library}`)
+const servesOn = (library: string) => new RegExp(`^(?=.*"sqlite":"@effect/sql-sqlite-node").*"sqliteLibrary":"${library}"`, "m")
 
 const borrowedPackages = ["better-sqlite3", "bindings", "file-uri-to-path"].map((name) => join("node_modules", name))
 
