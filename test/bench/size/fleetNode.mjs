@@ -131,9 +131,12 @@ globalThis.benchProbe.requests.fleet = async ({ action, from, nodeCount, until }
 let controller
 const replaced = Layer.effectDiscard(Effect.map(Controller, (own) => void (controller = own)))
 
+/** The users' hashes vary its end. Computing a million would stall the broker's process with work that is not the broker's. */
+const someHash = deviceSecretOf(randomBytes(deviceRandomBytes)).passwordHash
+
 const accountSteps = {
   users: (at) => {
-    const { passwordHash } = deviceSecretOf(randomBytes(deviceRandomBytes))
+    const passwordHash = someHash.slice(0, -8) + String(at).padStart(8, "0")
     return { _tag: "PutUser", tenant: "default", name: `device-${at}`, passwordHash, superuser: false }
   },
   rules: (at) => ({
