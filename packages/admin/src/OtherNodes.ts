@@ -25,7 +25,9 @@ import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as FileSystem from "@effect/platform/FileSystem"
 import type * as HttpApp from "@effect/platform/HttpApp"
+import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
 import type { RouteNotFound } from "@effect/platform/HttpServerError"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
@@ -39,8 +41,9 @@ import { AdminCaller, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
-import { requestOf, textOf } from "./internal/forwardedHttp.js"
-import { type Answered, type Asked, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
+import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
+import { type Answered, textOf } from "./internal/longAnswers.js"
+import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
@@ -53,7 +56,10 @@ const unavailable = (message: string) => new AdminError({ status: 503, error: "N
 /** Every node has these routes, but they need the registry, the rules and the subscribers of a broker. */
 const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribers"])
 
-const answerMsMax = 10_000
+/** A node that keeps giving signs of life may take so long for a list that only it has. */
+const readMsMax = 120_000
+/** A larger import is not passed on. It must fit into a frame between nodes. */
+const forwardedImportBytesMax = 8 * 1024 * 1024
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 const progressMsMax = 2_000
@@ -75,7 +81,7 @@ const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked
     Effect.provideService(AdminCaller, caller),
     Effect.flatMap((response) =>
       Effect.promise(async (): Promise<Answered> => {
-        const body = await textOf(response)
+        const body = await bodyOf(response)
         return { status: response.status, body, stale: response.headers[staleHeader] }
       })
     )
@@ -84,13 +90,13 @@ const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked
 
 const responseOf = ({ body, stale, status }: Answered) => {
   const headers = stale === undefined ? {} : { [staleHeader]: stale }
-  return body === ""
-    ? HttpServerResponse.empty({ status, headers })
-    : HttpServerResponse.text(body, { status, headers, contentType: "application/json" })
+  if (body.length === 0) return HttpServerResponse.empty({ status, headers })
+  const bytes = typeof body === "string" ? Buffer.from(body) : body
+  return HttpServerResponse.uint8Array(bytes, { status, headers, contentType: "application/json" })
 }
 
 /** Of a 404. Tenants and topics are in the metadata, which all nodes share. */
-const isUnknownToAll = ({ body }: Answered): boolean => ["UnknownTenant", "UnknownTopic"].includes(JSON.parse(body).error)
+const isUnknownToAll = (answer: Answered): boolean => ["UnknownTenant", "UnknownTopic"].includes(JSON.parse(textOf(answer)).error)
 
 const isGone = (answer: Answered | undefined): boolean => answer?.status === 204 || answer?.status === 404
 
@@ -164,11 +170,11 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       state.ofProcesses = (url) =>
         Effect.forEach(others().filter(isProcess), (target) => ask(target, { method: "GET", url, body: "" }), {
           concurrency: "unbounded"
-        }).pipe(Effect.map((answers) => answers.flatMap((answer) => (answer?.status === 200 ? [answer.body] : []))))
+        }).pipe(Effect.map((answers) => answers.flatMap((answer) => (answer?.status === 200 ? [textOf(answer)] : []))))
       const faultAt = (target: NodeTarget) =>
         Effect.map(ask(target, { method: "GET", url: "/fault", body: "" }, faultMsMax), (answer) =>
-          answer?.status === 200 && answer.body !== ""
-            ? [`process ${1 + Math.floor(target.nodeId / processStep)}: ${answer.body}`]
+          answer?.status === 200 && answer.body.length > 0
+            ? [`process ${1 + Math.floor(target.nodeId / processStep)}: ${textOf(answer)}`]
             : []
         )
       state.faultOfProcesses = Effect.suspend(() =>
@@ -182,7 +188,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         if (own.status !== 200) return responseOf(own)
         const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
         const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
-        const all = [own, ...good].map(({ body }) => parseWithBigInts(body) as Listed)
+        const all = [own, ...good].map((answer) => parseWithBigInts(textOf(answer)) as Listed)
         return responseOf({ ...own, body: JSON.stringify(sum?.(all) ?? together(all, limit, order)) })
       })
 
@@ -192,7 +198,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         const own = yield* answerOf(app, asked)
         if (own.status !== 200) return responseOf(own)
         const groupsIn = (answer: Answered | undefined): ReadonlyArray<GroupStatus> =>
-          answer?.status === 200 ? JSON.parse(answer.body) : []
+          answer?.status === 200 ? JSON.parse(textOf(answer)) : []
         const primaries = [...metadata.image().nodesById.values()].flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) => {
           const isAsked = nodeId !== nodes.transport.nodeId && fencedAtMs === undefined
           return isAsked && address !== undefined && groupsIn(own).some(({ primary }) => primary === nodeId)
@@ -246,7 +252,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       Effect.gen(function* () {
         const isRead = asked.method === "GET"
         for (const target of others().slice(0, isRead ? undefined : 1)) {
-          const answer = yield* ask(target, { ...asked, isForwarded: true }, isRead ? answerMsMax : importMsMax)
+          const answer = yield* ask(target, { ...asked, isForwarded: true }, isRead ? readMsMax : importMsMax)
           if (answer !== undefined) return responseOf(answer)
         }
         return yield* Effect.fail(unavailable("this node serves no protocol, and no broker answers: try again later"))
@@ -259,7 +265,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       const homes = homesByResource.get(resource)
       const isImport = pathname === homes?.importPath
       const bytes = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)
-      if (isImport && bytes > bodyBytesMax) return yield* app
+      if (isImport && bytes > forwardedImportBytesMax) return yield* app
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
@@ -281,12 +287,15 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
+      const bytesMax = Option.some(FileSystem.Size(isImport ? forwardedImportBytesMax : bodyBytesMax))
+      const body = yield* Effect.mapError(HttpIncomingMessage.withMaxBodySize(request.text, bytesMax), () =>
+        unavailable("the body could not be read")
+      )
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
       if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {
-        const answer = yield* ask(home.target, asked, isImport ? importMsMax : answerMsMax)
+        const answer = yield* ask(home.target, asked, isImport ? importMsMax : request.method === "GET" ? readMsMax : answerMsMax)
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the ${homes?.noun}, does not answer`))
       }

@@ -19,16 +19,35 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     caller: Schema.optional(Schema.parseJson()),
     traceparent: Schema.optional(Schema.String),
     /** To be answered for the whole cluster. */
-    isForwarded: Schema.optional(Schema.Boolean)
+    isForwarded: Schema.optional(Schema.Boolean),
+    /** The asking node can fetch a large or slow answer with `AdminAnswerPart`. */
+    takesParts: Schema.optional(Schema.Boolean)
   },
   success: Schema.Struct({
     status: Schema.Int,
     body: Schema.String,
-    /** Of `staleHeader`. */ stale: Schema.optional(Schema.String)
+    /** The value of `staleHeader`. */
+    stale: Schema.optional(Schema.String),
+    /** If it is present, the answer must be fetched under this id, and the other fields mean nothing. */
+    heldAs: Schema.optional(Schema.String)
   })
 })
 
-export class AdminRpcs extends RpcGroup.make(AdminRequest) {}
+/** Fetches the bytes of a held answer from the position `from` on. */
+export const AdminAnswerPart = Rpc.make("AdminAnswerPart", {
+  payload: { heldAs: Schema.String, from: Schema.NonNegativeInt },
+  success: Schema.Union(
+    Schema.Literal("pending", "unknown"),
+    Schema.Struct({
+      status: Schema.Int,
+      stale: Schema.optional(Schema.String),
+      sizeBytes: Schema.NonNegativeInt,
+      bytes: Schema.Uint8ArrayFromSelf
+    })
+  )
+})
+
+export class AdminRpcs extends RpcGroup.make(AdminRequest, AdminAnswerPart) {}
 
 export const traceChannel = "trace/1"
 

@@ -72,11 +72,20 @@ const samplesByCall: Readonly<
   ResumeWrites: { payloads: [{ pauseId: "p" }], results: [true] },
   SendBackup: { payloads: [{ backupId: "b", findings: { problems: ["late"], warnings: [], isUnconfirmed: true } }], results: [] },
   AdminRequest: {
-    payloads: [request, { ...request, caller: { role: "operator", user: "ann" }, traceparent: "00-ab-cd-01", isForwarded: true }],
+    payloads: [
+      request,
+      { ...request, caller: { role: "operator", user: "ann" }, traceparent: "00-ab-cd-01", isForwarded: true },
+      { ...request, takesParts: true }
+    ],
     results: [
       { status: 200, body: "[]" },
-      { status: 200, body: "[]", stale: "true" }
+      { status: 200, body: "[]", stale: "true" },
+      { status: 202, body: "", heldAs: "id" }
     ]
+  },
+  AdminAnswerPart: {
+    payloads: [{ heldAs: "id", from: 2 ** 20 }],
+    results: ["pending", "unknown", { status: 200, sizeBytes: 2, bytes: Buffer.from("[]") }]
   },
   PollTrace: { payloads: [{ watchId: "w", clientId: "c", isLast: false }], results: [null, { packets: [], missed: 3 }] },
   claim: { payloads: [{ is: "claim", ...client, isClean: true }], results: [{ number: 1, home: 2, isUncertain: false }] },

@@ -154,10 +154,22 @@ describe("AMQP in a cluster", () => {
   })
 
   describe("through another node than its home", () => {
-    it("imports a file of more than 1 MiB", async () => {
-      const file = { explanation: "x".repeat(2_000_000), queues: [{ vhost: "/", name: "large", durable: true }] }
+    it.each([2, 9])("imports a file of %i MB", async (size) => {
+      const file = { explanation: "x".repeat(size * 1e6), queues: [{ vhost: "/", name: `large-${size}`, durable: true }] }
       const { body } = await cluster.call(places.other, "POST", "amqp/definitions", file)
       expect(body).toEqual({ imported: { queues: 1 }, skipped: [] })
+    })
+
+    it("gets a list that is larger than a frame between nodes", async () => {
+      const channel = await (await come(places.home)).createChannel()
+      const { queue } = await channel.assertQueue("", { exclusive: true })
+      // JSON spells each of these characters with six bytes.
+      const note = "\u0001".repeat(10_000)
+      for (let at = 0; at < 300; at++) await channel.bindQueue(queue, "first", String(at), { note })
+      const { body } = await cluster.call(places.other, "GET", "amqp/bindings")
+      const bindings = body as ReadonlyArray<{ readonly arguments: { readonly note?: string } }>
+      expect(bindings.filter((binding) => binding.arguments.note === note).length).toBe(300)
+      await channel.deleteQueue(queue)
     })
 
     it.each(Object.entries(rules))("%s", async (_, rule) => obey(`amqp://guest:guest@127.0.0.1:${ports.get(places.other)}`, rule))

@@ -16,8 +16,8 @@ export const requestOf = (method: string, url: string, body: string | undefined)
   return HttpServerRequest.fromWeb(source as unknown as Request)
 }
 
-export const textOf = async (response: HttpServerResponse.HttpServerResponse): Promise<string> => {
+export const bodyOf = async (response: HttpServerResponse.HttpServerResponse): Promise<string | Uint8Array> => {
   const { body } = response
   if (body._tag === "Empty") return ""
-  return body._tag === "Uint8Array" ? new TextDecoder().decode(body.body) : HttpServerResponse.toWeb(response).text()
+  return body._tag === "Uint8Array" ? body.body : HttpServerResponse.toWeb(response).text()
 }

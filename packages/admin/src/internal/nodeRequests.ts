@@ -6,16 +6,20 @@ import * as NodeQuestions from "@effectmq/network/NodeQuestions"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { type AdminRequest, AdminRpcs, adminChannel, legacyAdminChannel } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
+import { type Answered, asOneReply, HeldAnswers, wholeAnswer } from "./longAnswers.js"
 
 export type Asked = Omit<typeof AdminRequest.payloadSchema.Type, "caller"> & { readonly caller?: AdminCallerService }
-export type Answered = typeof AdminRequest.successSchema.Type
 
 /** The longest that any request may take. */
 export const importMsMax = 600_000
+/** A node that gives no sign of life for so long counts as silent. */
+export const answerMsMax = 10_000
 
 type SentCaller = AdminCallerService & { readonly tenantRole?: AdminCallerService["role"] }
 
@@ -33,18 +37,36 @@ const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
 export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effect.Effect<Answered>) =>
   Effect.gen(function* () {
     const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const held = new HeldAnswers()
+    yield* Effect.addFinalizer(() => Effect.sync(() => held.clear()))
     const handlers = AdminRpcs.toLayer({
-      AdminRequest: (asked) => Effect.async<Answered>((resume) => run(answer(fromSent(asked as Asked))).addObserver(resume))
+      AdminRequest: (asked) =>
+        Effect.suspend(() => {
+          const answering = run(answer(fromSent(asked as Asked)))
+          return asked.takesParts === true ? held.firstReply(answering) : Effect.map(Fiber.join(answering), asOneReply)
+        }),
+      AdminAnswerPart: (wanted) => held.part(wanted)
     })
     yield* Effect.provide(NodeRpc.serve(AdminRpcs, adminChannel), handlers)
     const peers = yield* NodeRpcPeers.peers(AdminRpcs, adminChannel, { callTimeoutMs: importMsMax, backOffMsMax: 0 })
     const legacy = yield* NodeQuestions.make(nodes.transport, legacyAdminChannel, (asked, _, done) => {
-      run(Effect.map(answer(asked as Asked), done))
+      run(Effect.map(answer(asked as Asked), (answered) => done(asOneReply(answered))))
     })
-    return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> =>
-      nodes.isLegacy?.(target.nodeId) === true
-        ? Effect.async((resume) =>
-            legacy.ask(target, toSent(asked), (answered) => resume(Effect.succeed(answered as Answered | undefined)))
-          )
-        : Effect.orElseSucceed(peers.at(target).AdminRequest(toSent(asked)), () => undefined)
+    const askLegacy = (target: NodeTarget, asked: Asked) =>
+      Effect.async<Answered | undefined>((resume) =>
+        legacy.ask(target, asked, (answered) => resume(Effect.succeed(answered as Answered | undefined)))
+      )
+    const read = (target: NodeTarget, asked: Asked) => {
+      const peer = peers.at(target)
+      return Effect.flatMap(Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true }), answerMsMax), (first) =>
+        wholeAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
+      )
+    }
+    return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {
+      const sent = toSent(asked)
+      if (nodes.isLegacy?.(target.nodeId) === true) return askLegacy(target, sent)
+      const answered: Effect.Effect<Answered | undefined, unknown> =
+        asked.method === "GET" ? read(target, sent) : peers.at(target).AdminRequest(sent)
+      return Effect.orElseSucceed(answered, () => undefined)
+    }
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))

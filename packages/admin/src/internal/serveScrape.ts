@@ -12,7 +12,8 @@ import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { ScrapeEndpoint } from "../AdminView.js"
 import { NodeState } from "../NodeState.js"
 import { sumMetrics } from "../sumFigures.js"
-import { requestOf, textOf } from "./forwardedHttp.js"
+import { bodyOf, requestOf } from "./forwardedHttp.js"
+import { textOf } from "./longAnswers.js"
 
 /** `api`: the admin API of this process, without its guard. */
 export const serveScrape = (endpoint: ScrapeEndpoint, api: ApiApp) =>
@@ -31,7 +32,7 @@ export const serveScrape = (endpoint: ScrapeEndpoint, api: ApiApp) =>
       )
       const others = yield* state.ofProcesses?.(path) ?? Effect.succeed([])
       if (others.length === 0) return own
-      const text = sumMetrics([yield* Effect.promise(() => textOf(own)), ...others])
+      const text = sumMetrics([textOf({ body: yield* Effect.promise(() => bodyOf(own)) }), ...others])
       return HttpServerResponse.text(text, { contentType: own.body.contentType ?? "text/plain" })
     })
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(withErrors(app)))

@@ -1,0 +1,35 @@
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { afterEach, expect, it } from "vitest"
+import { type Answered, HeldAnswers, heldAnswersMax, partBytes, textOf, wholeAnswer } from "../src/internal/longAnswers.js"
+
+const held = new HeldAnswers(1)
+afterEach(() => held.clear())
+
+const long: Answered = { status: 200, stale: "true", body: "é".repeat(partBytes + 1) }
+
+it("a large answer arrives whole, in parts, and is then forgotten", async () => {
+  let parts = 0
+  const first = await Effect.runPromise(held.firstReply(Fiber.succeed(long)))
+  const fetch = wholeAnswer(first, (wanted) => Effect.tap(held.part(wanted), () => parts++))
+  const answer = (await Effect.runPromise(fetch)) as Answered
+  expect([parts, answer.status, answer.stale, textOf(answer) === long.body, held.size]).toEqual([3, 200, "true", true, 0])
+  expect(await Effect.runPromise(fetch)).toBeUndefined()
+})
+
+it("a slow answer is held until it is ready", async () => {
+  const answer = await Effect.gen(function* () {
+    const ready = yield* Deferred.make<Answered>()
+    const first = yield* held.firstReply(yield* Effect.fork(ready))
+    yield* Deferred.succeed(ready, { status: 204, body: "" })
+    return yield* wholeAnswer(first, (wanted) => held.part(wanted))
+  }).pipe(Effect.runPromise)
+  expect([answer?.status, answer?.body.length]).toEqual([204, 0])
+})
+
+it("refuses to hold more than its limit, and still passes short answers", async () => {
+  const statusOf = async (answer: Answered) => (await Effect.runPromise(held.firstReply(Fiber.succeed(answer)))).status
+  for (let count = 0; count < heldAnswersMax; count++) await statusOf(long)
+  expect([await statusOf(long), await statusOf({ status: 200, body: "[]" })]).toEqual([503, 200])
+})
