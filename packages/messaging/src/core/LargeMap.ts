@@ -4,9 +4,9 @@
  *
  * It may change during an iteration: an entry that is there all the time is found once. A value must not be undefined.
  */
-export const partSizeMax = 250_000
+export const partSizeMax = 65_000
 
-const partCount = 16
+const partCount = 64
 
 /** A lookup of a text asks only the one further map that its hash selects. Other keys have no hash, and share the first of them. */
 const partIndexOf = (key: unknown): number => {
