@@ -8,6 +8,7 @@ import { join } from "node:path"
 import { isDeepStrictEqual } from "node:util"
 import * as SqlClient from "@effect/sql/SqlClient"
 import * as SqliteClient from "@effectmq/storage/SqliteClient"
+import { driverCases } from "@effectmq/testing/SqliteDrivers"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Stream from "effect/Stream"
@@ -95,6 +96,20 @@ it("checks the pages of a large file in a thread, which finds damage that no che
   const refusal = await Effect.runPromise(Effect.flip(checkPagesInThread({ filename, driver: undefined })))
   expect(refusal.reason).toBe("damaged")
   expect(Either.getOrThrow(Either.flip(await use(() => Effect.void))).message).toBe(refusal.message)
+})
+
+const loadingDrivers = new Set((await driverCases()).map(({ next }) => next()))
+
+it.each([...loadingDrivers])("the thread's check keeps the writes that a crash left in the log, with %s", async (driver) => {
+  let killed: ReadonlyMap<Suffix, Buffer> = new Map()
+  await fill(() => {
+    killed = filesOf()
+  })
+  const acknowledged = Either.getOrThrow(await everything())
+  expect(killed.get("-wal")?.length).toBeGreaterThan(0)
+  layDown(killed)
+  expect(await Effect.runPromise(checkPagesInThread({ filename, driver }))).toBe(true)
+  expect(Either.getOrThrow(await everything())).toEqual(acknowledged)
 })
 
 describe.each(["killed while it was open", "closed"] as const)("a Raft store that was %s", (how) => {
