@@ -13,6 +13,8 @@ it("a mirror has every record of its source at the same offset, and a failover l
   const { sum } = await expectSeedsToPass("mirror", seeds)
   expect(sum("offsets compared")).toBeGreaterThan(200 * seeds)
   for (const name of ["deleted prefixes", "transactions aborted"]) expect(sum(name), name).toBeGreaterThan(0)
+  for (const name of ["compacted tails that were followed", "restores that were found"])
+    expect(sum(name), name).toBeGreaterThan(0)
   if (isFull)
     for (const name of ["compacted offsets", "partitions with transactions aborted by a failover"])
       expect(sum(name), name).toBeGreaterThan(0)

@@ -3,6 +3,7 @@
  * records, deletions of prefixes, commits of a group, and transactions in a compacted topic. Afterwards every offset must be equal.
  *
  * In some scenarios the mirror fails over amid the faults. Its partitions must then be prefixes of the source's, with no open transaction.
+ * At the end, a second mirror must tell a source that has compacted from one that was restored (`mirrorHistory`).
  */
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -15,6 +16,7 @@ import { hostOf } from "./internal/application/Addresses.js"
 import { withHostNames } from "./internal/application/ApplicationRun.js"
 import { type ClusterNode, memberOf } from "./internal/cluster/ClusterNode.js"
 import { dialFrom } from "./internal/cluster/dialFrom.js"
+import { checkHistories, statesTopic } from "./internal/cluster/mirrorHistory.js"
 import { compareSites, orderWorkload, runAt, writeAfterPromotion } from "./internal/cluster/mirrorWorkload.js"
 import { Nemesis } from "./internal/cluster/Nemesis.js"
 import { Run } from "./internal/cluster/Run.js"
@@ -133,6 +135,10 @@ const drive = async (run: Run, scenario: MirrorScenario): Promise<void> => {
     Definitions.get(image, mirroredTopics, tenant, topic)?.value.seals?.[index] ?? undefined
   await run.until("the copies are prefixes of the source", compareSites(run, source, target, sealOf))
   await run.until("the copies take writes", writeAfterPromotion(run, target))
+
+  const second = { id: "2", createdAtVersion: 0, sourceClusterId, options: { ...options, topics: [statesTopic], groups: [] } }
+  await insist(Definitions.change(tenant, [Definitions.put(clusterMirrors, "second", second)]))
+  await checkHistories(run, { source, target, stopped })
 }
 
 /** Runs in one process must not overlap, because each replaces the timers of the host. */

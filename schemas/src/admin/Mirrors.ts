@@ -17,6 +17,8 @@ export const MirroredTopicView = Schema.Struct({
   /** Offsets that the source deleted before they were copied, since the owners started. */
   skipped: Schema.Int,
   problem: Schema.optional(Schema.String),
+  /** Partitions of the stopped topic wait for `POST /mirrors/:name/resume`. */
+  isResumable: Schema.optional(Schema.Boolean),
   divergent: Schema.Array(DivergentRange),
   /** After a failover: the partitions that are known or suspected to lack records, and those with aborted transactions. */
   losses: Schema.Array(Schema.Struct({ partition: Schema.Int, ...PartitionSeal.omit("isPending").fields })),
@@ -37,6 +39,8 @@ export const MirrorView = Schema.Struct({
   topics: Schema.Array(MirroredTopicView)
 })
 export type MirrorView = typeof MirrorView.Type
+
+export const ResumeMirrorBody = Schema.Struct({ topic: Schema.String })
 
 export const PromoteMirrorBody = Schema.Struct({
   /** How long to wait for the copy to catch up. Default: 20. */

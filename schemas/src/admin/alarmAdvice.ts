@@ -23,7 +23,7 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "connector-stalled": "Fix the cause at the target; effectmq connector show has the details. Messages wait meanwhile.",
   "mirror-lagging": "Run effectmq mirror status for the cause. Check the source, the network, and the mirror's rate limit.",
   "mirror-stopped":
-    "A topic's history differs from its source's. Fail over to keep it, or save its records and delete it to copy it again.",
+    "A topic's history differs from its source's, or cannot be checked. effectmq mirror status says whether it can be resumed. Otherwise fail over to keep it, or save its records and delete it to copy it again.",
   "metadata-fault": "Check this node's log, fix its disk and restart it.",
   "metadata-no-leader": "A majority of nodes must be running and connected. Check the unreachable nodes.",
   "data-unreachable": "Restart the offline nodes: they hold the only copy of some data.",

@@ -90,12 +90,22 @@ export const MirrorMark = Schema.Struct({
   mirrorId: Schema.String,
   sourceClusterId: Schema.String,
   /** All zeros for a source without topic ids. */
-  sourceTopicId: Schema.String
+  sourceTopicId: Schema.String,
+  /** The source is not EffectMQ and has no MQTT filters, so the topic may be bound here. */
+  hasOwnFilter: Schema.optional(Schema.Boolean)
 })
 export type MirrorMark = typeof MirrorMark.Type
 
 /** A mirror creates its topics with this setting, which makes them read-only before their definition exists. */
 export const mirrorMarkSetting = "effectmq.mirror"
+
+/** Whether a mirrored topic takes this setting from its source. The other settings of Kafka say how one site stores a topic. */
+export const isFollowedConfig = (name: string): boolean =>
+  /^(preallocate$|(compression|delete|file|index|max|message|segment)\.|min\.(cleanable|compaction)\.)/.test(name)
+
+/** The source's leader epoch of the record at `offset`, and of all later records of the copy. It is -1 if it is unknown. */
+export const SourceEpoch = Schema.Struct({ epoch: Schema.Int, offset: Schema.Int })
+export type SourceEpoch = typeof SourceEpoch.Type
 
 export const MirroredTopic = Schema.Struct({
   topicId: Schema.Int,
@@ -104,6 +114,12 @@ export const MirroredTopic = Schema.Struct({
   unchecked: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
   /** By partition, a time at which the copy lacked no tombstone of the source. Default: when the topic was created. */
   completeAtMs: Schema.optional(Schema.Array(Schema.Int)),
+  /** By partition. */
+  sourceEpochs: Schema.optional(Schema.Array(Schema.NullOr(SourceEpoch))),
+  /** By partition, the end at which it waits for an operator, because the logs do not show whether the source has the copied history. */
+  undecidedAt: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
+  /** By partition, the end at which an operator has last resumed it. */
+  resumedAt: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
   /** Why the topic is never copied again. */
   stopped: Schema.optional(Schema.String),
   divergent: Schema.optional(Schema.Array(DivergentRange)),

@@ -107,6 +107,8 @@ export const ConfigureTopic = command("ConfigureTopic", {
   /** Both of the partitions that come with this command. */
   assignment: Schema.optional(Schema.Array(Schema.Array(Schema.Int))),
   owners: Schema.optional(Schema.Array(Schema.Int)),
+  /** The cluster mirror that asks. Only it may change the configs that a topic takes from its source. */
+  mirrorId: Schema.optional(Schema.String),
   /** The state that the change was computed from. If the topic differs, the refusal is an `InvalidField` for this field. Release 0.6.0 ignores it. */
   expected: Schema.optional(
     Schema.Struct({

@@ -89,6 +89,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "mirror status": ["old"],
   "mirror promote": ["old"],
   "mirror failover": ["old"],
+  "mirror resume": ["old orders"],
   "mirror delete": ["old"],
 
   "tenant create": ["shop --connections-max 100 --bytes-per-second-max 10MiB"],

@@ -57,7 +57,7 @@ export const tenantRoutes = expand(`
   PUT|DELETE /amqp/policies/:name /rules/:name
   GET /connectors /connectors/:name /mirrors /mirrors/:name
   DELETE /connectors/:name /mirrors/:name
-  POST /mirrors/:name/promote /mirrors/:name/failover
+  POST /mirrors/:name/promote /mirrors/:name/failover /mirrors/:name/resume
   POST /rules/:name/pause /rules/:name/resume /connectors/:name/pause /connectors/:name/resume
   GET /schemas /schemas/:subject /schemas/:subject/versions/:version /schema-bindings
   POST /schemas/:subject/versions /schemas/:subject/check

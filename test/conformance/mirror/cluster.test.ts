@@ -71,6 +71,9 @@ describe("a mirror's target", { timeout: 60_000 }, () => {
     const client = await RemotingClient.open(port)
     onTestFinished(() => void client.socket.destroy())
     expect((await client.send("copied", "local")).code).toBeGreaterThan(0)
+    const updateTopic = 17
+    const grown = await client.call(updateTopic, { topic: "copied", readQueueNums: 2, writeQueueNums: 2 })
+    expect(grown.remark).toContain("takes this from its source")
     const words = ["connector", "kafka", "in", `kafka://${source.address}`, "other", "--into", "copied"]
     expect(await target.process.command(...words)).toMatchObject({ code: 0, stderr: "" })
     await until(async () => JSON.stringify(await target.admin("GET", "connectors/in")).includes("read-only"), "it is refused")

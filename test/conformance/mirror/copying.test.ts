@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished
 import { buildBatch, codecs } from "../../../packages/kafka/test/support/batches.js"
 import { Broker, caughtUp, expectEqualLogs, type Log, stepsOf } from "../../support/MirrorSites.js"
 import { until } from "../../support/Until.js"
-import { RawKafkaClient } from "../RawKafkaClient.js"
+import { type Fields, RawKafkaClient } from "../RawKafkaClient.js"
 
 const policyViolation = 44
 const keys = (count: number, prefix = "k") => Array.from({ length: count }, (_, index) => `${prefix}${index}`)
@@ -151,6 +151,10 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     )
     expect(received.toSorted()).toEqual(["reading", "streamed"])
 
+    await target.admin("PUT", "amqp/policies/short", { pattern: "^c-stream$", definition: { "max-length-bytes": 1 } })
+    await until(() => target.process.output.includes("takes this from its source"), "the policy's retention is refused")
+    expect((await target.configs("c-stream"))["retention.bytes"]).toBe("-1")
+
     const refused = await target.send("c-stream", 0, buildBatch(one("k")))
     expect(refused).toMatchObject({ errorCode: policyViolation, errorMessage: expect.stringContaining("read-only") })
     await expect(target.deleteBefore("c", 0, 1)).rejects.toThrow(`error ${policyViolation}`)
@@ -165,12 +169,54 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     })
     await target.produce("input", 0, ["k"])
     await until(async () => JSON.stringify(await target.admin("GET", "rules/into")).includes("read-only"), "the rule is refused")
-    await target.admin("PATCH", "topics/c-stream", { settings: [] })
+    const { settings } = await target.admin("GET", "topics/c-stream")
+    await target.admin("PATCH", "topics/c-stream", { settings: settings.filter(({ key }: Fields) => key !== "effectmq.mirror") })
     expect((await target.send("c-stream", 0, buildBatch(one("k")))).errorCode).toBe(policyViolation)
     for (const topic of ["c", "c-stream"]) expect(await target.offset(topic, 0, -1), topic).toBe(1)
 
     expect((await target.admin("POST", "mirrors/c/promote")).state).toBe("promoted")
     await until(async () => (await target.offset("c-stream", 0, -1)) === 2, "the rule writes")
+  })
+
+  it("refuses local changes of the configs and partitions that it follows, until it is promoted", async () => {
+    await source.createTopic("g", 1, { "retention.ms": "-1", "segment.ms": "3600000" })
+    await source.produce("g", 0, keys(3))
+    await mirror("g")
+    await caughtUp(source, target, "g")
+    const before = await target.configs("g")
+    const refused = (name: string) => ({
+      errorCode: policyViolation,
+      errorMessage: expect.stringContaining(`"${name}": the topic g takes this from its source until the mirror g is promoted`)
+    })
+    const alter = async (api: string, name: string, value: string, validateOnly = false) => {
+      const resources = [{ resourceType: 2, resourceName: "g", configs: [{ name, value }] }]
+      return (await target.call(api, 1, { resources, validateOnly })).responses[0]
+    }
+    for (const [name, value] of Object.entries({
+      "retention.ms": "1",
+      "retention.bytes": "1",
+      "cleanup.policy": "compact",
+      "delete.retention.ms": "1",
+      "segment.ms": "1",
+      "effectmq.mqtt.filter": "g/#"
+    }))
+      for (const validateOnly of [true, false])
+        expect(await alter("IncrementalAlterConfigs", name, value, validateOnly)).toMatchObject(refused(name))
+    expect(await alter("AlterConfigs", "retention.ms", "1")).toMatchObject({ errorCode: policyViolation })
+    const grow = { topics: [{ name: "g", count: 2, assignments: null }], timeoutMs: 10_000 }
+    expect((await target.call("CreatePartitions", 2, grow)).results[0]).toMatchObject(refused("partitions"))
+    await expect(target.deleteBefore("g", 0, 1)).rejects.toThrow(`error ${policyViolation}`)
+    for (const change of [{ retentionMs: 1 }, { retentionBytes: 1 }, { cleanup: "compact" }, { partitions: 2 }, { settings: [] }])
+      expect(await target.api("PATCH", "topics/g", change)).toMatchObject({
+        status: 400,
+        body: { message: expect.stringContaining("takes this from its source") }
+      })
+    expect(await target.configs("g")).toEqual(before)
+
+    for (const [name, value] of Object.entries({ "min.insync.replicas": "1", "effectmq.durability": "os" }))
+      expect(await alter("IncrementalAlterConfigs", name, value)).toMatchObject({ errorCode: 0 })
+    await target.admin("POST", "mirrors/g/promote", {})
+    expect(await alter("IncrementalAlterConfigs", "retention.ms", "3600000")).toMatchObject({ errorCode: 0 })
   })
 
   it("is not promoted while the source receives records, or a chosen topic is not a copy, and ignores a forged mark", async () => {

@@ -2,112 +2,12 @@
  * A mirror of a scripted broker, for what no real one does on request: the API versions of Kafka 2.1, offsets in the billions, a response
  * without room for a partition, a damaged batch, and a marker that compaction has removed.
  */
-import { once } from "node:events"
-import { type AddressInfo, createServer } from "node:net"
-import { apis } from "@effectmq/kafka/Apis"
-import { WireReader } from "@effectmq/kafka/codec/WireReader"
-import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
-import { readRequestHeader } from "@effectmq/kafka/codec/RequestHeader"
-import { batchEndOffset, setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it, onTestFinished } from "vitest"
-import { type BatchPlan, buildBatch } from "../../../packages/kafka/test/support/batches.js"
 import { Broker } from "../../support/MirrorSites.js"
+import { batchAt, first, startSource } from "../../support/ScriptedSource.js"
 import { until } from "../../support/Until.js"
-import { type Fields, tableNamed } from "../RawKafkaClient.js"
-
-const versionsByApi = {
-  ApiVersions: 2,
-  Metadata: 7,
-  Fetch: 10,
-  ListOffsets: 4,
-  DescribeConfigs: 2,
-  ListGroups: 2,
-  OffsetFetch: 5
-}
-const first = 9_000_000_000
-
-const batchAt = (offset: number, more: Partial<BatchPlan> = {}): Buffer => {
-  const batch = buildBatch({ records: [0, 1, 2].map((index) => [`key ${offset + index}`, 10, Date.now()]), ...more })
-  setBaseOffset(batch, offset)
-  return batch
-}
-
-/** It has one compacted partition, whose start is in the middle of its first batch. */
-const startSource = async (configs: Readonly<Record<string, string>> = {}) => {
-  const log = {
-    batches: [batchAt(first)],
-    startOffset: first + 1,
-    emptyAnswersLeft: 2,
-    brokerCount: 1,
-    configRequestCount: 0
-  }
-  const endOffset = () => batchEndOffset(log.batches[log.batches.length - 1])
-  const answers: Record<string, (request: Fields) => Fields> = {
-    ApiVersions: () => ({
-      apiKeys: Object.entries(versionsByApi).map(([name, maxVersion]) => ({ apiKey: tableNamed(name).key, maxVersion }))
-    }),
-    Metadata: () => ({
-      brokers: Array.from({ length: log.brokerCount }, (_, nodeId) => ({ nodeId, host: "127.0.0.1", port })),
-      clusterId: "old",
-      topics: [{ name: "orders", partitions: [{}] }]
-    }),
-    DescribeConfigs: () => ({
-      results: [
-        {
-          resourceName: "orders",
-          configs: Object.entries({ "cleanup.policy": "compact", ...configs }).map(([name, value]) => ({
-            name,
-            value,
-            configSource: 1
-          }))
-        }
-      ]
-    }),
-    ListGroups: () => ({ groups: [{ groupId: "billing" }] }),
-    OffsetFetch: () => ({ topics: [{ name: "orders", partitions: [{ committedOffset: first + 2 }] }] }),
-    ListOffsets: ({ topics }) => ({
-      topics: [
-        { name: "orders", partitions: [{ offset: topics[0].partitions[0].timestamp === -2 ? log.startOffset : endOffset() }] }
-      ]
-    }),
-    Fetch: ({ topics }) => {
-      const [{ fetchOffset }] = topics[0].partitions
-      const isInRange = fetchOffset >= log.startOffset && fetchOffset <= endOffset()
-      const records =
-        isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter((batch) => batchEndOffset(batch) > fetchOffset) : []
-      const ends = {
-        highWatermark: endOffset(),
-        lastStableOffset: endOffset(),
-        logStartOffset: log.startOffset
-      }
-      return { responses: [{ topic: "orders", partitions: [{ errorCode: isInRange ? 0 : 1, ...ends, records }] }] }
-    }
-  }
-  const server = createServer((socket) => {
-    let received = Buffer.alloc(0)
-    socket.on("error", () => {})
-    socket.on("data", (chunk: Buffer) => {
-      for (received = Buffer.concat([received, chunk]); received.length >= 4 && received.length >= 4 + received.readInt32BE(); ) {
-        const reader = new WireReader(received.subarray(4, 4 + received.readInt32BE()))
-        received = received.subarray(4 + received.readInt32BE())
-        const { apiKey, correlationId, version } = readRequestHeader(reader)
-        const [{ table }] = apis.filter(({ table }) => table.key === apiKey)
-        const writer = new WireWriter()
-        writer.uint32(0)
-        table.writeResponseHeader(writer, version, correlationId)
-        table.writeResponse(writer, version, answers[table.name](table.readRequest(reader, version)))
-        if (table.name === "DescribeConfigs") log.configRequestCount++
-        writer.view().writeInt32BE(writer.position - 4)
-        socket.write(writer.view())
-      }
-    })
-  })
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  const { port } = server.address() as AddressInfo
-  onTestFinished(() => void server.close())
-  return { log, port }
-}
 
 it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and ends a transaction whose marker is lost", async () => {
   const [{ log, port }, target] = await Promise.all([startSource(), Broker.start()])
@@ -158,9 +58,14 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
 })
 
 it.each([
-  ["a gap follows the copy", (batches: Array<Buffer>) => batches.push(batchAt(first + 10))],
-  ["the source has none of the copy's last records", (batches: Array<Buffer>) => batches.splice(0, 2, batchAt(first + 7))]
-])("stops after an outage beyond delete.retention.ms if %s", { timeout: 30_000 }, async (_, compact) => {
+  ["a gap follows the copy", (batches: Array<Buffer>) => batches.push(batchAt(first + 10)), /longer than delete.retention.ms/],
+  [
+    "the source has replaced the copy's last records",
+    (batches: Array<Buffer>) =>
+      batches.splice(1, 1, batchAt(first + 7, { records: [4, 5, 6].map((index) => [`key ${first + index}`, 10, Date.now()]) })),
+    /"isResumable":true/
+  ]
+])("stops after an outage beyond delete.retention.ms if %s", { timeout: 30_000 }, async (_, compact, status) => {
   const retentionMs = 1000
   const [{ log, port }, target] = await Promise.all([startSource({ "delete.retention.ms": `${retentionMs}` }), Broker.start()])
   onTestFinished(() => target.remove())
@@ -172,7 +77,7 @@ it.each([
   compact(log.batches)
   await until(() => Date.now() > expiredAtMs, "the tombstones may have expired")
   await target.process.start()
-  await target.shows("old", /longer than delete.retention.ms.*"state":"stopped"/)
+  expect((await target.shows("old", status)).topics).toMatchObject([{ state: "stopped" }])
   expect(await target.offset("orders", 0, -1)).toBe(first + 7)
   await until(async () => JSON.stringify(await target.admin("GET", "alarms")).includes("mirror-stopped"), "the alarm is raised")
 })

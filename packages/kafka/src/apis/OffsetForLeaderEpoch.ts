@@ -11,7 +11,7 @@ import { forEachInTurns } from "../internal/turns.js"
 import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
 import { mayOnCluster, maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 23,
   name: "OffsetForLeaderEpoch",
   versions: [2, 4],

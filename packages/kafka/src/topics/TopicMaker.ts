@@ -30,6 +30,8 @@ export interface PartitionsWish {
   readonly assignment?: ReadonlyArray<ReadonlyArray<number>> | undefined
   /** Only says whether it could be done. */
   readonly validateOnly?: boolean | undefined
+  /** The cluster mirror that asks for the change. */
+  readonly mirrorId?: string | undefined
 }
 
 export interface TopicWish extends PartitionsWish {
@@ -48,7 +50,11 @@ export interface TopicWish extends PartitionsWish {
 export interface TopicMakerService {
   create(tenant: string, name: string, wish?: TopicWish): Effect.Effect<void, MetadataError>
   /** Replaces all configs of a topic. Fails if they are no longer those of `topic`: see `isConflict`. */
-  configure(topic: Topic, configs: ReadonlyMap<string, string>): Effect.Effect<void, MetadataError>
+  configure(
+    topic: Topic,
+    configs: ReadonlyMap<string, string>,
+    wish?: Omit<PartitionsWish, "assignment">
+  ): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
   addPartitions(
     topic: Topic,
@@ -139,7 +145,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           yield* submit({ _tag: "CreateTopic", ...(yield* stamp), tenant, name, ...made }, wish)
         }),
       catchUp: Effect.match(catchUp(metadata), { onFailure: (error) => error, onSuccess: () => undefined }),
-      configure: (topic, configs) =>
+      configure: (topic, configs, wish = {}) =>
         Effect.gen(function* () {
           const { name, tenant } = topic
           const fields = fieldsOf(configs, options.current, topic.settings)
@@ -152,13 +158,13 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
           )
           yield* checked({ engine, replicas: replicas ?? topic.replicas }, fields)
           const changed = { cleanup, durability, mqttFilter, retentionBytes, retentionMs, settings }
-          const moved = defined({ engine: engine === topic.engine ? undefined : engine, replicas })
+          const moved = defined({ engine: engine === topic.engine ? undefined : engine, replicas, mirrorId: wish.mirrorId })
           const expected = expectationOf(topic)
-          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed, expected }, {})
+          yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), tenant, name, ...moved, ...changed, expected }, wish)
         }),
       addPartitions: (topic, partitions, owners, wish = {}) =>
         Effect.gen(function* () {
-          const added = { ...defined({ partitions, owners }), ...(yield* assigned(wish)) }
+          const added = { ...defined({ partitions, owners, mirrorId: wish.mirrorId }), ...(yield* assigned(wish)) }
           yield* submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...identityOf(topic), ...added }, wish)
         }),
       delete: (topic) =>
@@ -188,6 +194,7 @@ export const errorCodeOf = (error: MetadataError): number => {
 }
 
 const codeByField: Readonly<Record<string, number>> = {
+  change: ErrorCode.policyViolation,
   expected: ErrorCode.requestTimedOut,
   name: ErrorCode.invalidTopic,
   partitions: ErrorCode.invalidPartitions,

@@ -61,8 +61,8 @@ export const alterTopic =
           "changing the MQTT filter needs the right to read the topic and to subscribe to the new filter"
         )
       }
-      if (validateOnly) return refuse(ErrorCode.none, null)
-      return Effect.matchEffect(maker.configure(topic, changed), {
+      if (validateOnly && client.topics.readOnlyReason(topic) === undefined) return refuse(ErrorCode.none, null)
+      return Effect.matchEffect(maker.configure(topic, changed, { validateOnly }), {
         onSuccess: () => Effect.succeed(answer(ErrorCode.none)),
         onFailure: (error) =>
           isConflict(error) && count < attemptsMax

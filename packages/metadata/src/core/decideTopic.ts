@@ -1,6 +1,7 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
+import { checkMirroredTopic } from "../internal/checkMirroredTopic.js"
 import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
@@ -152,7 +153,8 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     replicas: command.replicas ?? topic.replicas ?? (command.assignment && replicasOnceAssigned(image, topic)),
     leaderEpochs: topic.leaderEpochs
   })
-  const wrong = checkConfig(config) ?? checkReplicas(image, command.replicas)
+  const wrong =
+    checkConfig(config) ?? checkReplicas(image, command.replicas) ?? checkMirroredTopic(image, topic, config, command.mirrorId)
   if (wrong !== undefined) return refuse(wrong)
   if (config.partitions < topic.partitions) {
     return refuse(new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions cannot be removed` }))

@@ -200,6 +200,21 @@ const failover = Command.make("failover", { name, yes, ...adminOptions }, (optio
   })
 ).pipe(Command.withDescription("make the topics writable without the source, and report what may be lost"))
 
+const resume = Command.make(
+  "resume",
+  { name, topic: Flags.argument("topic", "name of the stopped topic"), yes, ...adminOptions },
+  ({ topic, ...options }) =>
+    Effect.gen(function* () {
+      yield* confirmLoss(options, "If the source was restored or truncated, the copy will have records of two histories.")
+      const view = yield* call(
+        options,
+        { method: "POST", path: ["mirrors", options.name, "resume"], body: { topic } },
+        MirrorView
+      )
+      yield* done(options.json, `Mirror ${view.name} copies ${topic} again.`, view)
+    })
+).pipe(Command.withDescription("continue to copy a topic whose history the mirror could not check"))
+
 const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) => {
   const path = ["mirrors", options.name]
   const loss = Effect.map(call(options, { path }, MirrorView), ({ state }) =>
@@ -216,5 +231,5 @@ const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) 
 
 export const mirror = Command.make("mirror").pipe(
   Command.withDescription("copy topics from Kafka or another site at equal offsets, and switch over"),
-  Command.withSubcommands([create, status, promote, failover, remove])
+  Command.withSubcommands([create, status, promote, failover, resume, remove])
 )

@@ -59,6 +59,7 @@ const sentences: Readonly<Record<string, string>> = {
   "amqp-queue-send-back": "sent back dead letters from",
   "cluster-export": "exported the",
   "mirror-promote": "promoted the mirror",
+  "mirror-resume": "resumed a topic of the mirror",
   "mirror-failover": "failed over to the mirror",
   "acl-default": "ACL default set to"
 }

@@ -6,15 +6,21 @@
  */
 import { mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import { table as fetchTable } from "../../apis/Fetch.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { zeroUuid } from "../../codec/Field.js"
+import { wholeBatches } from "./batches.js"
 import type { BrokerAddress } from "./core/options.js"
+import { Diverged } from "./history/LogReader.js"
+import { SourceEpochs } from "./history/SourceEpochs.js"
+import { isUndecided } from "./history/undecided.js"
 import { type CopiedTopic, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
-import { Diverged, type FetchedPartition, PartitionCopy } from "./PartitionCopy.js"
+import { type FetchedPartition, PartitionCopy, type SourceLog } from "./PartitionCopy.js"
 import { Pauses } from "./Pauses.js"
+import { epochEndOf } from "./source/epochEndOf.js"
 import { addressKey, groupBy, type SourceMetadata } from "./source/SourceCluster.js"
 import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
 
@@ -35,7 +41,12 @@ const responseBytesMax = 8 * mebibyte
 const partitionBytesMax = 4 * mebibyte
 /** For the fetches that only look for the records of an open transaction. */
 const probeBytesMax = 16 * 1024
+const verifyBytesMax = mebibyte
 const waitMs = 500
+/** A verification shares its broker's connection, and its requests queue behind a fetch that waits. */
+const waitMsWhileVerifying = 10
+/** A source that throttles the mirror answers without records for a while. */
+const emptyAnswersMax = 60
 const retryMs = 500
 /** After a smaller response the loop pauses briefly, so that a trickle of records is not fetched one by one. */
 const smallResponseBytes = 256 * 1024
@@ -48,13 +59,17 @@ export const mayCopyInto = (permissions: Permissions, topic: Topic): boolean =>
 export const copyKey = ({ topicId }: Topic, partition: number): string => `${topicId}/${partition}`
 
 /** One Fetch. Returns each partition that was answered, once. */
-const request = async (connection: SourceConnection, wanted: ReadonlyArray<Wanted>, maxBytes: number) => {
+const request = async (
+  connection: SourceConnection,
+  wanted: ReadonlyArray<Wanted>,
+  { maxBytes, maxWaitMs }: { readonly maxBytes: number; readonly maxWaitMs: number }
+) => {
   const hasIds = wanted.every(({ sourceTopicId }) => sourceTopicId !== zeroUuid)
   const version = connection.versionOf(fetchTable, [5, hasIds ? fetchByIdSince : fetchByIdSince - 1])
   const keyOf = (name: string, topicId: string) => (version >= fetchByIdSince ? topicId : name)
   const byTopic = groupBy(wanted, ({ copy, sourceTopicId }) => keyOf(copy.partition.topic.name, sourceTopicId))
   const { errorCode, responses } = await connection.call(fetchTable, [version, version], {
-    maxWaitMs: waitMs,
+    maxWaitMs,
     minBytes: 1,
     maxBytes,
     isolationLevel: 0,
@@ -98,8 +113,14 @@ export class Fetchers {
   private readonly pauses = new Pauses()
   /** The rate limit allows no fetch before this time. */
   private notBeforeMs = 0
+  private readonly epochs: SourceEpochs
+  /** Verifications run one after another, which bounds their memory. The other partitions are copied meanwhile. */
+  private verifications: Promise<void> = Promise.resolve()
+  private verifyingOn: SourceConnection | undefined
 
-  constructor(private readonly context: MirrorContext) {}
+  constructor(private readonly context: MirrorContext) {
+    this.epochs = new SourceEpochs(context)
+  }
 
   /** Opens the partitions that this node has gained, and forgets those that it has lost. */
   async openPartitions(): Promise<void> {
@@ -112,7 +133,7 @@ export class Fetchers {
         try {
           copiesByKey.set(
             copyKey(topic, index),
-            new PartitionCopy(context, await context.host.run(context.topics.open(topic, index)))
+            new PartitionCopy(context, this.epochs, await context.host.run(context.topics.open(topic, index)))
           )
         } catch (error) {
           failure ??= error
@@ -177,19 +198,27 @@ export class Fetchers {
         return 0
       })
       for (const { copy } of due) copy.isBusy = false
-      const { bytesPerSecondMax = Number.POSITIVE_INFINITY } = context.options
-      this.notBeforeMs = Math.max(this.notBeforeMs, nowMs) + (1000 * bytes) / bytesPerSecondMax
+      this.charge(bytes, nowMs)
       if (bytes < smallResponseBytes && context.isCopying) await this.pauses.sleep(10 + due.length / 10)
     }
     this.fetchingBrokers.delete(brokerKey)
   }
 
+  /** Counts the bytes of a request that began at `sinceMs` towards the rate limit. */
+  private charge(bytes: number, sinceMs: number): void {
+    const { host, options } = this.context
+    const { bytesPerSecondMax = Number.POSITIVE_INFINITY } = options
+    this.notBeforeMs = Math.max(this.notBeforeMs, sinceMs) + (1000 * bytes) / bytesPerSecondMax
+    host.copiedBytes.value += bytes
+  }
+
   private dueOf(all: ReadonlyArray<Assignment>, nowMs: number): ReadonlyArray<Assignment> {
     return all.filter(({ copy }) => {
-      const { isClosed, topic } = copy.partition
-      if (copy.isBusy || isClosed || copy.retryAtMs > nowMs || this.stopsByTopicId.has(topic.topicId)) return false
+      const { index, isClosed, topic } = copy.partition
+      if (copy.isBusy || copy.isVerifying || isClosed || copy.retryAtMs > nowMs) return false
+      if (this.stopsByTopicId.has(topic.topicId)) return false
       const state = this.context.copiedTopics().get(topic.name)?.state
-      if (state === undefined || !isCopyable(state)) return false
+      if (state === undefined || !isCopyable(state) || isUndecided(state, index)) return false
       const refusal = this.context.refusalTo(`write the topic ${topic.name}`, (permissions) => mayCopyInto(permissions, topic))
       if (refusal !== undefined) this.fail(copy, new Error(refusal))
       return refusal === undefined
@@ -198,7 +227,7 @@ export class Fetchers {
 
   /** Returns the bytes of the records in the response. */
   private async fetch(due: ReadonlyArray<Assignment>): Promise<number> {
-    const { host, options, source } = this.context
+    const { options, source } = this.context
     const connection = await source.connectionTo(due[0].leader, "fetch")
     const wanted: Array<Wanted> = []
     for (const assignment of due) {
@@ -210,13 +239,14 @@ export class Fetchers {
     }
     if (wanted.length === 0) return 0
     const share = Math.min(budgetBytes, options.bytesPerSecondMax ?? budgetBytes) / Math.max(this.fetchingBrokers.size, 1)
-    const answers = await request(connection, wanted, Math.ceil(Math.min(responseBytesMax, share)))
+    const answers = await request(connection, wanted, {
+      maxBytes: Math.ceil(Math.min(responseBytesMax, share)),
+      maxWaitMs: this.verifyingOn === connection ? waitMsWhileVerifying : waitMs
+    })
     await Promise.all(
       answers.map(([one, answer]) => this.take(one, answer, connection).catch((error) => this.fail(one.copy, error)))
     )
-    const bytes = answers.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
-    host.copiedBytes.value += bytes
-    return bytes
+    return answers.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
   }
 
   private async take(wanted: Wanted, answer: FetchedPartition & { readonly errorCode: number }, connection: SourceConnection) {
@@ -228,12 +258,55 @@ export class Fetchers {
       return copy.takeRange(startOffset, endOffset)
     }
     if (answer.errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, answer.errorCode)
-    await copy.take(answer, async (fetchOffset) => {
-      const [[, again] = []] = await request(connection, [{ ...wanted, fetchOffset }], probeBytesMax)
-      if (again !== undefined && again.errorCode !== ErrorCode.none) throw sourceError(fetchTable.name, again.errorCode)
-      return again?.records ?? Buffer.alloc(0)
-    })
+    const outcome = await copy.take(answer, this.sourceLogOf(wanted, connection, probeBytesMax))
     copy.problem = undefined
+    if (outcome !== "unverified") return
+    copy.isVerifying = true
+    this.verifications = this.verifications.then(() => this.verify(wanted, connection))
+  }
+
+  private async verify(wanted: Wanted, connection: SourceConnection): Promise<void> {
+    const { options, source } = this.context
+    const { copy } = wanted
+    const names = [{ topic: copy.partition.topic.name, partition: copy.partition.index }]
+    const maxBytes = Math.min(verifyBytesMax, options.bytesPerSecondMax ?? verifyBytesMax)
+    this.verifyingOn = connection
+    try {
+      // A new leader refuses to tell its end until its high watermark has caught up [KIP-207], which the verification relies on.
+      await source.offsets(connection, names, "end")
+      const [startOffset] = await source.offsets(connection, names, "start")
+      await copy.verify(this.sourceLogOf(wanted, connection, maxBytes), startOffset)
+    } catch (error) {
+      this.fail(copy, error)
+    }
+    this.verifyingOn = undefined
+    copy.isVerifying = false
+  }
+
+  private sourceLogOf(wanted: Wanted, connection: SourceConnection, maxBytes: number): SourceLog {
+    const { context } = this
+    const { partition } = wanted.copy
+    const read = async (fetchOffset: number) => {
+      for (let count = 1; ; count++) {
+        if (!context.isCopying || partition.isClosed) throw new Error("the partition is not copied here any more")
+        const askedAtMs = performance.now()
+        const [[, answer] = []] = await request(connection, [{ ...wanted, fetchOffset }], { maxBytes, maxWaitMs: 0 })
+        if (answer === undefined || answer.errorCode !== ErrorCode.none)
+          throw sourceError(fetchTable.name, answer?.errorCode ?? ErrorCode.unknownTopicOrPartition)
+        this.charge(answer.records?.length ?? 0, askedAtMs)
+        const batches = wholeBatches(answer.records ?? Buffer.alloc(0))
+        const nextOffset = batches.length === 0 ? fetchOffset : batchEndOffset(batches[batches.length - 1])
+        const isWithheld = batches.length === 0 && fetchOffset < answer.highWatermark && count < emptyAnswersMax
+        const pauseMs = Math.max(this.notBeforeMs - performance.now(), isWithheld ? retryMs : 0)
+        if (pauseMs > 0 && context.isCopying) await this.pauses.sleep(pauseMs)
+        if (!isWithheld) return { batches, nextOffset, endOffset: answer.highWatermark }
+      }
+    }
+    const name = { topic: partition.topic.name, partition: partition.index }
+    return {
+      read,
+      epochEndOf: (leaderEpoch) => epochEndOf(connection, name, { leaderEpoch, currentLeaderEpoch: wanted.leaderEpoch })
+    }
   }
 
   private fail(copy: PartitionCopy, error: unknown): void {

@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
 import { optionsProblem } from "./core/options.js"
+import { resume } from "./history/undecided.js"
 import { MirrorContext, sourceOf } from "./MirrorContext.js"
 import { type MirrorHost, messageOf } from "./MirrorHost.js"
 import { promote, waitUntil } from "./promote.js"
@@ -143,6 +144,8 @@ export const start = (parts: Omit<MirrorHost, "run" | "log">) =>
           (context) => attempt(() => promote(context, performance.now() + timeoutMs)),
           (context) => Effect.sync(() => context.close())
         ),
+      resume: (mirror: Mirror, topic: string): Effect.Effect<void, string> =>
+        attempt(() => resume(runningOf(mirror).context, topic)),
       /** Waits until the mirror is promoted or removed, or the time is over. */
       awaitEnd: ({ name, tenant }: Mirror, timeoutMs: number): Effect.Effect<void> => {
         const obstacle = () => {

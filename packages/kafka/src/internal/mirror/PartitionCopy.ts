@@ -4,7 +4,9 @@
  * Invariants
  * - The position is the partition's own end, so there is no checkpoint to lose. A batch is appended only at its own offset.
  * - After every change of the connection or of the source's leader epoch, the last local batches are fetched again and compared. Nothing
- *   is appended or trimmed until they agree, because the source may have been restored or truncated meanwhile.
+ *   is appended or trimmed until they agree, because the source may have been restored or truncated meanwhile. If the source lacks the
+ *   last batch, its leader epochs and its compaction must explain that (`verify`).
+ * - Local records that the source has deleted are deleted before anything is appended, because they cannot be compared.
  * - A copy that has been incomplete for longer than `delete.retention.ms` takes nothing that the source has compacted, because tombstones
  *   for its own records may be gone.
  */
@@ -17,18 +19,34 @@ import { compacts } from "@effectmq/storage/Shard"
 import { tombstoneRetentionMsOf } from "@effectmq/storage/TopicShard"
 import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
 import type { Partition } from "../../topics/Partition.js"
-import { firstDifference, wholeBatches } from "./batches.js"
+import { wholeBatches } from "./batches.js"
 import { storedCompleteAtMs } from "./completeness.js"
+import { checkHistory } from "./history/checkHistory.js"
+import { chunksOf, commonEndOf, Diverged, type LocalLog, type LogReader, restored, Undecided } from "./history/LogReader.js"
+import type { SourceEpochs } from "./history/SourceEpochs.js"
+import { askOperator } from "./history/undecided.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
-
-/** The source's log contradicts the copy. */
-export class Diverged extends Error {}
 
 export interface FetchedPartition {
   readonly highWatermark: number
   readonly logStartOffset: number
   readonly records: Buffer | null
+}
+
+/** The source's partition, over the connection of the last fetch. */
+export interface SourceLog {
+  readonly read: LogReader
+  /** Returns undefined if the source does not say where the epoch ends. */
+  epochEndOf(epoch: number): Promise<number | undefined>
+}
+
+interface Link {
+  readonly connection: object
+  readonly leaderEpoch: number
+  /** The end of the last batch that the source has returned and that the copy has too. */
+  commonEnd: number
+  isVerified: boolean
 }
 
 /** Compaction may have removed the last batch from the source, so more of a compacted log is compared. */
@@ -37,8 +55,6 @@ const compareBytesMax = 1024 * 1024
 const snapshotPollMs = 5
 /** Each 2^31 offsets of a gap take an empty batch, and all of them are in memory at once. */
 const gapOffsetsMax = 2 ** 46
-
-const restored = "so the source was restored or truncated"
 
 /** Appends the batches, which must continue the partition, and resolves once all are durable. */
 export const appendAtOffsets = (partition: Partition, batches: ReadonlyArray<Uint8Array>): Promise<void> =>
@@ -81,6 +97,8 @@ export class PartitionCopy {
   readonly openedAtMs = performance.now()
   /** A fetch or its append is under way. */
   isBusy = false
+  /** The partition is not fetched while `verify` is due or under way. */
+  isVerifying = false
   problem: string | undefined
   /** On the monotonic clock, like `caughtUpAtMs`. */
   retryAtMs = 0
@@ -92,17 +110,16 @@ export class PartitionCopy {
   skippedCount = 0
   /** The next offset to fetch. It is below the local end while batches are compared. */
   private position = 0
-  private link: { readonly connection: object; readonly leaderEpoch: number } | undefined
+  private link: Link | undefined
   /** The next fetch only asks whether the source has the local end at all. */
   private isProbingEnd = false
   private target: { readonly endOffset: number; readonly atMs: number; readonly askedAtMs: number } | undefined
   /** When the last fetch began, by the cluster's clock. Its answer may be read much later, if the process is suspended. */
   private askedAtMs = 0
-  /** The current link has shown a record that the copy has too, or has added one. */
-  private hasCommonRecord = false
 
   constructor(
     private readonly context: MirrorContext,
+    private readonly epochs: SourceEpochs,
     readonly partition: Partition
   ) {}
 
@@ -117,9 +134,8 @@ export class PartitionCopy {
     if (isAtReserve(shard)) throw reserveReached
     if (this.link?.connection !== connection || this.link.leaderEpoch !== leaderEpoch) {
       this.position = await this.comparisonStart()
-      this.link = { connection, leaderEpoch }
+      this.link = { connection, leaderEpoch, commonEnd: 0, isVerified: false }
       this.isProbingEnd = false
-      this.hasCommonRecord = false
     }
     this.askedAtMs = Math.floor(agreedNowMs())
     return this.isProbingEnd ? shard.endOffset() : this.position
@@ -139,67 +155,122 @@ export class PartitionCopy {
     else this.position = startOffset
   }
 
-  /** `fetchAt` fetches this partition once more, from the same broker. */
-  async take(fetched: FetchedPartition, fetchAt: (offset: number) => Promise<Buffer>): Promise<void> {
-    const { producers, shard } = this.partition
+  /** Appends the new batches of a response, unless the source's history must be verified first. */
+  async take(fetched: FetchedPartition, source: SourceLog): Promise<"unverified" | undefined> {
+    const { link } = this
+    const { shard } = this.partition
     const localEnd = shard.endOffset()
-    if (this.isProbingEnd) return this.distrust()
+    if (this.isProbingEnd || link === undefined) return void this.distrust()
     const batches = wholeBatches(fetched.records ?? Buffer.alloc(0))
     const reached = Math.max(this.position, batches.length === 0 ? 0 : batchEndOffset(batches[batches.length - 1]))
     if (reached - localEnd > gapOffsetsMax) throw new Error(`the source continues at offset ${reached}, which is too far ahead`)
     const known = batches.filter((batch) => batchBaseOffset(batch) < localEnd)
-    await this.compare(known)
-    this.hasCommonRecord ||= known.some((batch) => batchRecordCount(batch) > 0)
+    const last = known.at(-1)
+    if (last !== undefined && batchEndOffset(last) > localEnd && batchRecordCount(last) > 0)
+      throw new Diverged(`the source has other records at offset ${batchBaseOffset(last)}, ${restored}`)
+    link.commonEnd = Math.max(link.commonEnd, await commonEndOf(this.localLog(), known))
     if (reached < localEnd) {
       // A new leader's high watermark can be behind for a moment. Only its log's end shows a truncation.
       this.isProbingEnd = batches.length === 0 && fetched.highWatermark <= this.position
       this.position = reached
-      return
+      return undefined
     }
+    const hasEvidence =
+      Math.max(shard.startOffset(), fetched.logStartOffset) < localEnd || this.epochs.epochOf(this.partition) !== undefined
+    if (!link.isVerified && link.commonEnd < localEnd && hasEvidence) {
+      this.contact = { endOffset: fetched.highWatermark, atMs: Math.floor(agreedNowMs()) }
+      return "unverified"
+    }
+    link.isVerified = true
     // The source's start may be in the middle of a batch for which the response had no room.
-    if (batches.length === 0 && reached < fetched.highWatermark) return this.noteProgress(fetched.highWatermark)
-    const fresh = batches.slice(known.length)
+    if (batches.length > 0 || reached >= fetched.highWatermark)
+      await this.append(batches.slice(known.length), { ...fetched, reached, leaderEpoch: link.leaderEpoch }, source)
+    if (this.context.isCopying) this.noteProgress(fetched.highWatermark)
+    return undefined
+  }
+
+  /** Decides whether a source that lacks the copy's last batch has the history that was copied. Throws `Diverged` if it does not. */
+  async verify(source: SourceLog, sourceStartOffset: number): Promise<void> {
+    const { context, link, partition } = this
+    if (link === undefined) return
+    const local = this.localLog(sourceStartOffset)
+    const epoch = this.epochs.epochOf(partition)
+    if (epoch !== undefined) {
+      if (link.leaderEpoch >= 0 && link.leaderEpoch < epoch)
+        throw new Diverged(`the leader epoch has gone back from ${epoch} to ${link.leaderEpoch}, ${restored}`)
+      const epochEnd = (await source.epochEndOf(epoch)) ?? local.endOffset
+      if (epochEnd < local.endOffset)
+        throw new Diverged(
+          `leader epoch ${epoch} ends at offset ${local.endOffset} here and at ${epochEnd} in the source, ${restored}`
+        )
+    }
+    const hasRecordsOfOpen = (producerId: number) => {
+      const firstOffset = partition.producers.transactions.firstOffsetsByProducer.get(producerId) ?? 0
+      return this.hasRecords(source, producerId, Math.max(firstOffset, sourceStartOffset))
+    }
+    try {
+      await checkHistory({ local, source: source.read, hasRecordsOfOpen, isOverdue: this.isOverdue() })
+    } catch (error) {
+      if (!(error instanceof Undecided)) throw error
+      if (!(await askOperator(context, partition, error.message))) return this.distrust()
+    }
+    this.position = Math.max(this.position, local.endOffset)
+    link.isVerified = true
+  }
+
+  /** `reached` is the end of the response's last batch. */
+  private async append(
+    fresh: ReadonlyArray<Buffer>,
+    fetched: FetchedPartition & { readonly reached: number; readonly leaderEpoch: number },
+    source: SourceLog
+  ): Promise<void> {
+    const { reached } = fetched
+    const { producers, shard } = this.partition
+    const localEnd = shard.endOffset()
     const resumesAt = Math.min(fetched.logStartOffset, fresh.length === 0 ? reached : batchBaseOffset(fresh[0]))
     const filled = denseBatches(fresh, localEnd, reached)
     if (Math.max(shard.startOffset(), fetched.logStartOffset) >= localEnd) this.completeAtMs = this.askedAtMs
     else this.checkTombstones(filled)
-    if (resumesAt > localEnd && localEnd > 0) await this.abandonBefore(resumesAt)
-    const hasRecords = async (producerId: number, firstOffset: number): Promise<boolean> => {
-      const isOfTransaction = (batch: Buffer) =>
-        batchProducerId(batch) === producerId && batchBaseOffset(batch) < localEnd && batchRecordCount(batch) > 0
-      for (let from = Math.max(firstOffset, fetched.logStartOffset); from < localEnd; ) {
-        const found = wholeBatches(await fetchAt(from))
-        if (found.some(isOfTransaction)) return true
-        const next = found.length === 0 ? from : batchEndOffset(found[found.length - 1])
-        if (next <= from) throw new Error(`the source has returned nothing for offset ${from}`)
-        from = next
-      }
-      return false
-    }
     const open = producers.transactions.firstOffsetsByProducer
-    const dense = await withLostMarkers(filled, open, hasRecords)
+    // Without a common record, the markers of the open transactions may belong to a history that the source no longer has.
+    const isOpenUnproven = resumesAt === localEnd && open.size > 0 && (this.link?.commonEnd ?? 0) === 0
+    if ((resumesAt > localEnd && localEnd > 0) || isOpenUnproven) await this.abandonBefore(resumesAt)
+    else await this.trim(Math.min(fetched.logStartOffset, localEnd))
+    const dense = await withLostMarkers(filled, producers.transactions.firstOffsetsByProducer, (producerId, firstOffset) =>
+      this.hasRecords(source, producerId, Math.max(firstOffset, fetched.logStartOffset))
+    )
     if (dense === undefined)
       throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
+    await this.epochs.beforeAppend(this.partition, fresh, fetched.leaderEpoch)
     if (!this.context.isCopying) return
     await appendAtOffsets(this.partition, dense)
     this.position = reached
-    this.hasCommonRecord ||= fresh.length > 0
+    if (this.link !== undefined && fresh.length > 0) this.link.commonEnd = reached
     await this.trim(Math.min(fetched.logStartOffset, reached))
-    this.noteProgress(fetched.highWatermark)
   }
 
-  /** Throws if compaction may have removed tombstones from these batches, or all the records that would have shown a truncation. */
+  /** Whether the source has a record of the producer from this offset up to the copy's end. */
+  private async hasRecords(source: SourceLog, producerId: number, from: number): Promise<boolean> {
+    for await (const batches of chunksOf(source.read, from, this.partition.shard.endOffset()))
+      if (batches.some((batch) => batchProducerId(batch) === producerId && batchRecordCount(batch) > 0)) return true
+    return false
+  }
+
+  /** Throws if compaction may have removed tombstones from these batches. */
   private checkTombstones(batches: ReadonlyArray<Buffer>): void {
     const isCompacted = (batch: Buffer) => batchRecordCount(batch) < batchEndOffset(batch) - batchBaseOffset(batch)
-    if (batches.length === 0 || (this.hasCommonRecord && !batches.some(isCompacted))) return
-    const { index, shard, topic } = this.partition
+    if (!batches.some(isCompacted) || !this.isOverdue()) return
+    throw new Diverged(
+      `the copy was behind for longer than delete.retention.ms, and the source has compacted its log at offset ${this.partition.shard.endOffset()}, so deletions may be missing`
+    )
+  }
+
+  /** Whether the copy has been incomplete for longer than the source keeps a tombstone. */
+  private isOverdue(): boolean {
+    const { index, topic } = this.partition
     const copied = this.context.copiedTopics().get(topic.name)
     if (copied === undefined) throw new Error("the topic is not in the mirror any more")
-    const completeAtMs = Math.max(this.completeAtMs, storedCompleteAtMs(copied, index))
-    if (agreedNowMs() - completeAtMs <= tombstoneRetentionMsOf(copied.topic)) return
-    throw new Diverged(
-      `the copy was behind for longer than delete.retention.ms, and the source has compacted its log at offset ${shard.endOffset()}, so deletions may be missing`
-    )
+    return agreedNowMs() - Math.max(this.completeAtMs, storedCompleteAtMs(copied, index)) > tombstoneRetentionMsOf(copied.topic)
   }
 
   /** The offset of the last local batch that has records, or an earlier one. */
@@ -214,20 +285,14 @@ export class PartitionCopy {
     }
   }
 
-  private async compare(remote: ReadonlyArray<Buffer>): Promise<void> {
+  private localLog(startOffsetMin = 0): LocalLog {
     const { shard } = this.partition
-    if (remote.length === 0) return
-    const last = remote[remote.length - 1]
-    const differsAt = (offset: number) => new Diverged(`the source has other records at offset ${offset}, ${restored}`)
-    if (batchEndOffset(last) > shard.endOffset() && batchRecordCount(last) > 0) throw differsAt(batchBaseOffset(last))
-    const until = Math.min(batchEndOffset(last), shard.committedOffset())
-    for (let from = batchBaseOffset(remote[0]); Math.max(from, shard.startOffset()) < until; ) {
-      const read = shard.read(Math.max(from, shard.startOffset()), { bytesMax: compareBytesMax })
-      const { batches, nextOffset } = await this.context.host.run(read)
-      const offset = await firstDifference(batches, remote)
-      if (offset !== undefined) throw differsAt(offset)
-      from = nextOffset
-    }
+    const endOffset = shard.committedOffset()
+    const read: LogReader = async (offset) => ({
+      ...(await this.context.host.run(shard.read(offset, { bytesMax: compareBytesMax }))),
+      endOffset
+    })
+    return { read, startOffset: Math.max(shard.startOffset(), startOffsetMin), endOffset }
   }
 
   /** The source has deleted records that were not copied. They may have included markers, so the older local records must go first. */
@@ -237,6 +302,7 @@ export class PartitionCopy {
     await this.trim(from)
     if (!this.context.isCopying) return
     await forgetProducers(this.partition)
+    if (offset === from) return
     this.skippedCount += offset - from
     const fields = { topic: topic.name, partition: index, from, to: offset }
     this.context.log("warn", "the source has deleted records before a mirror copied them", fields)

@@ -40,36 +40,48 @@ const equalIn = (left: Uint8Array, right: Uint8Array, from: number, to?: number)
 const contentOf = (cursor: RecordCursor): Buffer => cursor.bytes.subarray(cursor.keyStart, cursor.end)
 
 /** Compaction on either side may have removed records. It keeps a batch's offsets and its producer, and changes no record that it leaves. */
-const areSameBatch = async (local: Uint8Array, remote: Uint8Array): Promise<boolean> => {
-  if (batchBaseOffset(local) !== batchBaseOffset(remote) || batchEndOffset(local) !== batchEndOffset(remote)) return false
-  if (equalIn(local, remote, batchLayout.crc)) return true
-  if (!equalIn(local, remote, batchLayout.producerId, batchLayout.recordCount)) return false
+const relationOf = async (local: Uint8Array, remote: Uint8Array): Promise<"same" | "different" | "no common record"> => {
+  if (batchBaseOffset(local) !== batchBaseOffset(remote) || batchEndOffset(local) !== batchEndOffset(remote)) return "different"
+  if (equalIn(local, remote, batchLayout.crc)) return "same"
+  if (!equalIn(local, remote, batchLayout.producerId, batchLayout.recordCount)) return "different"
   const [left, right] = [
     new RecordCursor(await decompressBatchAsync(local)),
     new RecordCursor(await decompressBatchAsync(remote))
   ]
+  let hasCommonRecord = false
   for (let hasBoth = left.next() && right.next(); hasBoth; ) {
     if (left.offset !== right.offset) hasBoth = (left.offset < right.offset ? left : right).next()
-    else if (left.timestampMs !== right.timestampMs || !contentOf(left).equals(contentOf(right))) return false
-    else hasBoth = left.next() && right.next()
+    else if (left.timestampMs !== right.timestampMs || !contentOf(left).equals(contentOf(right))) return "different"
+    else {
+      hasCommonRecord = true
+      hasBoth = left.next() && right.next()
+    }
   }
-  return true
+  return hasCommonRecord ? "same" : "no common record"
 }
 
-/** The first offset at which two runs of batches contradict each other. A batch that one side lacks or has emptied contradicts nothing. */
-export const firstDifference = async (
+/**
+ * Finds the first offset at which two runs of batches contradict each other, and the end of the last batch before it of which both have a
+ * record. A batch that one side lacks or has emptied proves nothing.
+ */
+export const compareBatches = async (
   local: ReadonlyArray<Uint8Array>,
   remote: ReadonlyArray<Uint8Array>
-): Promise<number | undefined> => {
+): Promise<{ readonly commonEnd: number; readonly differsAt?: number }> => {
   const [left, right] = [local, remote].map((batches) =>
     batches.filter((batch) => batchRecordCount(batch) > 0 && !isOwnMarker(batch))
   )
+  let commonEnd = 0
   for (let leftAt = 0, rightAt = 0; leftAt < left.length && rightAt < right.length; ) {
     const [one, other] = [left[leftAt], right[rightAt]]
     if (batchEndOffset(one) <= batchBaseOffset(other)) leftAt++
     else if (batchEndOffset(other) <= batchBaseOffset(one)) rightAt++
-    else if (await areSameBatch(one, other)) leftAt++
-    else return Math.max(batchBaseOffset(one), batchBaseOffset(other))
+    else {
+      const relation = await relationOf(one, other)
+      if (relation === "different") return { commonEnd, differsAt: Math.max(batchBaseOffset(one), batchBaseOffset(other)) }
+      if (relation === "same") commonEnd = batchEndOffset(one)
+      leftAt++
+    }
   }
-  return undefined
+  return { commonEnd }
 }

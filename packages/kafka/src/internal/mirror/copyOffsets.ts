@@ -16,6 +16,7 @@ import { commitStamp } from "../../groups/core/GroupOffsets.js"
 import { coordinatorOf } from "../../groups/GroupSlots.js"
 import type { Coordinators } from "../Coordinators.js"
 import { choosesGroup } from "./core/patterns.js"
+import { isUndecided } from "./history/undecided.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { groupBy, type PartitionName, type SourceMetadata } from "./source/SourceCluster.js"
@@ -95,6 +96,7 @@ const withinCopies = async (context: MirrorContext, offsets: ReadonlyArray<Sourc
     const [{ partition, topic }] = some
     const local = context.copiedTopics().get(topic)
     if (local === undefined || !isCopyable(local.state) || partition < 0 || partition >= local.topic.partitions) return
+    if (isUndecided(local.state, partition)) return
     if (!source.topicsByName.has(topic) || replacementOf(local, source) !== undefined) return
     const shard =
       context.topics.opened(topic, partition)?.shard ?? (await context.host.run(context.topics.look(local.topic, partition)))

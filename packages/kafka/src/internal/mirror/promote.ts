@@ -6,6 +6,7 @@ import { randomId } from "@effectmq/metadata/Controller"
 import { copyAcls } from "./copyAcls.js"
 import { groupsAt, offsetsAt, shardGroupIdsOf } from "./copyOffsets.js"
 import { copySchemas } from "./copySchemas.js"
+import { stopReasonOf } from "./history/undecided.js"
 import { inChunks, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { addressKey, groupBy, type PartitionName, type SourceMetadata } from "./source/SourceCluster.js"
@@ -36,7 +37,7 @@ const endsOf = async (context: MirrorContext, source: SourceMetadata): Promise<R
   const partitions = [...context.copiedTopics().values()].flatMap((local) => {
     const { name: topic } = local.topic
     const remote = source.topicsByName.get(topic)
-    const reason = local.state.stopped ?? replacementOf(local, source)
+    const reason = stopReasonOf(local.state) ?? replacementOf(local, source)
     if (reason !== undefined) throw new Error(`the topic ${topic} is stopped: ${reason}`)
     if (remote === undefined) throw new Error(`the source does not have the topic ${topic} any more: delete it here`)
     return remote.partitions.map(({ leader }, partition) => {
@@ -65,7 +66,8 @@ const growthSince = async (context: MirrorContext, before: ReadonlyArray<SourceE
 const awaitRecords = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>, deadlineMs: number): Promise<void> => {
   const obstacleOf = async (end: SourceEnd): Promise<string | undefined> => {
     const local = context.copiedTopics().get(end.topic)
-    if (local?.state.stopped !== undefined) throw new Error(`the topic ${end.topic} is stopped: ${local.state.stopped}`)
+    const reason = local && stopReasonOf(local.state)
+    if (reason !== undefined) throw new Error(`the topic ${end.topic} is stopped: ${reason}`)
     if (local === undefined || local.state.unchecked !== undefined) return `the topic ${end.topic} is not being copied yet`
     try {
       const { host, topics } = context

@@ -12,7 +12,7 @@ import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { mayCreate } from "../../topics/rights.js"
 import { topicNameProblem } from "../../topics/TopicMaker.js"
 import { fieldsOf, mqttFilterName, textsOf } from "../../topics/topicConfigs.js"
-import { copiedConfigs, type SourceConfig } from "./core/copiedConfigs.js"
+import { copiedConfigs, lacksFilters, type SourceConfig } from "./core/copiedConfigs.js"
 import { choosesTopic } from "./core/patterns.js"
 import { mayCopyInto } from "./Fetchers.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
@@ -48,15 +48,18 @@ const markOf = ({ identity }: MirrorContext, source: SourceMetadata, { topicId }
 const createOrConfigure = async (context: MirrorContext, source: SourceMetadata, remote: SourceTopic, configs: Configs) => {
   const { host, identity } = context
   const { current } = host.options
-  const topic = context.copiedTopics().get(remote.name)?.topic
+  const { state, topic } = context.copiedTopics().get(remote.name) ?? {}
+  const hasOwnFilter = lacksFilters(configs) || undefined
+  if (topic !== undefined && state?.hasOwnFilter !== hasOwnFilter)
+    await context.changeTopics([topic], (copied) => ({ ...copied.state, hasOwnFilter }))
   const own = topic === undefined ? new Map<string, string>() : textsOf(topic, current)
   const { leftOut, texts } = copiedConfigs(own, configs)
   const isEqual = JSON.stringify([...textsOf(fieldsOf(texts, current), current)]) === JSON.stringify([...own])
   if (!context.isCopying || (topic !== undefined && isEqual)) return leftOut
   checkRights(context, remote.name, texts.get(mqttFilterName))
-  if (topic !== undefined) await host.run(host.maker.configure(topic, texts))
+  if (topic !== undefined) await host.run(host.maker.configure(topic, texts, { mirrorId: identity.id }))
   else {
-    const settings = [{ key: mirrorMarkSetting, value: JSON.stringify(markOf(context, source, remote)) }]
+    const settings = [{ key: mirrorMarkSetting, value: JSON.stringify({ ...markOf(context, source, remote), hasOwnFilter }) }]
     const wish = { partitions: remote.partitions.length, configs: texts, settings }
     await host.run(host.maker.create(identity.tenant, remote.name, wish)).catch((error) => {
       if (error?._tag !== "TopicExists") throw error
@@ -166,7 +169,9 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
       if (remote.partitions.length <= local.topic.partitions) continue
       await attempt(name, async () => {
         checkRights(context, name)
-        await host.run(host.maker.addPartitions(local.topic, remote.partitions.length))
+        await host.run(
+          host.maker.addPartitions(local.topic, remote.partitions.length, undefined, { mirrorId: context.identity.id })
+        )
       })
     }
   }

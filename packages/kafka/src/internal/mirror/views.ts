@@ -6,6 +6,7 @@ import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirr
 import type { ClusterMirror } from "@effectmq/schemas/metadata/ClusterMirror"
 import { withoutSecrets } from "./core/options.js"
 import { copyKey } from "./Fetchers.js"
+import { stopReasonOf } from "./history/undecided.js"
 import type { CopiedTopic } from "./MirrorContext.js"
 import type { RunningMirror } from "./RunningMirror.js"
 import { unsealedOf } from "./sealPartitions.js"
@@ -26,7 +27,8 @@ const lossesOf = ({ state }: CopiedTopic): Pick<MirroredTopicView, "losses" | "l
 
 const topicViewOf = (running: RunningMirror, mirror: ClusterMirror, copied: CopiedTopic): MirroredTopicView => {
   const { name, partitions } = copied.topic
-  const { divergent = [], stopped, unchecked } = copied.state
+  const { divergent = [], unchecked } = copied.state
+  const stopped = stopReasonOf(copied.state)
   const common = {
     name,
     partitions,
@@ -44,12 +46,12 @@ const topicViewOf = (running: RunningMirror, mirror: ClusterMirror, copied: Copi
     const problem = unsealedCount > 0 ? `${unsealedCount} partitions wait for their owners` : stopped
     return { ...common, state, problem, ...(mirror.ending !== "promote" && lossesOf(copied)) }
   }
-  if (stopped !== undefined || unchecked !== undefined)
-    return { ...common, state: stopped === undefined ? "checking" : "stopped" }
+  if (stopped !== undefined) return { ...common, state: "stopped", isResumable: copied.state.stopped === undefined || undefined }
+  if (unchecked !== undefined) return { ...common, state: "checking" }
   const copies = [...Array(partitions).keys()]
     .flatMap((index) => running.fetchers.copiesByKey.get(copyKey(copied.topic, index)) ?? [])
     .filter(({ partition }) => !partition.isClosed)
-  const failing = copies.find(({ problem }) => problem !== undefined)
+  const failing = copies.find(({ problem }) => problem !== undefined) ?? copies.find(({ isVerifying }) => isVerifying)
   const nowMs = performance.now()
   return {
     ...common,
@@ -58,7 +60,9 @@ const topicViewOf = (running: RunningMirror, mirror: ClusterMirror, copied: Copi
     lag: copies.reduce((sum, { lag }) => sum + lag, 0),
     lagSeconds: Math.floor(Math.max(0, ...copies.map(({ caughtUpAtMs }) => nowMs - caughtUpAtMs)) / 1000),
     skipped: copies.reduce((sum, { skippedCount }) => sum + skippedCount, 0),
-    problem: failing && `partition ${failing.partition.index}: ${failing.problem}`
+    problem:
+      failing &&
+      `partition ${failing.partition.index}: ${failing.problem ?? "its history is being compared with that of the source"}`
   }
 }
 

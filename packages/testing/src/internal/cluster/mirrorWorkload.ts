@@ -14,14 +14,14 @@ import type { TransactionRun } from "./Transactor.js"
 import { transactionTopic } from "./transactionWorkload.js"
 import { int32, int64, text16 } from "./wire.js"
 
-type Site = ReadonlyArray<ClusterNode>
+export type Site = ReadonlyArray<ClusterNode>
 
 const orders: ReadonlyArray<Partition> = [0, 1].map((index) => ({ topic: "orders", index }))
 const payments = Array.from({ length: transactionTopic.partitions }, (_, index) => ({ topic: transactionTopic.name, index }))
 const group = "billing"
 const producerId = 7
 
-class Connection extends TransactionConnection {
+export class Connection extends TransactionConnection {
   /** Returns the partition's new start. */
   async deleteBefore({ index, topic }: Partition, offset: number): Promise<number> {
     const reader = await this.call(21, 0, int32(1), text16(topic), int32(1), int32(index), int64(offset), int32(4000))
@@ -38,7 +38,7 @@ class Connection extends TransactionConnection {
   }
 }
 
-const at = (run: Run, site: Site, client: Client): Client => ({
+export const at = (run: Run, site: Site, client: Client): Client => ({
   ...client,
   connect: (port, frameSize, nodeId = run.random.pick(site).nodeId) => client.connect(port, frameSize, nodeId)
 })
@@ -55,7 +55,7 @@ export const runAt = (run: Run, site: Site): TransactionRun => ({
   client: (name, attempt) => run.client(name, (client) => attempt(at(run, site, client)))
 })
 
-const leaderOf = async (client: KafkaClient, partition: Partition) =>
+export const leaderOf = async (client: KafkaClient, partition: Partition) =>
   new Connection(client, (await new Connection(client).leaderOf(partition)).nodeId)
 
 const coordinatorOf = async (client: KafkaClient) => new Connection(client, await new Connection(client).coordinatorOf(group))
@@ -66,7 +66,7 @@ const batchOf = (texts: ReadonlyArray<string>, baseSequence: number): Buffer => 
   return builder.finish({ producerId, producerEpoch: 0, baseSequence })
 }
 
-const produce = async (leader: Connection, partition: Partition, batch: Buffer): Promise<number> => {
+export const produce = async (leader: Connection, partition: Partition, batch: Buffer): Promise<number> => {
   leader.produce(partition, batch)
   const { baseOffset, errorCode } = await leader.produced()
   if (errorCode !== 0) throw new Disconnected(`Produce: error ${errorCode}`)
@@ -167,7 +167,7 @@ const differenceOf = (
 }
 
 /** Repeats a check in a client until it finds nothing. Returns what it has found last. */
-const repeated = (
+export const repeated = (
   run: Run,
   name: string,
   check: (client: Client) => Promise<ReadonlyArray<string>>

@@ -22,7 +22,7 @@ import { randomId } from "@effectmq/metadata/Controller"
 import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { MirrorView, PromoteMirrorBody } from "@effectmq/schemas/admin/Mirrors"
+import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, clusterMirrorsSince, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
 import type { RightsPorts } from "@effectmq/security/Rights"
@@ -49,6 +49,11 @@ const routes: Routes = {
     answer: MirrorView
   }),
   "POST /mirrors/:name/failover": administrator("Makes its topics writable without the source", { query, answer: MirrorView }),
+  "POST /mirrors/:name/resume": administrator("Continues to copy the partitions of a topic whose history could not be checked", {
+    query,
+    body: ResumeMirrorBody,
+    answer: MirrorView
+  }),
   "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", { query })
 }
 
@@ -148,6 +153,14 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
     return yield* afterEnd(mirror, [])
   })
 
+  const resume = Effect.gen(function* () {
+    const { topic } = yield* body(ResumeMirrorBody)
+    const mirror = yield* named
+    yield* Effect.mapError((yield* load).resume(mirror, topic), conflict)
+    yield* audited(mirror.tenant, "mirror-resume", mirror.name, `topic ${topic}`)
+    return ok(yield* viewOf(mirror))
+  })
+
   const remove = Effect.gen(function* () {
     const mirror = yield* named
     yield* update(mirror, (current) =>
@@ -171,6 +184,7 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
     HttpRouter.put("/mirrors/:name", put),
     HttpRouter.post("/mirrors/:name/promote", promote),
     HttpRouter.post("/mirrors/:name/failover", failover),
+    HttpRouter.post("/mirrors/:name/resume", resume),
     HttpRouter.del("/mirrors/:name", remove)
   )
   return { routes, router, lists: { mirrors: { sum: sumViews } } }

@@ -2,7 +2,7 @@
  * The configs that a mirrored topic takes from its source.
  */
 import { source } from "../../../topics/describeConfigs.js"
-import { withConfigs } from "../../../topics/topicConfigs.js"
+import { mqttFilterName, withConfigs } from "../../../topics/topicConfigs.js"
 
 export interface SourceConfig {
   readonly name: string
@@ -15,14 +15,19 @@ const isLocal = (name: string): boolean =>
   /^(min\.insync\.replicas|unclean\.leader\..*|(remote|local|flush|confluent|redpanda)\..*|.*\.throttled\.replicas)$/.test(
     name
   ) ||
-  (name.startsWith("effectmq.") && name !== "effectmq.mqtt.filter")
+  (name.startsWith("effectmq.") && name !== mqttFilterName)
 
 /** These decide which records exist, so they are copied even if the source has them by default. */
 const retentionNames = new Set(["cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "max.message.bytes"])
 
+/** Only EffectMQ describes an MQTT filter. The copy of another source's topic must be bound here to be read over MQTT. */
+export const lacksFilters = (configs: ReadonlyArray<SourceConfig>): boolean =>
+  configs.every(({ name }) => name !== mqttFilterName)
+
 /** The configs to set, and the names of those that are set on the source's topic and that this broker does not take. */
 export const copiedConfigs = (own: ReadonlyMap<string, string>, configs: ReadonlyArray<SourceConfig>) => {
-  let texts: ReadonlyMap<string, string> = new Map([...own].filter(([name]) => isLocal(name)))
+  const isKept = (name: string) => isLocal(name) || (name === mqttFilterName && lacksFilters(configs))
+  let texts: ReadonlyMap<string, string> = new Map([...own].filter(([name]) => isKept(name)))
   const leftOut: Array<string> = []
   for (const { configSource, name, value } of configs) {
     if (value === null || isLocal(name) || (configSource === source.default && !retentionNames.has(name))) continue

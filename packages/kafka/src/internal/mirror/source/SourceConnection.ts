@@ -65,12 +65,15 @@ export class SourceConnection {
     for (const { apiKey, maxVersion, minVersion } of apiKeys) this.versionsByKey.set(apiKey, [minVersion, maxVersion])
   }
 
+  supports({ key }: Pick<ApiTable, "key">, [first, last]: Versions): boolean {
+    const [min, max] = this.versionsByKey.get(key) ?? [0, -1]
+    return Math.min(last, max) >= Math.max(first, min)
+  }
+
   /** The highest version that both sides have. */
   versionOf({ key, name }: Pick<ApiTable, "key" | "name">, [first, last]: Versions): number {
-    const [min, max] = this.versionsByKey.get(key) ?? [0, -1]
-    const version = Math.min(last, max)
-    if (version < Math.max(first, min)) throw new Error(`the source has no version of ${name} from ${first} to ${last}`)
-    return version
+    if (!this.supports({ key }, [first, last])) throw new Error(`the source has no version of ${name} from ${first} to ${last}`)
+    return Math.min(last, this.versionsByKey.get(key)?.[1] ?? last)
   }
 
   /** Bytes in the result are views of the response, which belongs to the caller. */

@@ -1,0 +1,68 @@
+/**
+ * Remembers the source's leader epoch of each partition's last copied batch, which the local batch does not keep. A source that has lost
+ * the end of its log says that this epoch ends before the copy does [KIP-101], even if compaction has removed every other trace.
+ *
+ * Invariant: a new epoch is stored before its first batch is appended, with an offset in it. The copy's last batch therefore has the stored
+ * epoch whenever the copy reaches beyond that offset.
+ */
+import type { SourceEpoch } from "@effectmq/schemas/metadata/ClusterMirror"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import type { Partition } from "../../../topics/Partition.js"
+import type { MirrorContext } from "../MirrorContext.js"
+
+type EpochsByTopicId = Map<number, { readonly topic: Topic; readonly byPartition: Map<number, SourceEpoch> }>
+
+/** A former owner of the partition may try to store an earlier epoch. */
+const replaces = (next: SourceEpoch, stored: SourceEpoch | null | undefined): boolean =>
+  stored === null || stored === undefined || (next.epoch !== stored.epoch && next.offset >= stored.offset)
+
+export class SourceEpochs {
+  private next: { readonly epochs: EpochsByTopicId; readonly stored: Promise<void> } | undefined
+  private last: Promise<unknown> = Promise.resolve()
+
+  constructor(private readonly context: MirrorContext) {}
+
+  /** The source's epoch of the partition's last batch, if it is known. */
+  epochOf(partition: Partition): number | undefined {
+    const stored = this.storedOf(partition)
+    return stored && stored.epoch >= 0 && stored.offset < partition.shard.endOffset() ? stored.epoch : undefined
+  }
+
+  /** Resolves when the batches may be appended. An epoch above the leader's may come from another cluster, so it is stored as unknown. */
+  async beforeAppend(partition: Partition, batches: ReadonlyArray<Uint8Array>, leaderEpoch: number): Promise<void> {
+    const epochOf = (batch: Uint8Array) => readBatchHeader(batch).partitionLeaderEpoch
+    const batch = batches.findLast((one) => epochOf(one) >= 0)
+    if (batch === undefined) return
+    const isForeign = leaderEpoch >= 0 && epochOf(batch) > leaderEpoch
+    const epoch = { epoch: isForeign ? -1 : epochOf(batch), offset: batchEndOffset(batch) - 1 }
+    if (!replaces(epoch, this.storedOf(partition))) return
+    const { index, topic } = partition
+    const { epochs, stored } = (this.next ??= this.nextChange())
+    const { byPartition = new Map<number, SourceEpoch>() } = epochs.get(topic.topicId) ?? {}
+    epochs.set(topic.topicId, { topic, byPartition: byPartition.set(index, epoch) })
+    await stored
+  }
+
+  private storedOf({ index, topic }: Partition): SourceEpoch | null | undefined {
+    return this.context.copiedTopics().get(topic.name)?.state.sourceEpochs?.[index]
+  }
+
+  /** Many partitions get a new epoch at once, so all that arrive during one change of the metadata share the next one. */
+  private nextChange() {
+    const epochs: EpochsByTopicId = new Map()
+    const stored = this.last.then(() => {
+      this.next = undefined
+      const topics = Array.from(epochs.values(), ({ topic }) => topic)
+      return this.context.changeTopics(topics, ({ state, topic }) => ({
+        ...state,
+        sourceEpochs: Array.from({ length: topic.partitions }, (_, index) => {
+          const [next, before = null] = [epochs.get(topic.topicId)?.byPartition.get(index), state.sourceEpochs?.[index]]
+          return next !== undefined && replaces(next, before) ? next : before
+        })
+      }))
+    })
+    this.last = stored.catch(() => {})
+    return { epochs, stored }
+  }
+}
