@@ -150,6 +150,7 @@ export const longest = [
   "test/chaos/tenantRoles.test.ts",
   "test/chaos/typedClient.test.ts",
   "test/clients/dashboardDetails.test.ts",
+  "test/clients/dashboardMirrors.test.ts",
   "test/clients/dashboardRocketMq.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/logins/cluster.test.ts",

@@ -2,11 +2,18 @@
  * Mirrors of other clusters with their lag; one of them with its topics and problems.
  */
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { Act, Delete } from "../ask.js"
 import { useLive } from "../live.js"
-import { count, date, duration, number, visibleLines } from "../text.js"
+import { count, date, duration, number, short, visible, visibleLines } from "../text.js"
 import { actionsColumn, ItemHead, Name, NameLink, Problem, Table, TextLine } from "../ui.js"
+
+/** Only a topic that is being copied has a lag. A zero for the others would say that they are complete. */
+const ifCopying = (topics: ReadonlyArray<MirroredTopicView>, textOf: (copying: ReadonlyArray<MirroredTopicView>) => string) => {
+  const copying = topics.filter(({ state }) => state === "copying")
+  return copying.length === 0 ? "–" : textOf(copying)
+}
 
 const lagOf = (topics: ReadonlyArray<MirroredTopicView>): string =>
   topics.some(({ unknownPartitions }) => unknownPartitions > 0)
@@ -16,22 +23,43 @@ const lagOf = (topics: ReadonlyArray<MirroredTopicView>): string =>
 const behindOf = (topics: ReadonlyArray<MirroredTopicView>): string =>
   duration(topics.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds), 0))
 
+const lossesOf = ({ abortedTransactions, endOffset, partition, sourceEndOffset }: MirroredTopicView["losses"][number]) =>
+  [
+    sourceEndOffset === undefined && `offsets from ${endOffset} on may be missing`,
+    sourceEndOffset !== undefined && sourceEndOffset > endOffset && `offsets ${endOffset} to ${sourceEndOffset - 1} are missing`,
+    abortedTransactions !== undefined && `${count(abortedTransactions, "open transaction")} aborted`
+  ].map((loss) => loss && `partition ${partition}: ${loss}`)
+
+/** A problem may quote the source. */
 const notesOf = ({ divergent, lastContactAtMs, losses, problem, skipped }: MirroredTopicView): string =>
   [
     problem,
-    ...divergent.map(({ from, partition, to }) => `partition ${partition}: offsets ${from} to ${to - 1}`),
+    ...divergent.map(({ from, partition, to }) => `partition ${partition}: only this cluster has offsets ${from} to ${to - 1}`),
     skipped > 0 && `the source deleted ${count(skipped, "offset")} before they were copied`,
-    losses.length > 0 && `${count(losses.length, "partition")} may lack records`,
+    ...losses.flatMap(lossesOf),
     lastContactAtMs !== undefined && `last contact with the source: ${date(lastContactAtMs)}`
   ]
-    .filter((note) => typeof note === "string")
-    .join("; ")
+    .flatMap((note) => (typeof note === "string" ? [visible(note)] : []))
+    .join("\n")
 
-const Actions = ({ mirror: { name, state }, done }: { readonly mirror: MirrorView; readonly done: () => void }) => {
-  const post = (verb: string) => () => call(["mirrors", name, verb], { method: "POST" })
+interface MirrorProps {
+  readonly mirror: MirrorView
+  readonly done: () => void
+}
+
+/** Only the answer to a promotion has its warnings, so they are passed to `warn`. */
+const Actions = ({
+  mirror: { name, state },
+  done,
+  warn
+}: MirrorProps & { readonly warn: (warnings: ReadonlyArray<string>) => void }) => {
+  const post = (verb: string) => async () => {
+    const { warnings } = await call<MirrorView>(["mirrors", name, verb], { method: "POST", body: {} })
+    warn(warnings.map((warning) => `Mirror ${name}: ${warning}`))
+  }
   const effect = state === "copying" ? " Its topics become writable with the records that they have now." : ""
   return (
-    <>
+    <div class="acts">
       {state === "copying" ? (
         <>
           <Act
@@ -39,16 +67,16 @@ const Actions = ({ mirror: { name, state }, done }: { readonly mirror: MirrorVie
             question={`Promote the mirror ${name}, if its source is quiet and fully copied?`}
             act={post("promote")}
             done={done}
-          />{" "}
-          <Act label="Fail over" question={`Fail over to the mirror ${name}?${effect}`} act={post("failover")} done={done} />{" "}
+          />
+          <Act label="Fail over" question={`Fail over to the mirror ${name}?${effect}`} act={post("failover")} done={done} />
         </>
       ) : null}
       <Delete path={["mirrors", name]} question={`Delete the mirror ${name}?${effect}`} done={done} />
-    </>
+    </div>
   )
 }
 
-const OneMirror = ({ mirror }: { readonly mirror: MirrorView }) => (
+const OneMirror = ({ mirror, done }: MirrorProps) => (
   <>
     {[...mirror.problems, ...mirror.warnings].map((text) => (
       <Problem key={text} of={text} />
@@ -59,12 +87,22 @@ const OneMirror = ({ mirror }: { readonly mirror: MirrorView }) => (
       id={({ name }) => name}
       none="No topic is copied yet."
       columns={[
-        { head: "Topic", cell: ({ name }) => <NameLink place="topics" name={name} /> },
+        { head: "Topic", wide: true, cell: ({ name }) => <NameLink place="topics" name={name} /> },
         { head: "State", cell: ({ state }) => (state === "stopped" ? <strong>stopped</strong> : state) },
         { head: "Partitions", right: true, cell: ({ partitions }) => number(partitions) },
-        { head: "Lag", right: true, cell: (topic) => lagOf([topic]) },
-        { head: "Behind", right: true, cell: (topic) => behindOf([topic]) },
-        { head: "Notes", cell: (topic) => <TextLine text={notesOf(topic)} /> }
+        { head: "Lag", right: true, cell: (topic) => ifCopying([topic], lagOf) },
+        { head: "Behind", right: true, cell: (topic) => ifCopying([topic], behindOf) },
+        { head: "Notes", cell: (topic) => <TextLine text={notesOf(topic)} /> },
+        actionsColumn(({ isResumable, name }) =>
+          isResumable === true ? (
+            <Act
+              label="Resume"
+              question={`Continue to copy ${short(name)}? If the source was restored or truncated, the copy will have records of two histories.`}
+              act={() => call(["mirrors", mirror.name, "resume"], { method: "POST", body: { topic: name } })}
+              done={done}
+            />
+          ) : null
+        )
       ]}
     />
     <pre>{visibleLines(JSON.stringify(mirror.options, undefined, 2))}</pre>
@@ -73,12 +111,16 @@ const OneMirror = ({ mirror }: { readonly mirror: MirrorView }) => (
 
 export const Mirrors = ({ item }: { readonly item: string }) => {
   const mirrors = useLive<ReadonlyArray<MirrorView>>(["mirrors"])
+  const [warnings, setWarnings] = useState<ReadonlyArray<string>>([])
   const shown = mirrors.data?.filter(({ name }) => item === "" || name === item)
   const one = item === "" ? undefined : shown?.[0]
   return (
     <>
       {item === "" ? null : <ItemHead place="mirrors" all="All mirrors" name={item} />}
       <Problem of={mirrors} />
+      {warnings.map((text) => (
+        <Problem key={text} of={text} />
+      ))}
       <Table<MirrorView>
         label="Mirrors"
         items={shown}
@@ -93,17 +135,17 @@ export const Mirrors = ({ item }: { readonly item: string }) => {
           { head: "State", cell: ({ state }) => state },
           { head: "Source", cell: ({ options }) => <Name text={options.brokers.join(", ")} /> },
           { head: "Topics", right: true, cell: ({ topics }) => number(topics.length) },
-          { head: "Lag", right: true, cell: ({ topics }) => lagOf(topics) },
-          { head: "Behind", right: true, cell: ({ topics }) => behindOf(topics) },
+          { head: "Lag", right: true, cell: ({ topics }) => ifCopying(topics, lagOf) },
+          { head: "Behind", right: true, cell: ({ topics }) => ifCopying(topics, behindOf) },
           {
             head: "Problems",
             right: true,
             cell: ({ problems, topics }) => number(problems.length + topics.filter(({ problem }) => problem !== undefined).length)
           },
-          actionsColumn((mirror) => <Actions mirror={mirror} done={mirrors.reload} />)
+          actionsColumn((mirror) => <Actions mirror={mirror} done={mirrors.reload} warn={setWarnings} />)
         ]}
       />
-      {one === undefined ? null : <OneMirror mirror={one} />}
+      {one === undefined ? null : <OneMirror mirror={one} done={mirrors.reload} />}
     </>
   )
 }
