@@ -1,20 +1,23 @@
 /**
- * A mirror of Apache Kafka, and of EffectMQ, while processes on both sides are killed. Afterwards every offset must be equal.
- *
- * A restart of Kafka takes many seconds, so it gets every tenth kill. With EFFECTMQ_TEST_FULL, each side gets 50.
+ * Mirrors of Apache Kafka and of EffectMQ, while each source and the broker with the mirrors are killed 50 times. Afterwards every offset
+ * must be equal. One broker has both mirrors, so that they share the time of its restarts.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it, onTestFailed, onTestFinished } from "vitest"
 import { type BatchPlan, buildBatch, codecs } from "../../../packages/kafka/test/support/batches.js"
-import { isFull, sized } from "../../support/Full.js"
 import { Broker, caughtUp, expectEqualLogs, type Log, type Producer, Site } from "../../support/MirrorSites.js"
 import { until } from "../../support/Until.js"
 import { startEffectMq, startKafka } from "../kafka/KafkaPeer.js"
 
-const killCount = sized({ test: 50, full: 100 })
+const killsPerSide = 50
 const partitions = [0, 1]
 const compaction = { "cleanup.policy": "compact", "segment.ms": "500", "min.cleanable.dirty.ratio": "0.01" }
+
+interface Topics {
+  readonly events: string
+  readonly states: string
+}
 
 /** Plain and transactional batches of all codecs, tombstones, and deletions of prefixes. */
 class Writer {
@@ -22,7 +25,10 @@ class Writer {
   private readonly random = new SeededRandom(74)
   private readonly producers = new Map<string, Producer>()
 
-  constructor(private readonly site: Site) {}
+  constructor(
+    private readonly site: Site,
+    private readonly topics: Topics
+  ) {}
 
   /** After a failure, the producers begin again, which aborts their transactions. */
   async step(): Promise<void> {
@@ -44,10 +50,11 @@ class Writer {
 
   private async write(): Promise<void> {
     const { producers, random, site } = this
-    const [topic, partition] = [random.pick(["events", "states"]), random.pick(partitions)]
+    const { events, states } = this.topics
+    const [topic, partition] = [random.pick([events, states]), random.pick(partitions)]
     if (random.chance(0.01)) {
-      const { startOffset, stableOffset } = await site.ends("events", partition)
-      return site.deleteBefore("events", partition, startOffset + Math.floor((stableOffset - startOffset) / 20))
+      const { startOffset, stableOffset } = await site.ends(events, partition)
+      return site.deleteBefore(events, partition, startOffset + Math.floor((stableOffset - startOffset) / 20))
     }
     if (random.chance(0.4)) {
       const { errorCode } = await site.send(topic, partition, buildBatch(this.plan()))
@@ -63,77 +70,55 @@ class Writer {
 }
 
 /** Reads again if compaction has run between the passes of the two isolation levels. */
-const readStates = async (site: Site, partition: number): Promise<Log> => {
-  const log = await site.read("states", partition)
-  return (await site.read("states", partition)).records.size === log.records.size ? log : readStates(site, partition)
+const readStates = async (site: Site, states: string, partition: number): Promise<Log> => {
+  const log = await site.read(states, partition)
+  return (await site.read(states, partition)).records.size === log.records.size ? log : readStates(site, states, partition)
 }
 
 /** The last committed record of each key. */
 const stateOf = ({ committedOffsets, records }: Log) =>
   new Map(committedOffsets.map((offset) => [records.get(offset)?.key, offset]))
 
-it.each([
-  {
-    name: "Apache Kafka",
-    start: () => startKafka(["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"]),
-    period: isFull ? 2 : 10
-  },
-  { name: "EffectMQ", start: () => startEffectMq(), period: 2 }
-])(`from $name, every offset is equal after ${killCount} kills`, { timeout: 3_600_000 }, async ({ period, start }) => {
-  const [peer, target] = await Promise.all([start(), Broker.start()])
-  const [source, writing] = [new Site(peer.port), new Site(peer.port)]
-  onTestFinished(async () => void (await Promise.all([peer.stop(), target.remove()])))
-  onTestFailed(() => console.log(target.process.output.slice(-5000)))
-  await source.createTopic("events", partitions.length)
-  await source.createTopic("states", partitions.length, compaction)
+/** A restarted Kafka waits until the session of its former process has expired. */
+const shortSessions = ["broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=100"]
 
-  // The mirror must also begin with a log that has gaps and a deleted prefix.
-  const writer = new Writer(writing)
+/** Fills a source until its log has gaps and a deleted prefix, and creates its mirror. */
+const mirrorOf = async (name: string, port: number, target: Broker) => {
+  const [events, states] = [`${name}-events`, `${name}-states`]
+  const [source, writer] = [new Site(port), new Writer(new Site(port), { events, states })]
+  await source.createTopic(events, partitions.length)
+  await source.createTopic(states, partitions.length, compaction)
   const isCompacted = async () => {
     for (let step = 0; step < 20; step++) await writer.step()
-    const { endOffset, records } = await source.read("states", 0)
+    const { endOffset, records } = await source.read(states, 0)
     await sleep(200)
     return records.size < endOffset && endOffset > 1000
   }
-  await until(isCompacted, "the source has compacted", 120_000)
-  await source.deleteBefore("events", 0, (await source.offset("events", 0, -2)) + 7)
-  await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${peer.port}`], topics: ["*"] })
+  await until(isCompacted, `${name} has compacted`, 120_000)
+  await source.deleteBefore(events, 0, (await source.offset(events, 0, -2)) + 7)
+  await target.admin("PUT", `mirrors/${name}`, { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
+  return { name, source, writer, events, states }
+}
 
-  let isWriting = true
-  const written = (async () => {
-    while (isWriting) await Promise.all([writer.step(), sleep(10)])
-  })()
-  onTestFinished(() => void (isWriting = false))
-  const copiedEnd = () =>
-    target.insist(async () => (await target.offset("events", 0, -1)) + (await target.offset("states", 1, -1)))
-  for (let kill = 1; kill <= killCount; kill++) {
-    // Each kill meets a mirror that is copying.
-    const before = await copiedEnd()
-    await until(async () => (await copiedEnd()) > before, `the mirror copies before kill ${kill}`, 90_000)
-    if (kill % period === 0) await peer.restart()
-    else {
-      await target.process.kill9()
-      await target.process.start()
-    }
-  }
-  isWriting = false
-  await written
+type Mirror = Awaited<ReturnType<typeof mirrorOf>>
+
+const expectEqual = async ({ events, name, source, states, writer }: Mirror, target: Broker) => {
   for (const transactionalId of ["first", "second"]) await source.insist(() => source.initProducer(transactionalId))
   const open = await source.insist(() => source.initProducer("left open"))
-  for (const topic of ["events", "states"]) await source.produceWithin(open, topic, 0, writer.plan())
+  for (const topic of [events, states]) await source.produceWithin(open, topic, 0, writer.plan())
 
   for (const partition of partitions) {
     // A killed Kafka forgets the deletions since its last checkpoint, which the mirror has already followed.
-    await source.deleteBefore("events", partition, await target.insist(() => target.offset("events", partition, -2)))
-    const events = await expectEqualLogs(source, target, "events", partition)
-    const stored = [...events.records].filter(([offset, { isMarker }]) => !isMarker && offset < events.stableOffset)
+    await source.deleteBefore(events, partition, await target.insist(() => target.offset(events, partition, -2)))
+    const log = await expectEqualLogs(source, target, events, partition)
+    const stored = [...log.records].filter(([offset, { isMarker }]) => !isMarker && offset < log.stableOffset)
     expect(new Set(stored.map(([, { codec }]) => codec))).toEqual(new Set(codecs))
-    expect(events.committedOffsets.length, "some transactions were aborted").toBeLessThan(stored.length)
-    expect([events.startOffset > 0, events.stableOffset < events.endOffset]).toEqual([true, partition === 0])
+    expect(log.committedOffsets.length, "some transactions were aborted").toBeLessThan(stored.length)
+    expect([log.startOffset > 0, log.stableOffset < log.endOffset]).toEqual([true, partition === 0])
 
     // Each side compacts at its own time, so a record that only one side has must be aborted or replaced.
-    await caughtUp(source, target, "states", partition)
-    const [original, copy] = [await readStates(source, partition), await readStates(target, partition)]
+    await caughtUp(source, target, states, partition)
+    const [original, copy] = [await readStates(source, states, partition), await readStates(target, states, partition)]
     const differing = [...copy.records].filter(
       ([offset, { content }]) => (original.records.get(offset)?.content ?? content) !== content
     )
@@ -143,5 +128,43 @@ it.each([
     expect(visibleIn(copy, original)).toEqual(visibleIn(original, copy))
     expect(copy.records.size).toBeLessThan(copy.endOffset)
   }
-  expect((await target.admin("GET", "mirrors/old")).topics).toMatchObject([{ state: "copying" }, { state: "copying" }])
+  expect((await target.admin("GET", `mirrors/${name}`)).topics).toMatchObject([{ state: "copying" }, { state: "copying" }])
+}
+
+it(`from Apache Kafka and from EffectMQ, every offset is equal after ${killsPerSide} kills on each side`, {
+  timeout: 3_600_000
+}, async () => {
+  const [kafka, effectMq, target] = await Promise.all([startKafka(shortSessions), startEffectMq(), Broker.start()])
+  onTestFinished(async () => void (await Promise.all([kafka.stop(), effectMq.stop(), target.remove()])))
+  onTestFailed(() => console.log(target.process.output.slice(-5000)))
+  const mirrors = await Promise.all([mirrorOf("kafka", kafka.port, target), mirrorOf("effectmq", effectMq.port, target)])
+
+  let isWriting = true
+  const written = mirrors.map(async ({ writer }) => {
+    while (isWriting) await Promise.all([writer.step(), sleep(20)])
+  })
+  onTestFinished(() => void (isWriting = false))
+  const copiedEnds = () =>
+    target.insist(async () => {
+      const ends: Array<number> = []
+      for (const { events, states } of mirrors)
+        ends.push((await target.offset(events, 0, -1)) + (await target.offset(states, 1, -1)))
+      return ends
+    })
+  // Each kill meets mirrors that are copying.
+  const bothCopy = async (round: number) => {
+    const before = await copiedEnds()
+    const haveGrown = async () => (await copiedEnds()).every((end, index) => end > before[index])
+    await until(haveGrown, `both mirrors copy in round ${round}`, 90_000)
+  }
+  for (let round = 1; round <= killsPerSide; round++) {
+    await bothCopy(round)
+    await target.process.kill9()
+    await target.process.start()
+    await bothCopy(round)
+    await Promise.all([kafka.restart(), effectMq.restart()])
+  }
+  isWriting = false
+  await Promise.all(written)
+  for (const mirror of mirrors) await expectEqual(mirror, target)
 })
