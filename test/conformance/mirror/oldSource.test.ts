@@ -58,7 +58,11 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
 })
 
 it.each([
-  ["a gap follows the copy", (batches: Array<Buffer>) => batches.push(batchAt(first + 10)), /longer than delete.retention.ms/],
+  [
+    "a gap follows the copy",
+    (batches: Array<Buffer>) => batches.push(batchAt(first + 10)),
+    /longer than delete.retention.ms.*"state":"stopped"/
+  ],
   [
     "the source has replaced the copy's last records",
     (batches: Array<Buffer>) =>

@@ -87,7 +87,7 @@ const OneMirror = ({ mirror, done }: MirrorProps) => (
       id={({ name }) => name}
       none="No topic is copied yet."
       columns={[
-        { head: "Topic", wide: true, cell: ({ name }) => <NameLink place="topics" name={name} /> },
+        { head: "Topic", cell: ({ name }) => <NameLink place="topics" name={name} /> },
         { head: "State", cell: ({ state }) => (state === "stopped" ? <strong>stopped</strong> : state) },
         { head: "Partitions", right: true, cell: ({ partitions }) => number(partitions) },
         { head: "Lag", right: true, cell: (topic) => ifCopying([topic], lagOf) },
