@@ -41,6 +41,8 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     leaderEpoch: 0,
     /** The end of every epoch before the current one. */
     epochEndOffset: -1,
+    /** These fields replace those of each answer to OffsetForLeaderEpoch. */
+    epochAnswer: {} as Fields,
     configRequestCount: 0
   }
   const endOffset = () => batchEndOffset(log.batches[log.batches.length - 1])
@@ -75,7 +77,7 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     OffsetForLeaderEpoch: ({ topics }) => {
       const [{ leaderEpoch }] = topics[0].partitions
       const end = leaderEpoch === log.leaderEpoch ? endOffset() : log.epochEndOffset
-      return { topics: [{ topic: "orders", partitions: [{ leaderEpoch, endOffset: end }] }] }
+      return { topics: [{ topic: "orders", partitions: [{ leaderEpoch, endOffset: end, ...log.epochAnswer }] }] }
     },
     Fetch: ({ topics }) => {
       const [{ fetchOffset }] = topics[0].partitions

@@ -1,6 +1,7 @@
 /**
  * A mirror whose source no longer has the last copied batch, because it has compacted or deleted it, or has lost it and grown again.
  */
+import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import mqtt from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from "vitest"
@@ -26,8 +27,9 @@ describe("a source without the last copied batch", { timeout: 30_000 }, () => {
   const reaches = (offset: number) => until(async () => (await end()) === offset, `offset ${offset}`)
 
   /** Copies a source whose last batch is `tail`. `replaceTail` changes the source while the mirror is disconnected. */
-  const copy = async (tail: Buffer) => {
+  const copy = async (tail: Buffer, leaderEpoch = 0) => {
     const { disconnect, log, port } = await startSource()
+    log.leaderEpoch = leaderEpoch
     log.batches.push(tail)
     onTestFailed(() => console.log(target.process.output.slice(-3000)))
     onTestFinished(async () => {
@@ -71,6 +73,35 @@ describe("a source without the last copied batch", { timeout: 30_000 }, () => {
     await target.process.start()
     await target.shows("old", new RegExp(`leader epoch 0 ends at offset ${base + 2} here and at ${base} in the source`))
     expect(await end()).toBe(base + 2)
+  })
+
+  it("keeps its records and waits for the operator if an earlier epoch covers the offsets of the copied one", async () => {
+    const { log, replaceTail } = await copy(keysAt(base, ["hot"], 1), 1)
+    const epochAnswer = { leaderEpoch: 0 }
+    Object.assign(log, { leaderEpoch: 2, epochEndOffset: base + 20, epochAnswer, startOffset: base + 10 })
+    replaceTail(keysAt(base + 10, ["hot"]), keysAt(base + 20, ["hot"], 2))
+    await target.shows("old", /"isResumable":true/)
+    expect(await target.ends("orders", 0)).toMatchObject({ startOffset: first + 1, endOffset: base + 1 })
+    await target.admin("POST", "mirrors/old/resume", { topic: "orders" })
+    await reaches(base + 21)
+  })
+
+  it("is followed if only brokers may ask it for the end of an epoch", async () => {
+    const { log, replaceTail } = await copy(keysAt(base, ["hot"]))
+    log.epochAnswer = { errorCode: ErrorCode.clusterAuthorizationFailed, leaderEpoch: -1, endOffset: -1 }
+    replaceTail(keysAt(base + 50, ["hot"]))
+    await reaches(base + 51)
+  })
+
+  it("is followed if it forgets that it has deleted records of a later epoch, which the copy has skipped", async () => {
+    const { log, replaceTail } = await copy(keysAt(base, ["hot"]))
+    const skipped = keysAt(base + 1, ["hot", "warm"], 1)
+    Object.assign(log, { leaderEpoch: 1, epochEndOffset: base + 1, startOffset: base + 3 })
+    replaceTail(skipped)
+    await reaches(base + 3)
+    log.startOffset = base + 1
+    replaceTail(skipped, keysAt(base + 3, ["hot"], 1))
+    await reaches(base + 4)
   })
 
   it("leaves no record and no open transaction of the earlier history if it has deleted the whole overlap", async () => {

@@ -27,6 +27,7 @@ import type { SourceEpochs } from "./history/SourceEpochs.js"
 import { askOperator } from "./history/undecided.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
+import type { EpochEnd } from "./source/epochEndOf.js"
 
 export interface FetchedPartition {
   readonly highWatermark: number
@@ -38,7 +39,7 @@ export interface FetchedPartition {
 export interface SourceLog {
   readonly read: LogReader
   /** Returns undefined if the source does not say where the epoch ends. */
-  epochEndOf(epoch: number): Promise<number | undefined>
+  epochEndOf(epoch: number): Promise<EpochEnd | undefined>
 }
 
 interface Link {
@@ -195,10 +196,12 @@ export class PartitionCopy {
     if (link === undefined) return
     const local = this.localLog(sourceStartOffset)
     const epoch = this.epochs.epochOf(partition)
+    let lacksEpoch = false
     if (epoch !== undefined) {
       if (link.leaderEpoch >= 0 && link.leaderEpoch < epoch)
         throw new Diverged(`the leader epoch has gone back from ${epoch} to ${link.leaderEpoch}, ${restored}`)
-      const epochEnd = (await source.epochEndOf(epoch)) ?? local.endOffset
+      const { endOffset: epochEnd = local.endOffset, leaderEpoch = -1 } = (await source.epochEndOf(epoch)) ?? {}
+      lacksEpoch = leaderEpoch >= 0 && leaderEpoch < epoch
       if (epochEnd < local.endOffset)
         throw new Diverged(
           `leader epoch ${epoch} ends at offset ${local.endOffset} here and at ${epochEnd} in the source, ${restored}`
@@ -210,6 +213,8 @@ export class PartitionCopy {
     }
     try {
       await checkHistory({ local, source: source.read, hasRecordsOfOpen, isOverdue: this.isOverdue() })
+      // An unclean election has this effect. So has a new replica that copied the log after compaction had emptied the epoch.
+      if (lacksEpoch) throw new Undecided(`the source's log does not have leader epoch ${epoch} of the last copied batch`)
     } catch (error) {
       if (!(error instanceof Undecided)) throw error
       if (!(await askOperator(context, partition, error.message))) return this.distrust()
@@ -241,7 +246,7 @@ export class PartitionCopy {
     )
     if (dense === undefined)
       throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
-    await this.epochs.beforeAppend(this.partition, fresh, fetched.leaderEpoch)
+    await this.epochs.beforeAppend(this.partition, fresh, fetched)
     if (!this.context.isCopying) return
     await appendAtOffsets(this.partition, dense)
     this.position = reached

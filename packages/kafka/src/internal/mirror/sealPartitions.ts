@@ -31,7 +31,8 @@ const record = (context: MirrorContext, sealings: ReadonlyArray<Sealing>): Promi
         const isDone = seals[partition.index] !== null && seals[partition.index]?.isPending !== true
         if (!partition.isClosed && !isDone) seals[partition.index] = seal
       }
-      return { ...state, seals }
+      // The size of the state is limited, so the seals take the room of the fields that only copying needs.
+      return { ...state, seals, sourceEpochs: undefined, resumedAt: undefined }
     }
   )
 }

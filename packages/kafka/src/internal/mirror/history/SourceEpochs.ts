@@ -17,6 +17,15 @@ type EpochsByTopicId = Map<number, { readonly topic: Topic; readonly byPartition
 const replaces = (next: SourceEpoch, stored: SourceEpoch | null | undefined): boolean =>
   stored === null || stored === undefined || (next.epoch !== stored.epoch && next.offset >= stored.offset)
 
+/** An epoch above the leader's may come from another cluster, so it counts as unknown. */
+const lastEpochOf = (batches: ReadonlyArray<Uint8Array>, leaderEpoch: number): SourceEpoch | undefined => {
+  const epochOf = (batch: Uint8Array) => readBatchHeader(batch).partitionLeaderEpoch
+  const batch = batches.findLast((one) => epochOf(one) >= 0)
+  if (batch === undefined) return undefined
+  const isForeign = leaderEpoch >= 0 && epochOf(batch) > leaderEpoch
+  return { epoch: isForeign ? -1 : epochOf(batch), offset: batchEndOffset(batch) - 1 }
+}
+
 export class SourceEpochs {
   private next: { readonly epochs: EpochsByTopicId; readonly stored: Promise<void> } | undefined
   private last: Promise<unknown> = Promise.resolve()
@@ -29,14 +38,17 @@ export class SourceEpochs {
     return stored && stored.epoch >= 0 && stored.offset < partition.shard.endOffset() ? stored.epoch : undefined
   }
 
-  /** Resolves when the batches may be appended. An epoch above the leader's may come from another cluster, so it is stored as unknown. */
-  async beforeAppend(partition: Partition, batches: ReadonlyArray<Uint8Array>, leaderEpoch: number): Promise<void> {
-    const epochOf = (batch: Uint8Array) => readBatchHeader(batch).partitionLeaderEpoch
-    const batch = batches.findLast((one) => epochOf(one) >= 0)
-    if (batch === undefined) return
-    const isForeign = leaderEpoch >= 0 && epochOf(batch) > leaderEpoch
-    const epoch = { epoch: isForeign ? -1 : epochOf(batch), offset: batchEndOffset(batch) - 1 }
-    if (!replaces(epoch, this.storedOf(partition))) return
+  /** Resolves when the batches may be appended, and the copy may be extended up to `reached`. */
+  async beforeAppend(
+    partition: Partition,
+    batches: ReadonlyArray<Uint8Array>,
+    { leaderEpoch, reached }: { readonly leaderEpoch: number; readonly reached: number }
+  ): Promise<void> {
+    const before = this.storedOf(partition)
+    // The offsets that the source deleted before they were copied may belong to later epochs.
+    const isSkipping = batches.length === 0 && reached > partition.shard.endOffset()
+    const epoch = isSkipping && before ? { epoch: -1, offset: reached - 1 } : lastEpochOf(batches, leaderEpoch)
+    if (epoch === undefined || !replaces(epoch, before)) return
     const { index, topic } = partition
     const { epochs, stored } = (this.next ??= this.nextChange())
     const { byPartition = new Map<number, SourceEpoch>() } = epochs.get(topic.topicId) ?? {}
