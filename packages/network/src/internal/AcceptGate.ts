@@ -8,7 +8,8 @@ import type { RefusalReason } from "../ConnectionLimits.js"
 import { clientAddress } from "../core/ClientAddress.js"
 import type { Admission } from "./Admission.js"
 import type { RefusalLog } from "./RefusalLog.js"
-import { fromNextScan, type PeerAddress } from "./StreamConnection.js"
+import type { PeerAddress } from "./Carrier.js"
+import { fromNextScan } from "./StreamConnection.js"
 
 const arrivalOf = Symbol("arrival")
 

@@ -6,6 +6,13 @@
  */
 import type { StreamConnection } from "./StreamConnection.js"
 
+export interface PeerAddress {
+  readonly remoteAddress: string
+  readonly remotePort: number
+  readonly localPort: number
+  readonly localAddress?: string | undefined
+}
+
 export interface Carrier {
   /**
    * Hands bytes over. True when they were taken at once and their memory is free again; else `connection.onSent()` follows exactly

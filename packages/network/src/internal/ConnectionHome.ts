@@ -1,8 +1,7 @@
 /**
  * What the connections of one listener share: options, counters, the scan of deadlines, and the end of them all.
  *
- * One timer for all connections: `scan` walks them every `scanIntervalMs`. A deadline begins at the scan that first sees it, so
- * it is never early and late by at most two intervals.
+ * One timer serves all connections: it calls `scan` every `scanIntervalMs`.
  */
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
 import {
@@ -16,12 +15,14 @@ import {
 import type { ConnectionOptions } from "../ConnectionOptions.js"
 import type { ListenerLimits } from "../ListenOptions.js"
 import type { MemoryBudget } from "../MemoryBudget.js"
-import type { Carrier } from "./Carrier.js"
+import type { Carrier, PeerAddress } from "./Carrier.js"
+import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
+import { ConnectionSet } from "./ConnectionSet.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
-import { closing, fromNextScan, open, type PeerAddress, StreamConnection } from "./StreamConnection.js"
+import { closing, open, StreamConnection } from "./StreamConnection.js"
 import type { TickFlush } from "./TickFlush.js"
 
-export const scanIntervalMs = 250
+export { scanIntervalMs } from "./ConnectionDeadlines.js"
 
 export const closeReasons: ReadonlyArray<CloseReason> = [
   "peer-closed",
@@ -40,6 +41,13 @@ export const closeReasons: ReadonlyArray<CloseReason> = [
 /** How long a protocol may take to answer who a peer says it is: thousands may come at once. */
 const answerTimeoutMs = 60_000
 
+const expire = (connection: StreamConnection): void => {
+  if (connection.state >= closing) connection.destroy(connection.reasonGiven())
+  else if (!connection.isEstablished) connection.close("connect-timeout")
+  else if (connection.handler.onIdle === undefined) connection.close("idle-timeout")
+  else connection.handler.onIdle()
+}
+
 export class ConnectionHome {
   readonly transport: TransportKind
   readonly highWaterMarkBytes: number
@@ -48,7 +56,12 @@ export class ConnectionHome {
   private connectTimeoutMs: number
   readonly receivedBytes: Counter
   readonly sentBytes: Counter
-  readonly connections = new Set<StreamConnection>()
+  readonly connections = new ConnectionSet<StreamConnection>()
+  readonly deadlines = new ConnectionDeadlines({
+    timeoutMsOf: (connection) => this.timeoutMsOf(connection),
+    expire,
+    later: (task) => this.flush.later(task)
+  })
   readonly memoryBudgets: ReadonlyArray<MemoryBudget>
   shuttingDown = false
   private readonly newcomers = new NewcomerTurns((run) => this.flush.later(run))
@@ -89,6 +102,7 @@ export class ConnectionHome {
   accept(carrier: Carrier, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
     this.connections.add(connection)
+    this.deadlines.watch(connection)
     this.accepted.value += 1
     connection.handler = this.acceptor(connection)
     return connection
@@ -101,6 +115,7 @@ export class ConnectionHome {
 
   onConnectionClosed(connection: StreamConnection, reason: CloseReason): void {
     this.connections.delete(connection)
+    this.deadlines.forget(connection)
     const counter = this.closedByReason.get(reason)
     if (counter !== undefined) counter.value += 1
     if (this.connections.size === 0) this.whenEmpty?.()
@@ -108,29 +123,13 @@ export class ConnectionHome {
 
   /** @param nowMs whole milliseconds of a clock that does not jump */
   scan(nowMs: number): void {
-    const { connectTimeoutMs } = this
-    const { closeTimeoutMs } = this.options
-    for (const connection of this.connections) {
-      if (connection.sinceMs === fromNextScan) {
-        connection.sinceMs = nowMs
-        connection.heard = false
-        continue
-      }
-      const silentMs = nowMs - connection.sinceMs
-      if (connection.state >= closing) {
-        if (silentMs >= closeTimeoutMs) connection.destroy(connection.reasonGiven())
-      } else if (!connection.isEstablished) {
-        const isWaiting = connection.isAnswering || (connection.pauseBits & waitsInLine) !== 0
-        if (silentMs >= (isWaiting ? answerTimeoutMs : connectTimeoutMs)) connection.close("connect-timeout")
-      } else if (connection.heard || connection.pauseBits !== 0) {
-        connection.heard = false
-        connection.sinceMs = nowMs
-      } else if (connection.idleTimeoutMs > 0 && silentMs >= connection.idleTimeoutMs) {
-        connection.sinceMs = nowMs
-        if (connection.handler.onIdle === undefined) connection.close("idle-timeout")
-        else connection.handler.onIdle()
-      }
-    }
+    this.deadlines.scan(nowMs)
+  }
+
+  private timeoutMsOf({ idleTimeoutMs, isAnswering, isEstablished, pauseBits, state }: StreamConnection): number {
+    if (state >= closing) return this.options.closeTimeoutMs
+    if (isEstablished) return idleTimeoutMs > 0 ? idleTimeoutMs : Number.POSITIVE_INFINITY
+    return isAnswering || (pauseBits & waitsInLine) !== 0 ? answerTimeoutMs : this.connectTimeoutMs
   }
 
   /** Tells every handler that the node stops, and no more comes in. */

@@ -140,6 +140,8 @@ export class MemoryClient {
   private deliver(): void {
     if (this.connection === undefined || !this.brokerReads || this.isClosed) return
     const first = this.outgoing.shift()
+    // An emptied array keeps its room, which a million idle clients would pay for.
+    if (this.outgoing.length === 0) this.outgoing.length = 0
     if (first !== undefined) {
       if (first.length > this.chunkBytes) this.outgoing.unshift(first.subarray(this.chunkBytes))
       this.connection.onReceived(first.subarray(0, this.chunkBytes))

@@ -3,11 +3,11 @@
  */
 import type { Duplex } from "node:stream"
 import type { CloseReason, PeerCertificate } from "../Connection.js"
-import type { Carrier } from "./Carrier.js"
+import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { socketTurns } from "./ReadTurns.js"
 import { noSlab, smallSlabBytes } from "./SlabPool.js"
-import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
+import type { StreamConnection } from "./StreamConnection.js"
 
 const connectionOf = Symbol("connection")
 

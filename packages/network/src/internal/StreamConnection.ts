@@ -10,7 +10,8 @@ import { Buffer } from "node:buffer"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "../Connection.js"
 import { indirectWork } from "../ConnectionBudget.js"
-import type { Carrier } from "./Carrier.js"
+import type { Carrier, PeerAddress } from "./Carrier.js"
+import type { DeadlineSlot } from "./ConnectionDeadlines.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { largeSlabBytes, noSlab, releaseSlab, scrapSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
 import { StreamBudget } from "./StreamBudget.js"
@@ -37,13 +38,6 @@ export const fromNextScan = -1
 
 let nextId = 1
 
-export interface PeerAddress {
-  readonly remoteAddress: string
-  readonly remotePort: number
-  readonly localPort: number
-  readonly localAddress?: string | undefined
-}
-
 export class StreamConnection implements Connection {
   buffer: Buffer = noSlab
   length = 0
@@ -62,6 +56,7 @@ export class StreamConnection implements Connection {
   pauseBits = 0
   idleTimeoutMs = 0
   sinceMs: number = fromNextScan
+  deadlineSlot: DeadlineSlot | undefined = undefined
   readonly id: number
   readonly transport: TransportKind
   readonly remoteAddress: string
@@ -203,7 +198,7 @@ export class StreamConnection implements Connection {
 
   setIdleTimeout(timeoutMs: number): void {
     this.idleTimeoutMs = timeoutMs
-    this.heard = true
+    this.hear()
   }
 
   pause(reason: number): void {
@@ -215,7 +210,7 @@ export class StreamConnection implements Connection {
     if (this.pauseBits === 0) return
     this.pauseBits &= ~reason
     if (this.pauseBits !== 0 || this.state !== open) return
-    this.heard = true
+    this.hear()
     this.carrier.resumeReading(this)
   }
 
@@ -244,6 +239,7 @@ export class StreamConnection implements Connection {
     this.closeReason = reason
     this.state = closing
     this.sinceMs = fromNextScan
+    this.hear()
     this.dropSlab()
     this.useScrap(0)
     // What still arrives is dropped, but the peer's end must be seen.
@@ -269,7 +265,7 @@ export class StreamConnection implements Connection {
 
   /** Called by the carrier with each chunk. */
   onReceived(chunk: Buffer): void {
-    this.heard = true
+    this.hear()
     this.home.receivedBytes.value += chunk.length
     this.receivedBytes += chunk.length
     this.runHandler(chunk)
@@ -469,6 +465,11 @@ export class StreamConnection implements Connection {
     return this.carrier.send(this, bytes)
   }
 
+  private hear(): void {
+    if (!this.heard) this.home.deadlines.watch(this)
+    this.heard = true
+  }
+
   private noteSaturation(): void {
     if (!this.saturated && this.waitingBytes + this.length > this.home.highWaterMarkBytes) this.saturated = true
   }
@@ -492,9 +493,7 @@ export class StreamConnection implements Connection {
 
   /** Lets writers to a closed connection write on, into nothing. */
   private useScrap(size: number): void {
+    this.forgetSlab()
     this.buffer = size > largeSlabBytes ? Buffer.allocUnsafeSlow(size) : scrapSlab
-    this.capacity = 0
-    this.length = 0
-    this.aheadSource = undefined
   }
 }

@@ -7,10 +7,10 @@ import type { Socket } from "node:net"
 import type { CloseReason, PeerCertificate } from "../Connection.js"
 import { type FrameFault, type FrameHandler, opcodes, WebSocketReader } from "../core/WebSocketReader.js"
 import { controlFrame, WebSocketWriter } from "../core/WebSocketWriter.js"
-import type { Carrier } from "./Carrier.js"
+import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { closeReasonOfError, makeSentCallback } from "./SocketCarrier.js"
-import type { PeerAddress, StreamConnection } from "./StreamConnection.js"
+import type { StreamConnection } from "./StreamConnection.js"
 
 const linkOf = Symbol("link")
 
