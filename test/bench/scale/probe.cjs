@@ -67,16 +67,23 @@ const turns = {
   restart(tickMs) {
     for (const turn of turns.long) turn.ownMs = turns.withoutCollections(turn)
     const longestMs = turns.long.reduce((most, { ownMs }) => Math.max(most, ownMs), turns.longestMs)
-    Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], collections: [] })
+    Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], paused: turns.collections, collections: [] })
     clearInterval(turns.timer)
-    turns.timer = setInterval(turns.tick, tickMs).unref()
+    clearImmediate(turns.immediate)
+    if (tickMs > 10) turns.follow()
+    else turns.timer = setInterval(turns.tick, tickMs).unref()
     return longestMs
+  },
+  /** A rare timer would report many short turns as one. An unreferenced immediate runs in every turn, and does not wake the process. */
+  follow() {
+    if (nowUs() - turns.tickedAtUs >= 10_000) turns.tick()
+    turns.immediate = setImmediate(turns.follow).unref()
   },
   start() {
     const originUs = nowUs() - performance.now() * 1000
     ;new (require("node:perf_hooks").PerformanceObserver)((list) => {
-      for (const { duration, startTime } of list.getEntries())
-        turns.collections.push({ atUs: originUs + startTime * 1000, us: duration * 1000 })
+      for (const { detail, duration, startTime } of list.getEntries())
+        turns.collections.push({ atUs: originUs + startTime * 1000, us: duration * 1000, kind: detail.kind })
     }).observe({ entryTypes: ["gc"] })
     // Node's own start comes before its event loop.
     turns.usedMs = usedNanoseconds() / 1e6
@@ -115,6 +122,13 @@ const requests = {
   },
   /** Of the last measurement: each long turn, with the time since the start of the process. */
   longTurns: () => answer(turns.ended.map((turn) => ({ ms: turn.ms, ownMs: turn.ownMs, atSeconds: turn.atSeconds }))),
+  /** Answers the pauses of the garbage collector in the last measurement. */
+  pauses: () =>
+    answer({
+      longestMs: turns.paused.reduce((most, { us }) => Math.max(most, us), 0) / 1000,
+      totalMs: turns.paused.reduce((sum, { us }) => sum + us, 0) / 1000,
+      fullCount: turns.paused.filter(({ kind }) => kind === require("node:perf_hooks").constants.NODE_PERFORMANCE_GC_MAJOR).length
+    }),
   fullCollections: () => {
     if (fullCollections === undefined) countFullCollections()
     answer(fullCollections)

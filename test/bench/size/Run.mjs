@@ -18,6 +18,13 @@ const usualTimeouts = Object.fromEntries(
 const liveBytesOf = ({ arrayBuffers, heapUsed }) => heapUsed + arrayBuffers
 const each = (values, digits = 0) => values.map((value) => value.toFixed(digits)).join(" / ")
 
+/** The text is empty if the garbage collector has hardly paused any node. */
+const pausesText = (pauses) => {
+  const of = (name) => each(pauses.map((one) => one[name]))
+  if (pauses.every(({ totalMs }) => totalMs < stallMsMax)) return ""
+  return `pauses of ${of("totalMs")} ms, longest ${of("longestMs")}, full collections ${of("fullCount")}`
+}
+
 /** Repeats `attempt` until it no longer throws, and returns its result. */
 export const retried = async (attempt, secondsMax = 300) => {
   for (const endMs = performance.now() + secondsMax * 1000; ; await sleep(200)) {
@@ -103,12 +110,13 @@ export class Run {
     const verdict =
       (wholeMs > Math.max(stallMsMax, ...turns) ? ` (${wholeMs.toFixed()} with collections)` : "") +
       (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "")
+    const notes = [typeof result === "string" ? result : "", pausesText(await cluster.probe("pauses"))]
     this.say(
-      `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${typeof result === "string" ? result : ""} |`
+      `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${notes.filter(Boolean).join("; ")} |`
     )
   }
 
-  /** The timer that looks for stalls fires rarely, because it would otherwise be most of the load. */
+  /** No timer looks for stalls here, because it would otherwise be most of the load. */
   idle(name = "idle") {
     return this.step(name, () => sleep(this.seconds * 1000), 250)
   }
