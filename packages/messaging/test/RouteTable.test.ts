@@ -42,7 +42,9 @@ describe("RouteTable", () => {
           if (add) model.add(key)
           else model.delete(key)
           expect(table.subscriptionCount).toBe(model.size)
+          const logged = table.loggedMatches(topic)
           const route = table.route(topic)
+          expect(logged).toEqual(route.logged)
           const expected = new Set(
             [...model].filter((key) => matchesFilter(key.slice(2), topic)).map((key) => `c${key.charAt(0)}`)
           )
@@ -53,6 +55,13 @@ describe("RouteTable", () => {
       }),
       { numRuns: 500 }
     )
+  })
+
+  it("makes no route when it finds the stored subscriber of a device's topic", () => {
+    let routeCount = 0
+    const table = new RouteTable(1, { nowMs: () => 0, found: () => void routeCount++ })
+    table.subscribe(subscriber("device", true), subscription("a"))
+    expect([table.loggedMatches("a").length, table.loggedMatches("b").length, routeCount]).toEqual([1, 0, 0])
   })
 
   it("keeps the cached routes of other devices when a device subscribes to a wildcard of its own", () => {

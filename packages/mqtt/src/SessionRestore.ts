@@ -54,7 +54,7 @@ export const restoreSessions = (
     const unwritten: Array<() => void> = []
     yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => {
       const progress = loaded.progress && store.withoutReleased(loaded.progress, space.log)
-      const session = makeSession(context, clientId, { ...loaded, progress })
+      const session = makeSession(context, clientId, loaded, progress)
       registry.restored(session)
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
@@ -105,7 +105,12 @@ export const restoreSessions = (
     })
   )
 
-const makeSession = (context: SessionContext<Session>, clientId: string, loaded: LoadedSession): Session => {
+const makeSession = (
+  context: SessionContext<Session>,
+  clientId: string,
+  loaded: LoadedSession,
+  progress: LoadedSession["progress"]
+): Session => {
   const { header } = loaded
   if (header === undefined) throw new Error(`session ${clientId} has no header`)
   const { version, incarnation, createdAtMs } = header
@@ -119,7 +124,7 @@ const makeSession = (context: SessionContext<Session>, clientId: string, loaded:
       stored
     )
   }
-  session.restore(header, subscriptions, loaded.progress)
+  session.restore(header, subscriptions, progress)
   return session
 }
 

@@ -11,6 +11,7 @@ import { groupTime } from "@effectmq/messaging/groupTime"
 import type { LogHolder, MessageLog, TrimRecorder } from "@effectmq/messaging/log/MessageLog"
 import { type Time, systemTime } from "@effectmq/messaging/Time"
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import { topicHash } from "@effectmq/messaging/core/RouteTable"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -33,10 +34,11 @@ import {
   decodeHeader,
   decodeProgress,
   decodeReleased,
+  decodeSessionKey,
   decodeSubscription,
   decodeWill,
   encodeCheckpoint,
-  readSessionKey,
+  type SessionKey,
   type StoredHeader,
   type StoredProgress,
   type StoredSubscription,
@@ -71,12 +73,13 @@ const sessionsPerRoundMax = 4000
 /** The sessions of one tenant. */
 export class TenantSessionStore implements SessionJournal<Session>, LogHolder, TrimRecorder {
   private readonly writers: ReadonlyArray<SessionWriter>
-  private moved = new Set<Session>()
+  private moved = new LargeSet<Session>()
+  /** The sessions of the save that is under way. */
+  private saving: LargeSet<Session> | undefined
   /** Overtaken sessions whose progress has been marked for writing since it last moved. */
   private readonly overtakenSessions = new WeakSet<Session>()
   /** The released offsets for the next checkpoint. */
   private readonly releasing: Array<number>
-  private checkpointing = false
   private again: Array<() => void> = []
 
   constructor(
@@ -126,11 +129,13 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     if (progress.isOvertaken === true) return progress
     const passed = (source: number) =>
       source < log.sourceCount ? Math.min(this.storedReleased[source] ?? 0, log.start(source)) : 0
+    if (progress.positions.every((position, source) => position >= passed(source))) return progress
     return { ...progress, positions: progress.positions.map((position, source) => Math.max(position, passed(source))) }
   }
 
   ended(session: Session, filters: ReadonlyArray<string>): void {
     this.moved.delete(session)
+    this.saving?.delete(session)
     const marks = this.writer(session).marks(session)
     marks.ended = marks.filters === undefined ? filters : [...new Set([...filters, ...marks.filters])]
   }
@@ -154,30 +159,33 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
 
   /** Writes progress that has moved, then the checkpoint behind it. Called every few seconds; `done` when all is durable. */
   save(log: MessageLog, done?: () => void): void {
-    if (this.checkpointing) {
+    if (this.saving !== undefined) {
       // Who waits for everything waits for the round after this one.
       if (done !== undefined) this.again.push(() => this.save(log, done))
       return
     }
     const positions = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
     const released = Array.from(this.releasing, (offset) => offset ?? 0)
-    const moved = [...this.moved]
-    const step = Math.max(sessionsPerRound, Math.ceil(moved.length / roundsMax))
-    this.moved = new Set()
-    this.checkpointing = true
-    const writeFrom = (from: number): void => {
+    const saving = this.moved
+    const sessions = saving[Symbol.iterator]()
+    const step = Math.max(sessionsPerRound, Math.ceil(saving.size / roundsMax))
+    this.moved = new LargeSet()
+    this.saving = saving
+    let next = sessions.next()
+    const writeRound = (): void => {
       const isAwaited = done !== undefined || this.again.length > 0
-      const until = from + (isAwaited ? sessionsPerRoundMax : Math.min(step, sessionsPerRoundMax))
-      for (const session of moved.slice(from, until)) this.progressChanged(session)
+      let left = isAwaited ? sessionsPerRoundMax : Math.min(step, sessionsPerRoundMax)
+      for (; left > 0 && next.done !== true; left--, next = sessions.next()) this.progressChanged(next.value)
       this.whenAllWritten((ok) => {
         if (!ok) {
-          for (const session of moved) if (!session.ended) this.moved.add(session)
+          for (const session of this.moved) saving.add(session)
+          this.moved = saving
           this.saved(done)
-        } else if (until < moved.length) writeFrom(until)
+        } else if (next.done !== true) writeRound()
         else this.writeCheckpoint(positions, released, done)
       })
     }
-    writeFrom(0)
+    writeRound()
   }
 
   private whenAllWritten(callback: (ok: boolean) => void): void {
@@ -212,7 +220,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
   }
 
   private saved(done: (() => void) | undefined): void {
-    this.checkpointing = false
+    this.saving = undefined
     const again = this.again
     this.again = []
     done?.()
@@ -334,14 +342,14 @@ const load = (shard: Shard, loaded: Loaded): Effect.Effect<void, StorageError | 
       shard.startOffset(),
       (batch, fromOffset) =>
         forEachRecord(batch, (record) => {
-          if (record.offset >= fromOffset) take(loaded, record.key?.toString("utf8") ?? "", record.value)
+          if (record.offset >= fromOffset)
+            take(loaded, decodeSessionKey(record.bytes, record.keyStart, record.keyEnd), record.value)
         }),
       unpausedBytes
     )
   )
 
-const take = (loaded: Loaded, recordKey: string, value: Buffer | undefined): void => {
-  const key = readSessionKey(recordKey)
+const take = (loaded: Loaded, key: SessionKey, value: Buffer | undefined): void => {
   if (key.part === "checkpoint") {
     loaded.checkpoint = value === undefined ? [] : decodeCheckpoint(value)
     loaded.released = value === undefined ? [] : decodeReleased(value)

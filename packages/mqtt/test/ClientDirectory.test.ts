@@ -142,3 +142,21 @@ it("gets a caller's sessions when it calls and when the owners change, and fails
   calling.onClose("the owner has stopped")
   expect(answers).toEqual([{ number: 1, home: 2, isUncertain: false }, undefined])
 })
+
+it("does not scan the sessions for a link that has closed", () => {
+  const { linkTo, time } = owning()
+  let count = 0
+  function* keys() {
+    for (; count < 10_000; count++) yield key
+  }
+  const caller = new DirectoryCaller({ time, layout: () => "", version: () => 0, ownerOf: () => 1, keys })
+  caller.connected(1, linkTo(1)).onClose("the group is starting")
+  time.advance(20)
+  expect(count).toBe(0)
+  const calling = caller.connected(1, linkTo(1))
+  time.advance(20)
+  const countAtClose = count
+  calling.onClose("the group has moved")
+  time.endTick()
+  expect([countAtClose > 0, countAtClose < 10_000, count]).toEqual([true, true, countAtClose])
+})

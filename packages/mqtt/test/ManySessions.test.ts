@@ -137,3 +137,21 @@ it.each([
   for (let at = 0; at < 200; at++) publisher.publish("a", "x", { qos: 1, messageId: 1 })
   expect(world.tenant.counters.totals.inflight).toBe(inflight)
 })
+
+it("a save that is refused in its first round leaves all its sessions to the next one", async () => {
+  const { registry, world } = await withOfflineSessions()
+  const { store } = world.tenant
+  const written = vi.spyOn(store, "progressChanged")
+  const save = (isRefused: boolean) => {
+    written.mockClear()
+    for (const shard of world.shards) shard.broken = isRefused
+    world.save()
+    world.advance(1000)
+    world.settle()
+    return written.mock.calls.length
+  }
+  for (const session of registry.values()) store.progressMoved(session)
+  expect(save(true)).toBeLessThan(count)
+  registry.delete("device-0")
+  expect([save(false), save(false)]).toEqual([count - 1, 0])
+})

@@ -62,6 +62,12 @@ describe("PacketParser", () => {
     expect(buffers.has(chunk)).toBe(true)
   })
 
+  it("does not keep the chunk of the last PUBLISH", () => {
+    const seen: Array<ParsedPublish> = []
+    withPublish((publish) => seen.push(publish)).parser.push(publishBytes("a", Buffer.alloc(1000)))
+    expect(seen.map(({ buffer }) => buffer.length)).toEqual([0])
+  })
+
   it("gathers a large packet from pieces, holding no more than has come, doubled", () => {
     const payload = Buffer.alloc(3_000_000, 0xab)
     const payloads: Array<Buffer> = []

@@ -6,6 +6,7 @@
  */
 import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "./GroupNodes.js"
+import { LargeMap } from "./LargeMap.js"
 
 /** Of a filter: 0 nobody wants it, else the sum of these. Of a shared group besides four times its members that are connected. */
 export const liveKind = 1
@@ -42,7 +43,7 @@ const kindsOf = ({ live, stored }: Counts): number => (live > 0 ? liveKind : 0) 
 const isOwnAffair = (filter: string): boolean => filter.startsWith("$SYS/") && !filter.startsWith("$SYS/broker/connection/")
 
 export class OwnRoutes {
-  private readonly countsByFilter = new Map<string, Counts>()
+  private readonly countsByFilter = new LargeMap<string, Counts>()
   private readonly changed = new Set<string>()
   private readonly changedGroups = new Set<ToldGroup>()
   private readonly toldByGroup = new Map<string, number>()

@@ -262,6 +262,18 @@ export class RouteTable {
     return this.recent
   }
 
+  /** The same as `route(topic).logged`. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
+  loggedMatches(topic: string): ReadonlyArray<Match> {
+    if (this.recent?.topic === topic) return this.recent.logged
+    const entries = this.matched
+    entries.length = 0
+    this.filters.match(topic, this.collect)
+    if (entries.length > 1 || entries[0]?.subscribers !== undefined) return this.route(topic).logged
+    const { single, singleSubscription } = entries[0] ?? {}
+    if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return none
+    return [matchOf(single, singleSubscription, undefined)]
+  }
+
   private find(topic: string): Route {
     let route = this.routes.get(topic)
     if (route !== undefined && this.isCurrent(route)) return route

@@ -36,8 +36,8 @@ const keyOf = (tenant: string, clientId: string): string => `${tenant}\0${client
 const againMs = 50
 /** How long a client waits for a keeper that cannot be reached. */
 const keeperMsMax = 5_000
-/** Sessions in one question. */
-const comparedMax = 2_000
+/** Sessions in one question. A turn may have a question and an answer for every other group. */
+const comparedMax = 500
 const compareAgainMs = 500
 
 export interface ClientClaims {

@@ -114,7 +114,10 @@ export class PacketParser {
     this.stopped = false
     if (this.running || this.closed) return
     const chunk = this.held.shift()
-    if (chunk !== undefined) this.run(chunk)
+    if (chunk === undefined) return
+    // An emptied array keeps its room.
+    if (this.held.length === 0) this.held = []
+    this.run(chunk)
   }
 
   /** Gives what was held back, which is then no longer here. For a parser that `stop` has stopped behind a whole packet. */
@@ -153,6 +156,7 @@ export class PacketParser {
       if (!wasClosed) this.handler.onMalformed(error)
     } finally {
       this.running = false
+      this.publish.release()
     }
   }
 

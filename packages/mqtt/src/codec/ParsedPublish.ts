@@ -100,6 +100,12 @@ export class ParsedPublish {
     this.packetId = packetId
   }
 
+  /** Lets go of the last packet, which an idle client would otherwise keep in memory with its whole chunk. */
+  release(): void {
+    this.buffer = empty
+    this.properties = undefined
+  }
+
   private topicName(buffer: Buffer, start: number, end: number, size: number): string {
     if (buffer === this.buffer && this.repeatsTopic(buffer, start, size)) return this.lastTopic
     if (size === this.lastSize && sameAscii(this.lastTopic, buffer, start)) return this.lastTopic

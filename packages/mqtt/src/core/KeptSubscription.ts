@@ -2,9 +2,10 @@
  * A subscription that a session has.
  */
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
+import type { SubscribeRequest } from "@effectmq/messaging/SubscribeRequest"
 import type { Subscription } from "@effectmq/messaging/Subscriber"
 import type { StoredSubscription } from "./SessionRecords.js"
-import { withoutPrefix } from "./SubscribeTarget.js"
+import { type SubscribeOptions, type SubscribeTarget, withoutPrefix } from "./SubscribeTarget.js"
 
 export interface Kept {
   readonly subscription: Subscription
@@ -24,3 +25,9 @@ export const storedOf = (text: string, { subscription, retainHandling, replay }:
   const filter = subscription.filter === withoutPrefix(text) ? undefined : subscription.filter
   return { qos, noLocal, retainAsPublished, subscriptionId, since, retainHandling, replay, filter }
 }
+
+export const requestOf = (
+  { filter, group }: SubscribeTarget,
+  { noLocal, qos, retainAsPublished, subscriptionId }: SubscribeOptions,
+  since: SubscribeRequest["since"]
+): SubscribeRequest => ({ filter, group, qos, noLocal, retainAsPublished, subscriptionId, since })

@@ -19,7 +19,7 @@ import type { LogEntry, Match, Subscriber, Subscription } from "@effectmq/messag
 import type { ProtocolVersion, Will } from "../codec/Packets.js"
 import { Delivery, type Gate } from "./Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
-import { type Kept, storedOf } from "./KeptSubscription.js"
+import { type Kept, requestOf, storedOf } from "./KeptSubscription.js"
 import { Outbound, type Receiver } from "./Outbound.js"
 import { Replay, type ReplayStart } from "./Replay.js"
 import type { SessionContext, SessionCounters, SessionOutput } from "./SessionPorts.js"
@@ -209,17 +209,9 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   subscribe(target: SubscribeTarget, options: SubscribeOptions): ReplayStart | undefined {
     const { space } = this.context
     const before = this.keptByFilter?.get(target.text)
+    // A replaced subscription loses nothing that waits [MQTT-3.8.4-4].
     const since = before?.subscription.since ?? (this.durable || target.group !== undefined ? undefined : noSince)
-    const { subscription } = space.subscribe(this, {
-      filter: target.filter,
-      group: target.group,
-      qos: options.qos,
-      noLocal: options.noLocal,
-      retainAsPublished: options.retainAsPublished,
-      subscriptionId: options.subscriptionId,
-      // A replaced subscription loses nothing that waits [MQTT-3.8.4-4].
-      since
-    })
+    const { subscription } = space.subscribe(this, requestOf(target, options, since))
     const kept = this.keep(target, subscription, options.retainHandling)
     before?.left?.()
     // [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]; never for shared subscriptions [MQTT5 4.8.2].
@@ -480,8 +472,12 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     subscriptions: ReadonlyMap<SubscribeTarget, StoredSubscription>,
     progress: StoredProgress | undefined
   ): void {
-    const { expirySeconds, disconnectedAtMs, user, external, will, connection } = header
-    Object.assign(this, { expirySeconds, disconnectedAtMs, user, external, will, connection } satisfies Partial<Session>)
+    this.expirySeconds = header.expirySeconds
+    this.disconnectedAtMs = header.disconnectedAtMs
+    this.user = header.user
+    this.external = header.external
+    this.will = header.will
+    this.connection = header.connection
     const { space } = this.context
     this.nextHandOut = progress?.nextHandOut ?? 1
     if (progress !== undefined && progress.positions.length > 0) this.makeFeed(progress.positions)
@@ -489,7 +485,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
       this.inbound.restore(progress.nextUse, progress.uses)
     }
     for (const [target, stored] of subscriptions) {
-      const { subscription } = space.subscribe(this, { ...stored, filter: target.filter, group: target.group })
+      const { subscription } = space.subscribe(this, requestOf(target, stored, stored.since))
       const kept = this.keep(target, subscription, stored.retainHandling)
       kept.replay = stored.replay
       if (!stored.replay) continue

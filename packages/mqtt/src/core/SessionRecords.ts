@@ -124,22 +124,27 @@ export const subscriptionKey = (clientId: string, filter: string): string => `f$
 export const progressKey = (clientId: string): string => `p${clientId}`
 export const checkpointKey = "c"
 
-export const readSessionKey = (key: string): SessionKey => {
-  switch (key[0]) {
+export const readSessionKey = (key: string): SessionKey => decodeSessionKey(Buffer.from(key), 0, Buffer.byteLength(key))
+
+/** Decodes each part by itself. A slice of the decoded key would keep the whole key in memory for as long as the session lasts. */
+export const decodeSessionKey = (bytes: Buffer, start: number, end: number): SessionKey => {
+  switch (start < end ? String.fromCharCode(bytes[start] as number) : "") {
     case "h":
-      return { part: "header", clientId: key.slice(1) }
+      return { part: "header", clientId: bytes.toString("utf8", start + 1, end) }
     case "f": {
-      const zero = key.indexOf("\u0000")
-      return { part: "subscription", clientId: key.slice(1, zero), filter: key.slice(zero + 1) }
+      let zero = start
+      while (zero < end && bytes[zero] !== 0) zero++
+      const clientId = bytes.toString("utf8", start + 1, zero)
+      return { part: "subscription", clientId, filter: bytes.toString("utf8", zero + 1, end) }
     }
     case "p":
-      return { part: "progress", clientId: key.slice(1) }
+      return { part: "progress", clientId: bytes.toString("utf8", start + 1, end) }
     case "w":
-      return { part: "will", origin: key }
+      return { part: "will", origin: bytes.toString("utf8", start, end) }
     case "c":
       return { part: "checkpoint" }
     default:
-      throw new UnknownSessionRecord(`key ${JSON.stringify(key)}`)
+      throw new UnknownSessionRecord(`key ${JSON.stringify(bytes.toString("utf8", start, end))}`)
   }
 }
 
@@ -325,7 +330,8 @@ export const decodeSubscription = (value: Uint8Array): StoredSubscription => {
     replay: (flags & 32) !== 0,
     retainHandling: (flags >> 6) as 0 | 1 | 2,
     subscriptionId: (flags & 16) === 0 ? undefined : reader.varlong(),
-    since: getNumbers(reader),
+    // The copy has no spare room, which would be 130 bytes for each subscription.
+    since: getNumbers(reader).slice(),
     filter: reader.remaining === 0 ? undefined : getString(reader)
   }
 }

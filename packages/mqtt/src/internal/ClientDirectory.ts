@@ -4,6 +4,7 @@
  * Invariant: a group that has a session for an owned id is listed for it, or its list does not count as complete. A list stays complete
  * while its group fails over, because a group gets a persistent session only by a grant, which lists it.
  */
+import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
@@ -22,7 +23,7 @@ export interface DirectoryParts {
 }
 
 interface SessionList {
-  readonly keys: Set<string>
+  readonly keys: LargeSet<string>
   readonly layout: string
   isComplete: boolean
 }
@@ -83,7 +84,7 @@ export class ClientDirectory {
           else if (request[0] === "has") list?.keys.add(request[1])
           // During a claim, the session that ends may be about to be replaced.
           else if (request[0] === "gone") parts.isClaimed(request[1]) || list?.keys.delete(request[1])
-          else if (request[0] === "begin") listsByGroup.set(from, { keys: new Set(), layout: request[1], isComplete: false })
+          else if (request[0] === "begin") listsByGroup.set(from, { keys: new LargeSet(), layout: request[1], isComplete: false })
           else if (list !== undefined) list.isComplete = true
         }
       },

@@ -41,13 +41,17 @@ export const clientRouter = (
         isWorthTrying() ? attempt() : again(why, isWorthTrying)
       )
     }
-    const enter = ({ tenants }: RoutedGroup, settled = () => {}): void =>
+    const enter = ({ tenants }: RoutedGroup, settled = () => {}): void => {
+      const open = tenants.get(request.tenant)
+      // A fiber would be a tenth of a connect's cost.
+      if (open !== undefined) return done({ is: "here", tenant: open }, settled)
       run(
         Effect.match(tenants.open(request.tenant), {
           onSuccess: (tenant) => done({ is: "here", tenant }, settled),
           onFailure: ({ message }) => done({ is: "unavailable", why: message }, settled)
         })
       )
+    }
     const goTo = (groupId: number, settled = () => {}): void => {
       const group = local.get(groupId)
       const home = groups.ownerOf(groupId)

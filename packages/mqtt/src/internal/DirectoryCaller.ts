@@ -56,6 +56,9 @@ export class DirectoryCaller {
       },
       onClose: () => {
         if (this.ownersById.get(groupId) === owner) this.ownersById.delete(groupId)
+        // A group that is still starting closes each new link, and none of these links needs a scan of all sessions.
+        this.unlisted.delete(owner)
+        if (this.scan?.owners.delete(owner) === true && this.scan.owners.size === 0) this.scan = undefined
         for (const answer of owner.answersByNumber.values()) answer(undefined)
         owner.answersByNumber.clear()
       }

@@ -21,6 +21,8 @@ import {
 import type { RouteFeed } from "./RouteFeed.js"
 
 const retryMs = 1000
+/** A turn ends after this much of a whole table. A group in the same process applies all that it gets in one turn. */
+const tableBytesPerTurn = 64 * 1024
 
 export class InboundLink implements NodeLinkHandler {
   private tenants: Array<NamedTenant> = []
@@ -39,6 +41,8 @@ export class InboundLink implements NodeLinkHandler {
   private toldLogChanges = -1
   private readonly toldByTenant = new Map<string, ReadonlyArray<number>>()
   private isFailing = false
+  /** The rest of the outbox waits for the next turn. */
+  private isPaused = false
 
   constructor(
     private readonly link: NodeLink,
@@ -98,12 +102,27 @@ export class InboundLink implements NodeLinkHandler {
 
   onDrain(): void {
     const { link, outbox } = this
-    for (let first = outbox.peek(); first !== undefined && !link.saturated && !this.isClosed; first = outbox.peek()) {
+    let tableBytes = 0
+    while (outbox.size > 0 && !link.saturated && !this.isClosed && !this.isPaused) {
+      if (tableBytes >= tableBytesPerTurn) return this.pause()
+      const first = outbox.peek() as Buffer | Iterator<PeerMessage>
       const word = Buffer.isBuffer(first) ? undefined : first.next()
-      if (word !== undefined && word.done !== true) this.say(word.value)
-      else outbox.shift()
-      if (word === undefined) link.send(first as Buffer)
+      if (word === undefined) link.send(outbox.shift() as Buffer)
+      else if (word.done === true) outbox.shift()
+      else {
+        const frame = encodeMessage(word.value)
+        tableBytes += frame.length
+        link.send(frame)
+      }
     }
+  }
+
+  private pause(): void {
+    this.isPaused = true
+    this.peers.afterTick(() => {
+      this.isPaused = false
+      this.onDrain()
+    })
   }
 
   /** At the end of a tick, tells the other group what it need not keep any more. */

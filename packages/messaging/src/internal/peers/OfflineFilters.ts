@@ -7,6 +7,7 @@
  * Invariant: the filters in the store cover the group's stored subscriptions. Release 0.6.0 relies on that too, and reads the same records.
  */
 import type { Barrier } from "../../core/Barrier.js"
+import { LargeSet } from "../../core/LargeSet.js"
 import { storedKind } from "../../core/OwnRoutes.js"
 import { PeerTable, RouteSource } from "../../core/PeerTable.js"
 import type { TenantSpace } from "../../TenantSpace.js"
@@ -21,7 +22,7 @@ export class OfflineFilters {
   readonly table = new PeerTable()
   /** Those of these groups that get every message. */
   readonly unknown = new Set<number>()
-  private readonly filtersByGroup = new Map<number, Set<string>>()
+  private readonly filtersByGroup = new Map<number, LargeSet<string>>()
   private readonly sourcesByGroup = new Map<number, RouteSource>()
   private readonly tasksByGroup = new Map<number, Iterator<void>>()
 
@@ -120,9 +121,9 @@ export class OfflineFilters {
     if (this.filtersOf(groupId).delete(filter)) this.store.setFilter(groupId, filter, undefined)
   }
 
-  private filtersOf(groupId: number): Set<string> {
+  private filtersOf(groupId: number): LargeSet<string> {
     let filters = this.filtersByGroup.get(groupId)
-    if (filters === undefined) this.filtersByGroup.set(groupId, (filters = new Set()))
+    if (filters === undefined) this.filtersByGroup.set(groupId, (filters = new LargeSet()))
     return filters
   }
 }

@@ -133,6 +133,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.parts.time.after(delayMs, task)
   }
 
+  afterTick(task: () => void): void {
+    this.parts.time.afterTick(task)
+  }
+
   // --- membership
 
   /** Takes what the metadata say of the other groups and of this one. */

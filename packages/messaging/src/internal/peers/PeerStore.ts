@@ -9,6 +9,7 @@ import { type Copied, type Heard, peerStateSchema } from "@effectmq/schemas/stat
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import { LargeMap } from "../../core/LargeMap.js"
 import type { Time } from "../../Time.js"
 
 export type { Copied, Heard }
@@ -17,7 +18,7 @@ export type Place = readonly [source: number, offset: number]
 
 export class PeerStore {
   private readonly table: StateTable<unknown>
-  private readonly found = new Map<string, unknown>()
+  private readonly found = new LargeMap<string, unknown>()
 
   private constructor(
     shard: Shard,

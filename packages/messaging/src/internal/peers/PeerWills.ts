@@ -8,6 +8,7 @@
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { PeerMessage, WillChange } from "@effectmq/schemas/rpc/PeerMessages"
+import { LargeMap } from "../../core/LargeMap.js"
 import { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import { passWill } from "../../pipeline/passWill.js"
@@ -51,7 +52,7 @@ const renewed = (message: Message, nowMs: number, topic = message.topic): Messag
 }
 
 export class PeerWills {
-  private readonly own = new Map<string, { readonly will: KeptWill; keeper: number }>()
+  private readonly own = new LargeMap<string, { readonly will: KeptWill; keeper: number }>()
   /** By client id, the group that had the will before its change. */
   private readonly changed = new Map<string, number>()
   private readonly willsByGroup = new Map<number, Map<string, KeptWill & { readonly isOnlyCopy: boolean }>>()
@@ -114,7 +115,7 @@ export class PeerWills {
 
   learn(groupId: number, changes: ReadonlyArray<WillChange>, isOnlyCopy: boolean): void {
     let wills = this.willsByGroup.get(groupId)
-    if (wills === undefined) this.willsByGroup.set(groupId, (wills = new Map()))
+    if (wills === undefined) this.willsByGroup.set(groupId, (wills = new LargeMap()))
     for (const [clientId, batch, delaySeconds, user, external] of changes) {
       if (batch === null) wills.delete(clientId)
       else

@@ -1,0 +1,23 @@
+import { expect, it } from "vitest"
+import { OwnRoutes } from "../src/core/OwnRoutes.js"
+import { InboundLink } from "../src/internal/peers/InboundLink.js"
+import { decodeMessage, encodeMessage, type PeerMessage } from "../src/internal/peers/PeerMessages.js"
+import { wholeTable } from "../src/internal/peers/RouteFeed.js"
+
+it("sends a large table of routes in several turns, and later changes behind it", () => {
+  const own = new OwnRoutes(() => {})
+  for (let at = 0; at < 10_000; at++) own.subscribed(`devices/${at}/commands`, true, 1)
+  own.take()
+  const said: Array<PeerMessage> = []
+  const link = { saturated: false, send: (frame: Uint8Array) => said.push(decodeMessage(frame)) }
+  const tasks: Array<() => void> = []
+  const inbound = new InboundLink(link as never, {} as never, { afterTick: (task: () => void) => tasks.push(task) } as never)
+  const turn = () => {
+    const sent = said.splice(0).map((message) => (message.is === "routes" ? message.changes.length : message.is))
+    for (const task of tasks.splice(0)) task()
+    return sent
+  }
+  inbound.sendAll(wholeTable(new Map([["default", { own }]]), 1))
+  inbound.send(encodeMessage({ is: "routes", tenant: "default", number: 2, changes: [["a", 1]] }))
+  expect([turn(), turn(), turn(), turn()]).toEqual([[4000], [4000], [2000, "whole", 1], []])
+})
