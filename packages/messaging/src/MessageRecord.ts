@@ -186,7 +186,7 @@ const plainAt = (
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /** The message of the record that the cursor stands on. Its payload is a range of the batch. */
-export const messageAt = (cursor: RecordCursor, key: string): Message => {
+export const messageAt = (cursor: RecordCursor, key: string, headers = cursor.headers()): Message => {
   let topic = key
   let qos: QoS = 0
   let retain = false
@@ -200,7 +200,7 @@ export const messageAt = (cursor: RecordCursor, key: string): Message => {
   let hasProperties = false
   let userProperties: Array<readonly [string, string]> | undefined
   let originalHeaders: Array<RecordHeader> | undefined
-  for (const { name, value } of cursor.headers()) {
+  for (const { name, value } of headers) {
     switch (name) {
       case headerName.qos:
         qos = (((value?.[0] ?? 0x30) - 0x30) % 3) as QoS

@@ -378,7 +378,7 @@ export class TenantSpace implements StreamReaders {
 
   private wantsAgain(topic: string): boolean {
     if (this.peers?.readsAgain === true) return true
-    const { logged, groups } = this.routes.route(topic)
+    const { logged, groups } = this.routes.logReaders(topic)
     for (const { subscriber } of logged) if (subscriber.readsAgain !== false) return true
     return groups.some(({ feed }) => feed?.isAboard === true)
   }

@@ -6,7 +6,7 @@ import { wholeTable } from "../src/internal/peers/RouteFeed.js"
 
 it("sends a large table of routes in several turns, and later changes behind it", () => {
   const own = new OwnRoutes(() => {})
-  for (let at = 0; at < 10_000; at++) own.subscribed(`devices/${at}/commands`, true, 1)
+  for (let at = 0; at < 5000; at++) own.subscribed(`devices/${at}/commands`, true, 1)
   own.take()
   const said: Array<PeerMessage> = []
   const link = { saturated: false, send: (frame: Uint8Array) => said.push(decodeMessage(frame)) }
@@ -19,5 +19,5 @@ it("sends a large table of routes in several turns, and later changes behind it"
   }
   inbound.sendAll(wholeTable(new Map([["default", { own }]]), 1))
   inbound.send(encodeMessage({ is: "routes", tenant: "default", number: 2, changes: [["a", 1]] }))
-  expect([turn(), turn(), turn(), turn()]).toEqual([[4000], [4000], [2000, "whole", 1], []])
+  expect([turn(), turn(), turn(), turn()]).toEqual([[2000], [2000], [1000, "whole", 1], []])
 })

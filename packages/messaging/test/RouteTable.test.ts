@@ -42,7 +42,7 @@ describe("RouteTable", () => {
           if (add) model.add(key)
           else model.delete(key)
           expect(table.subscriptionCount).toBe(model.size)
-          const logged = table.loggedMatches(topic)
+          const { logged } = table.logReaders(topic)
           const route = table.route(topic)
           expect(logged).toEqual(route.logged)
           const expected = new Set(
@@ -61,7 +61,7 @@ describe("RouteTable", () => {
     let routeCount = 0
     const table = new RouteTable(1, { nowMs: () => 0, found: () => void routeCount++ })
     table.subscribe(subscriber("device", true), subscription("a"))
-    expect([table.loggedMatches("a").length, table.loggedMatches("b").length, routeCount]).toEqual([1, 0, 0])
+    expect([table.logReaders("a").logged.length, table.logReaders("b").logged.length, routeCount]).toEqual([1, 0, 0])
   })
 
   it("keeps the cached routes of other devices when a device subscribes to a wildcard of its own", () => {

@@ -241,7 +241,7 @@ const make = (given: MqttServerOptions) =>
       const stalled = new StalledPublishers()
       const clients = function* () {
         for (const { registry } of openTenants())
-          for (const { client } of registry.values()) if (client instanceof ClientConnection) yield client
+          for (const { client } of registry.active) if (client instanceof ClientConnection) yield client
       }
       yield* every(stalledLookMs, () => stalled.look(cluster.isCutOff() ? clients() : []))
     }

@@ -10,9 +10,10 @@
  *   [MQTT-3.1.3-9].
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
-import type { ProtocolVersion, Will } from "./codec/Packets.js"
+import type { Will } from "./codec/Packets.js"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
 import { type ClientEvents, type DisconnectReason, noClientEvents } from "./core/ClientEvents.js"
@@ -22,25 +23,17 @@ import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
+import type { OpenRequest } from "./internal/OpenRequest.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
 import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
 
-export type { SessionSummary }
-
-export interface OpenRequest {
-  readonly clientId: string
-  readonly version: ProtocolVersion
-  readonly cleanStart: boolean
-  readonly expirySeconds: number
-  readonly will: Will | undefined
-  readonly user: string | undefined
-  readonly external?: ExternalIdentity | undefined
-  readonly address: string
-}
+export type { OpenRequest, SessionSummary }
 
 export class SessionRegistry {
   private readonly sessionsByClientId = new LargeMap<string, Session>()
+  /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
+  readonly active = new LargeSet<Session>()
   private readonly timers = new TimerHeap()
   private lastIncarnation = 0
   /** When the restored sessions began to run. */
@@ -130,13 +123,13 @@ export class SessionRegistry {
     session.external = request.external
     session.address = request.address
     session.will = request.will
+    session.client = client
     this.tellWill(session)
     // It follows the clock, so that a restore from a backup does not bring back the origin of an earlier will.
     session.connection = Math.max(session.connection + 1, Math.floor(nowMs))
     session.willDueMs = 0
     session.disconnectedAtMs = 0
     session.connectedAtMs = nowMs
-    session.client = client
     this.timers.clear(session)
     this.connected++
     if (session.durable) this.context.journal.headerChanged(session)
@@ -161,6 +154,7 @@ export class SessionRegistry {
     const nowMs = this.context.nowMs()
     session.client = undefined
     this.connected--
+    this.track(session)
     session.detach()
     session.disconnectedAtMs = nowMs
     session.clockShiftMs = this.clockShiftMs
@@ -267,8 +261,8 @@ export class SessionRegistry {
    */
   endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)): void {
     const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
-    for (const session of this.values()) {
-      if ((session.client ?? session.will) === undefined || session.connectedAtMs > beforeMs) continue
+    for (const session of this.active) {
+      if (session.connectedAtMs > beforeMs) continue
       const isPublished = session.will !== undefined && isWillPublished(session.clientId)
       if (isPublished) {
         this.dropWill(session)
@@ -368,8 +362,15 @@ export class SessionRegistry {
     else this.waiting.push(done)
   }
 
-  /** Another node publishes it should this one be lost. */
-  private tellWill({ clientId, expirySeconds, external, user, will }: Session): void {
+  private track(session: Session): void {
+    if ((session.client ?? session.will) === undefined) this.active.delete(session)
+    else this.active.add(session)
+  }
+
+  /** Follows every change of a will. Another node publishes it should this one be lost. */
+  private tellWill(session: Session): void {
+    this.track(session)
+    const { clientId, expirySeconds, external, user, will } = session
     const { peers } = this.context.space
     if (peers === undefined) return
     const kept = will && {
@@ -409,6 +410,7 @@ export class SessionRegistry {
     if (client !== undefined) {
       session.client = undefined
       this.connected--
+      this.track(session)
       if (client.accepted) this.events.disconnected(session, "kicked")
       client.end(ReasonCode.administrativeAction, "the session has ended")
     }

@@ -158,7 +158,7 @@ export class TenantTable {
   /** Its shard group leaves this node: clients connect again, and find it where it is then. */
   close(): void {
     this.isClosed = true
-    for (const { registry } of this.tenantsByName.values()) for (const { client } of registry.values()) client?.onShutdown?.()
+    for (const { registry } of this.tenantsByName.values()) for (const { client } of registry.active) client?.onShutdown?.()
   }
 
   /** Lets deadlines come that have. */

@@ -155,3 +155,16 @@ it("a save that is refused in its first round leaves all its sessions to the nex
   registry.delete("device-0")
   expect([save(false), save(false)]).toEqual([count - 1, 0])
 })
+
+it("only sessions with a client or a will are visited for work on connections", async () => {
+  const { registry, world } = await withOfflineSessions()
+  const active = () => Array.from(registry.active, ({ clientId }) => clientId)
+  const will = { topic: "a", payload: Buffer.from("x"), properties: { willDelayInterval: 10 } }
+  world.connect("delayed", { ...persistent, will }).cut()
+  for (const name of ["gone", "deleted", "stays"]) world.connect(name, { will })
+  registry.kick("gone")
+  registry.delete("deleted")
+  expect(active()).toEqual(["delayed", "stays"])
+  world.advance(11_000)
+  expect(active()).toEqual(["stays"])
+})

@@ -262,16 +262,16 @@ export class RouteTable {
     return this.recent
   }
 
-  /** The same as `route(topic).logged`. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
-  loggedMatches(topic: string): ReadonlyArray<Match> {
-    if (this.recent?.topic === topic) return this.recent.logged
+  /** Returns these parts of the route. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
+  logReaders(topic: string): Pick<Route, "logged" | "groups"> {
+    if (this.recent?.topic === topic) return this.recent
     const entries = this.matched
     entries.length = 0
     this.filters.match(topic, this.collect)
-    if (entries.length > 1 || entries[0]?.subscribers !== undefined) return this.route(topic).logged
-    const { single, singleSubscription } = entries[0] ?? {}
-    if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return none
-    return [matchOf(single, singleSubscription, undefined)]
+    const { groups, single, singleSubscription, subscribers } = entries[0] ?? {}
+    if (entries.length > 1 || (subscribers ?? groups) !== undefined) return this.route(topic)
+    if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return emptyRoute
+    return { logged: [matchOf(single, singleSubscription, undefined)], groups: none }
   }
 
   private find(topic: string): Route {

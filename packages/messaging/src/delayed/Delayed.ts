@@ -426,11 +426,11 @@ const headersOf = ({ scheduling }: DelayedEntry): ReadonlyArray<RecordHeader> =>
         ...(scheduling.external === undefined ? [] : [{ name: headerName.external, value: JSON.stringify(scheduling.external) }])
       ]
 
-const schedulingOf = (record: RecordCursor): Scheduling | undefined => {
+const schedulingOf = (headers: ReturnType<RecordCursor["headers"]>): Scheduling | undefined => {
   let user: string | undefined
   let external: ExternalIdentity | undefined
   let receivedAtMs: number | undefined
-  for (const { name, value } of record.headers()) {
+  for (const { name, value } of headers) {
     if (name === headerName.user) user = value?.toString("utf8") || undefined
     else if (name === headerName.external && value) external = parseChecked(ExternalIdentity, value)
     else if (name === headerName.received) receivedAtMs = Number(value?.toString("latin1"))
@@ -446,8 +446,9 @@ const waitingOf = ({ dueMs, id, message, scheduling }: DelayedEntry): WaitingMes
 const codecOf = (check: MessageCheck | undefined): StateCodec<WaitingMessage> => ({
   append: (builder, id, entry) => appendMessage(builder, entry.message, id, entry.dueMs, headersOf(entry)),
   read: (record, id) => {
-    const message = messageAt(record, id)
+    const headers = record.headers()
+    const message = messageAt(record, id, headers)
     check?.(message)
-    return waitingOf({ id, dueMs: record.timestampMs, message, scheduling: schedulingOf(record) })
+    return waitingOf({ id, dueMs: record.timestampMs, message, scheduling: schedulingOf(headers) })
   }
 })

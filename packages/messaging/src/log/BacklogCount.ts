@@ -15,7 +15,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
   const count = (entry: LogEntry) => {
     const { message, source, offset } = entry
     if (message.destinations?.isCopy === true) return
-    for (const match of routes.loggedMatches(message.topic)) {
+    for (const match of routes.logReaders(message.topic).logged) {
       const { noLocal, since, subscriber } = match
       if (offset < (since[source] ?? 0) || (noLocal && subscriber.clientId === message.publisher)) continue
       subscriber.deliverLogged(entry, match)
@@ -23,7 +23,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
   }
   const countFrom = (source: number, from: number, until: number, isGapless = true): void => {
     if (from >= until) return
-    const isWaitedFor = (topic: string) => routes.loggedMatches(topic).some(({ subscriber }) => !subscriber.online)
+    const isWaitedFor = (topic: string) => routes.logReaders(topic).logged.some(({ subscriber }) => !subscriber.online)
     log.read(source, from, pieceBytesMax, isWaitedFor, (entries, nextOffset) => {
       log.isCounting = true
       for (const entry of entries) if (entry.offset < until) count(entry)

@@ -50,7 +50,7 @@ const movableClientOf = ({ client, durable, inboundCount, outbound }: Session): 
 const choose = (registries: Iterable<SessionRegistry>, count: number): ReadonlyArray<ClientConnection> => {
   const [preferred, others]: [Array<ClientConnection>, Array<ClientConnection>] = [[], []]
   for (const registry of registries) {
-    for (const session of registry.values()) {
+    for (const session of registry.active) {
       if (preferred.length >= count) return preferred
       const chosen = session.version === 5 ? preferred : others
       const client = chosen.length < count ? movableClientOf(session) : undefined

@@ -22,7 +22,7 @@ import type { RouteFeed } from "./RouteFeed.js"
 
 const retryMs = 1000
 /** A turn ends after this much of a whole table. A group in the same process applies all that it gets in one turn. */
-const tableBytesPerTurn = 64 * 1024
+const tableBytesPerTurn = 32 * 1024
 
 export class InboundLink implements NodeLinkHandler {
   private tenants: Array<NamedTenant> = []
