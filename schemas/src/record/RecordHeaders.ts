@@ -14,8 +14,11 @@ export interface RecordHeader {
 
 export type EncodedHeaders = Uint8Array
 
+/** One writer serves all calls. While V8 marks a large heap, each new buffer can cost a marking step of several milliseconds. */
+const writer = new ByteWriter()
+
 export const encodeHeaders = (headers: ReadonlyArray<RecordHeader>): EncodedHeaders => {
-  const writer = new ByteWriter()
+  writer.reset(64 * 1024)
   writer.varint(headers.length)
   for (const { name, value } of headers) {
     writer.varint(utf8SizeBytes(name))
