@@ -5,6 +5,7 @@
  */
 const { openSync, readFileSync, readSync, renameSync, writeFileSync } = require("node:fs")
 const { join } = require("node:path")
+const { constants: collectionKinds } = require("node:perf_hooks")
 
 const folder = process.env.BENCH_PROBE_DIR
 const slow = Number(process.env.BENCH_SLOW)
@@ -47,6 +48,8 @@ const turns = {
   /** The intervals that took long, and the collections, in microseconds of the monotonic clock. */
   long: [],
   collections: [],
+  /** The times from the start of a full collection to its end. Node does not report the marking steps in between, so they count as turns. */
+  markings: [],
   longestMs: 0,
   usedMs: 0,
   tickedAtUs: nowUs(),
@@ -65,7 +68,10 @@ const turns = {
   },
   /** Begins a new measurement, and returns the result of the last one. */
   restart(tickMs) {
-    for (const turn of turns.long) turn.ownMs = turns.withoutCollections(turn)
+    for (const turn of turns.long) {
+      turn.ownMs = turns.withoutCollections(turn)
+      turn.isMarking = turns.markings.some(({ fromUs, toUs }) => fromUs < turn.toUs && turn.fromUs < toUs)
+    }
     const longestMs = turns.long.reduce((most, { ownMs }) => Math.max(most, ownMs), turns.longestMs)
     Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], paused: turns.collections, collections: [] })
     clearInterval(turns.timer)
@@ -82,8 +88,13 @@ const turns = {
   start() {
     const originUs = nowUs() - performance.now() * 1000
     ;new (require("node:perf_hooks").PerformanceObserver)((list) => {
-      for (const { detail, duration, startTime } of list.getEntries())
-        turns.collections.push({ atUs: originUs + startTime * 1000, us: duration * 1000, kind: detail.kind })
+      for (const { detail, duration, startTime } of list.getEntries()) {
+        const [atUs, { kind }, marking] = [originUs + startTime * 1000, detail, turns.markings.at(-1)]
+        turns.collections.push({ atUs, us: duration * 1000, kind })
+        if (kind === collectionKinds.NODE_PERFORMANCE_GC_INCREMENTAL && marking?.toUs !== Infinity)
+          turns.markings.push({ fromUs: atUs, toUs: Infinity })
+        if (kind === collectionKinds.NODE_PERFORMANCE_GC_MAJOR && marking?.toUs === Infinity) marking.toUs = atUs
+      }
     }).observe({ entryTypes: ["gc"] })
     // Node's own start comes before its event loop.
     turns.usedMs = usedNanoseconds() / 1e6
@@ -121,13 +132,13 @@ const requests = {
     setTimeout(() => setImmediate(() => answer(turns.restart(tickMs))), 1)
   },
   /** Of the last measurement: each long turn, with the time since the start of the process. */
-  longTurns: () => answer(turns.ended.map((turn) => ({ ms: turn.ms, ownMs: turn.ownMs, atSeconds: turn.atSeconds }))),
+  longTurns: () => answer(turns.ended),
   /** Answers the pauses of the garbage collector in the last measurement. */
   pauses: () =>
     answer({
       longestMs: turns.paused.reduce((most, { us }) => Math.max(most, us), 0) / 1000,
       totalMs: turns.paused.reduce((sum, { us }) => sum + us, 0) / 1000,
-      fullCount: turns.paused.filter(({ kind }) => kind === require("node:perf_hooks").constants.NODE_PERFORMANCE_GC_MAJOR).length
+      fullCount: turns.paused.filter(({ kind }) => kind === collectionKinds.NODE_PERFORMANCE_GC_MAJOR).length
     }),
   fullCollections: () => {
     if (fullCollections === undefined) countFullCollections()

@@ -105,7 +105,9 @@ export class Run {
     if (profiles !== undefined) await cluster.probe("stopProfile", join(profiles, name.replace(/\W+/g, "-")))
     const long = (await cluster.probe("longTurns")).flat()
     const missed = long.filter(({ ownMs }) => ownMs > stallMsMax)
-    const first = missed.slice(0, 20).map(({ atSeconds, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s`)
+    const first = missed
+      .slice(0, 20)
+      .map(({ atSeconds, isMarking, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s${isMarking ? " (marking)" : ""}`)
     const wholeMs = long.reduce((most, { ms }) => Math.max(most, ms), 0)
     const verdict =
       (wholeMs > Math.max(stallMsMax, ...turns) ? ` (${wholeMs.toFixed()} with collections)` : "") +

@@ -81,7 +81,7 @@ const devices = async (run, count) => {
   })
   await all("each publishes a retained message", "publish", (at) => sockets[at].publish([`devices/${at}/state`], true))
   await run.memory("connected", count)
-  await run.idle()
+  await settleAndIdle(run)
   await all("all reconnect", "reconnect", async (at) => {
     sockets[at].socket.destroy()
     sockets[at] = await open(at)
