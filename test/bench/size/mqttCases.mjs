@@ -97,10 +97,16 @@ const devices = async (run, count) => {
   )
 }
 
+const visitsPerRequest = 250_000
+
 const sessions = async (run, count) => {
   const topicOf = (at) => `devices/${at}/commands`
   const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
-  await run.step("each connects, subscribes and leaves", () => inMemory(run, "visit", 0, count))
+  await run.step("each connects, subscribes and leaves", async () => {
+    // One request for all would exceed the probe's timeout on a busy machine.
+    for (let from = 0; from < count; from += visitsPerRequest)
+      await inMemory(run, "visit", from, Math.min(count, from + visitsPerRequest))
+  })
   await run.memory("filled", count)
   await settleAndIdle(run)
   await run.step("one message to each", () => publishMany(run, count, topicOf))
