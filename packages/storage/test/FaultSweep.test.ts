@@ -1,6 +1,7 @@
 /**
  * One workload, run again and again with another call of the disk going wrong each time: what was acknowledged is there afterwards, in
  * order, and nothing is served that was never written. Every shard gets small batches, and large ones that the log only refers to. Some are in a journal first.
+ * The shard `quiet` gets only small batches, so checkpoints carry its tail.
  */
 import { env } from "node:process"
 import { setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
@@ -12,13 +13,16 @@ import { append, batchOf, entryOf, idOf, plainOptions, readAll, type Running, ru
 
 const shardOptions: Record<string, ShardOptions> = {
   plain: plainOptions,
+  quiet: plainOptions,
   compacted: { durability: "fsync", cleanup: "compact" },
   cached: { durability: "os", cleanup: "delete" },
   alone: { ...plainOptions, syncsAlone: true }
 }
 
 const largeBatchBytes = 500
-const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes })
+const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes, shortTailsMax: 0 })
+
+type Started = Awaited<ReturnType<typeof startEngine>>
 
 /** What was tried and what was acknowledged, by offset. */
 class Ledger {
@@ -31,7 +35,7 @@ class Ledger {
 
 type Ledgers = Record<string, Ledger>
 
-const newLedgers = (): Ledgers => ({ plain: new Ledger(), compacted: new Ledger(), cached: new Ledger(), alone: new Ledger() })
+const newLedgers = (): Ledgers => Object.fromEntries(Object.keys(shardOptions).map((topic) => [topic, new Ledger()]))
 
 /** Resolves when the append is answered, however. What is refused for want of space is taken back: it must never show. */
 const attempt = (shard: Shard, ledger: Ledger, key: string, value: string, journal?: Shard): Promise<void> =>
@@ -77,10 +81,10 @@ const check = (
   }
 }
 
-const workload = async (running: Running, ledgers: Ledgers, life: number): Promise<void> => {
+const workload = async (running: Started, ledgers: Ledgers, life: number): Promise<void> => {
   const open = (topic: string) => running.open(topic, shardOptions[topic])
   const [plain, compacted, cached] = [await open("plain"), await open("compacted"), await open("cached")]
-  const alone = await open("alone")
+  const [alone, quiet] = [await open("alone"), await open("quiet")]
   const journal = await running.open("journal", shardOptions.alone)
   for (let round = 0; round < 7; round++) {
     // A batch has its value twice.
@@ -91,6 +95,7 @@ const workload = async (running: Running, ledgers: Ledgers, life: number): Promi
       work.push(attempt(plain, ledgers.plain, `k${index}`, value(index, index !== round % 4), index === 2 ? journal : undefined))
     for (let index = 0; index < 2; index++)
       work.push(attempt(compacted, ledgers.compacted, `k${index}`, value(index, index === 1)))
+    work.push(attempt(quiet, ledgers.quiet, "k", value(0, false)))
     await Promise.all(work)
     if (plain.committedOffset() > plainEnd) ledgers.cached.syncedEnd = cachedEnd
     await Promise.all(
@@ -106,6 +111,11 @@ const workload = async (running: Running, ledgers: Ledgers, life: number): Promi
       await settled(append(passing, [{ key: "k", value: "v" }]))
       await settled(run(running.engine.remove(idOf("passing"))))
     }
+    if (round === 1 || round === 4) await running.fileLog.checkpoint()
+    if (round === 1) {
+      ledgers.quiet.trimmed = Math.max(ledgers.quiet.trimmed, quiet.committedOffset() - 1)
+      await settled(run(quiet.trim(ledgers.quiet.trimmed)))
+    }
     if (round === 2 || round === 5) await settled(run(running.engine.clean))
     await running.tick()
     await settled(readAll(plain).then((records) => check(ledgers.plain, records)))
@@ -113,7 +123,7 @@ const workload = async (running: Running, ledgers: Ledgers, life: number): Promi
 }
 
 /** Starts the engine; undefined where it refuses with a storage error. */
-const tryStart = async (disk: SimulatedDisk): Promise<Running | StorageError> => {
+const tryStart = async (disk: SimulatedDisk): Promise<Started | StorageError> => {
   try {
     return await startEngine(disk)
   } catch (error) {

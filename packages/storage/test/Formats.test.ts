@@ -1,3 +1,4 @@
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchOf } from "./Support.js"
 import { decodeReference, encodeReference, headOf } from "../src/internal/file/BatchReference.js"
 import { decodeCatalog, encodeCatalog } from "../src/internal/file/Catalog.js"
@@ -12,6 +13,7 @@ import {
   walHeaderSizeBytes,
   writeFrameHeader
 } from "../src/internal/file/WalFrame.js"
+import { BlockBuilder } from "../src/internal/file/TailsFile.js"
 import { decodeSplit, encodeSplit, positionInSplit, unfoldSplit } from "../src/internal/file/SplitBatch.js"
 import { describe, expect, it } from "vitest"
 
@@ -83,14 +85,25 @@ describe("formats on disk, frozen", () => {
     expect(bytes[positionInSplit(36, parts)]).toBe(0xab)
   })
 
-  it("catalog of format 2, and none after format 3", () => {
+  it("catalog of formats 2 and 4, and none after them", () => {
     const cuts = [{ shardNumber: 3, walSequence: 9, offset: 20 }]
     const catalog = { format: 2, cuts, walSequence: 9, nextShardNumber: 4, shards: [] } as const
     expect(encodeCatalog(catalog).toString("utf8", 9)).toBe(
       '{"format":2,"walSequence":9,"nextShardNumber":4,"shards":[],"cuts":[{"shardNumber":3,"walSequence":9,"offset":20}]}'
     )
     expect(decodeCatalog(encodeCatalog(catalog))).toEqual(catalog)
-    expect(() => decodeCatalog(encodeCatalog({ ...catalog, format: 4 as 2 }))).toThrow(/has format 4/)
+    expect(() => decodeCatalog(encodeCatalog({ ...catalog, format: 5 as 2 }))).toThrow(/has format 5/)
+    const carrying = { ...catalog, format: 3, tails: { generation: 2, sizeBytes: 90 } } as const
+    expect(encodeCatalog(carrying).toString("utf8", 9)).toMatch(/^\{"format":4,.*,"tails":\{"generation":2,"sizeBytes":90\}\}$/)
+    expect(decodeCatalog(encodeCatalog(carrying))).toEqual(carrying)
+  })
+
+  it("block of carried tails", () => {
+    const builder = new BlockBuilder(6)
+    builder.add(258, bytesOf("abcd"))
+    const bytes = builder.finish(2)
+    expect(bytes.toString("hex", 4)).toBe("00000016" + "4000000000000000" + "00000102" + "abcd")
+    expect(bytes.readUInt32BE(0)).toBe(crc32c(bytes, 4))
   })
 
   it("index block", () => {

@@ -76,20 +76,22 @@ const nothing: Found = { offset: -1, leaderEpoch: noEpoch }
 const at = (partition: OpenPartition, offset: number): Effect.Effect<Found> =>
   offset < 0 ? Effect.succeed(nothing) : Effect.map(epochAt(partition, offset), (leaderEpoch) => ({ offset, leaderEpoch }))
 
-const findRecord = (partition: OpenPartition, timestamp: number, search: TimestampSearch, call: Call) =>
-  Effect.gen(function* () {
-    const { shard } = partition
-    const tieredEnd = shard.tieredEndOffset?.() ?? 0
-    if (timestamp === latestTiered) return yield* at(partition, tieredEnd - 1)
-    if (timestamp === earliestPendingUpload)
-      return tieredEnd === 0 ? nothing : yield* at(partition, Math.max(tieredEnd, shard.startOffset()))
-    const pause = charge(call, lookUnits)
-    const found = yield* timestamp === greatestTimestamp
-      ? search.newest(shard, pause)
-      : search.firstSince(shard, timestamp, pause)
-    if (found === undefined) return nothing
-    return { ...found, leaderEpoch: partition.leaderEpoch === 0 ? 0 : (found.leaderEpoch ?? noEpoch) }
-  })
+const findRecord = Effect.fnUntraced(function* (
+  partition: OpenPartition,
+  timestamp: number,
+  search: TimestampSearch,
+  call: Call
+) {
+  const { shard } = partition
+  const tieredEnd = shard.tieredEndOffset?.() ?? 0
+  if (timestamp === latestTiered) return yield* at(partition, tieredEnd - 1)
+  if (timestamp === earliestPendingUpload)
+    return tieredEnd === 0 ? nothing : yield* at(partition, Math.max(tieredEnd, shard.startOffset()))
+  const pause = charge(call, lookUnits)
+  const found = yield* timestamp === greatestTimestamp ? search.newest(shard, pause) : search.firstSince(shard, timestamp, pause)
+  if (found === undefined) return nothing
+  return { ...found, leaderEpoch: partition.leaderEpoch === 0 ? 0 : (found.leaderEpoch ?? noEpoch) }
+})
 
 /** As in Kafka, only the two starts of the log can lie at or beyond the offset up to which the consumer may read. */
 const find = (

@@ -349,35 +349,40 @@ export class ProducerStore implements ProducerTableHost {
     }
   })
 
-  private rebuild(key: string, topicId: number, shard: Shard, isShared: boolean, isVolatile: boolean) {
-    return Effect.gen(this, function* () {
-      const found = decode(this.snapshotsByKey.get(key))
-      const own = found?.topicId === topicId ? found : undefined
-      const stored = decode(shard.snapshotSlot?.()?.read())
-      const newest = stored !== undefined && stored.offset > (own?.offset ?? -1) ? stored : own
-      // Another node may have failed before it stored the first snapshot, or may have run 0.6.0.
-      const snapshot = newest ?? (isShared ? withoutHistory(tailOffset(shard)) : undefined)
-      const recovery = snapshot && { shard, snapshot, isVolatile, limits: this.limits, nowMs: this.time.nowMs() }
-      const recovered = recovery && (yield* this.recover(recovery))
-      const sequences = recovered?.sequences ?? new ProducerSequences(this.limits)
-      const table = new ProducerTable(shard, topicId, sequences, this, newest !== undefined, recovered?.transactions)
-      const unfinished = recovered?.isPartial === true ? recovery : undefined
-      if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
-      const kept = { table, offset: snapshot?.offset ?? 0, unfinished }
-      this.keptByKey.set(key, kept)
-      if (unfinished !== undefined) this.recovering.add(kept)
-      if (snapshot !== undefined) table.noteChange()
-      // The replay does not tell how old its batches were.
-      if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) {
-        table.unsavedTimestampMs = 0
-        table.uncover(snapshot?.offset ?? 0)
-      }
-      this.snapshotsByKey.delete(key)
-      const isOwnValid = own !== undefined && own.offset <= shard.committedOffset()
-      if (!isOwnValid && (newest !== undefined || sequences.size > 0)) this.begins(table)
-      return table
-    })
-  }
+  private readonly rebuild = Effect.fnUntraced(function* (
+    this: ProducerStore,
+    key: string,
+    topicId: number,
+    shard: Shard,
+    isShared: boolean,
+    isVolatile: boolean
+  ) {
+    const found = decode(this.snapshotsByKey.get(key))
+    const own = found?.topicId === topicId ? found : undefined
+    const stored = decode(shard.snapshotSlot?.()?.read())
+    const newest = stored !== undefined && stored.offset > (own?.offset ?? -1) ? stored : own
+    // Another node may have failed before it stored the first snapshot, or may have run 0.6.0.
+    const snapshot = newest ?? (isShared ? withoutHistory(tailOffset(shard)) : undefined)
+    const recovery = snapshot && { shard, snapshot, isVolatile, limits: this.limits, nowMs: this.time.nowMs() }
+    const recovered = recovery && (yield* this.recover(recovery))
+    const sequences = recovered?.sequences ?? new ProducerSequences(this.limits)
+    const table = new ProducerTable(shard, topicId, sequences, this, newest !== undefined, recovered?.transactions)
+    const unfinished = recovered?.isPartial === true ? recovery : undefined
+    if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
+    const kept = { table, offset: snapshot?.offset ?? 0, unfinished }
+    this.keptByKey.set(key, kept)
+    if (unfinished !== undefined) this.recovering.add(kept)
+    if (snapshot !== undefined) table.noteChange()
+    // The replay does not tell how old its batches were.
+    if (sequences.size > 0 && (snapshot?.offset ?? 0) < shard.committedOffset()) {
+      table.unsavedTimestampMs = 0
+      table.uncover(snapshot?.offset ?? 0)
+    }
+    this.snapshotsByKey.delete(key)
+    const isOwnValid = own !== undefined && own.offset <= shard.committedOffset()
+    if (!isOwnValid && (newest !== undefined || sequences.size > 0)) this.begins(table)
+    return table
+  })
 
   private recover(
     recovery: Recovery

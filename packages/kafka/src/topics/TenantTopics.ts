@@ -272,30 +272,28 @@ export class TenantTopics {
     return topic?.topicId === topicId ? topic : undefined
   }
 
-  private openNow(given: Topic, index: number): Effect.Effect<Partition, StorageError | OffsetOutOfRange> {
-    return Effect.gen(this, function* () {
-      // The caller may have waited for its turn, and opening a shard sets its retention.
-      const topic = this.latest(given)
-      const group = topic && this.groupOf(topic, index)
-      if (topic === undefined || group === undefined) return yield* Effect.fail(moved)
-      const engine = yield* group.engines.engine(topic.engine)
-      const shard = yield* openPartitionIn(engine, topic, index)
-      const store = yield* group.producers(this.tenant)
-      const producers = yield* store.table(topic.topicId, shard, engine.isShared, engine.name === "memory")
-      const latest = this.latest(topic)
-      if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
-      producers.retention = latest
-      const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
-      partition.leaderEpoch = this.leaderEpoch(topic, index)
-      partition.ownership = group.ownership
-      partition.isShared = engine.isShared === true
-      partition.group = group
-      const partitions = this.partitionsByTopic.get(topic.name) ?? new Array<Partition | undefined>(topic.partitions)
-      partitions[index] = partition
-      this.partitionsByTopic.set(topic.name, partitions)
-      return partition
-    })
-  }
+  private readonly openNow = Effect.fnUntraced(function* (this: TenantTopics, given: Topic, index: number) {
+    // The caller may have waited for its turn, and opening a shard sets its retention.
+    const topic = this.latest(given)
+    const group = topic && this.groupOf(topic, index)
+    if (topic === undefined || group === undefined) return yield* Effect.fail(moved)
+    const engine = yield* group.engines.engine(topic.engine)
+    const shard = yield* openPartitionIn(engine, topic, index)
+    const store = yield* group.producers(this.tenant)
+    const producers = yield* store.table(topic.topicId, shard, engine.isShared, engine.name === "memory")
+    const latest = this.latest(topic)
+    if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
+    producers.retention = latest
+    const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
+    partition.leaderEpoch = this.leaderEpoch(topic, index)
+    partition.ownership = group.ownership
+    partition.isShared = engine.isShared === true
+    partition.group = group
+    const partitions = this.partitionsByTopic.get(topic.name) ?? new Array<Partition | undefined>(topic.partitions)
+    partitions[index] = partition
+    this.partitionsByTopic.set(topic.name, partitions)
+    return partition
+  })
 
   /** A partition that cannot take its new options does not hold up the others. */
   private whenChanged(names: ReadonlyArray<string>): Effect.Effect<void, StorageError> {

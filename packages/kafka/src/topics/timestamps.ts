@@ -63,28 +63,33 @@ export class TimestampSearch {
     })
   }
 
-  private scan(shard: Shard, fromOffset: number, sinceMs: number, wanted: Wanted, pause: Pause): Found {
-    return Effect.gen(this, function* () {
-      const end = shard.committedOffset()
-      let found: Stamped | undefined
-      for (let next = fromOffset; ; ) {
+  private readonly scan = Effect.fnUntraced(function* (
+    this: TimestampSearch,
+    shard: Shard,
+    fromOffset: number,
+    sinceMs: number,
+    wanted: Wanted,
+    pause: Pause
+  ) {
+    const end = shard.committedOffset()
+    let found: Stamped | undefined
+    for (let next = fromOffset; ; ) {
+      yield* pause
+      const from = Math.max(next, shard.startOffset())
+      if (from >= end) return found
+      const { batches, nextOffset } = yield* shard.read(from, { bytesMax: readBytesMax })
+      for (const batch of batches) {
+        const leastMs = found === undefined ? sinceMs : found.timestamp + 1
+        if (batchMaxTimestampMs(batch) < leastMs) continue
+        const { partitionLeaderEpoch: leaderEpoch } = readBatchHeader(batch)
+        const record = yield* this.look(batch, from, leastMs, wanted)
+        if (record !== undefined) found = { ...record, leaderEpoch }
+        if (found !== undefined && wanted === "first") return found
         yield* pause
-        const from = Math.max(next, shard.startOffset())
-        if (from >= end) return found
-        const { batches, nextOffset } = yield* shard.read(from, { bytesMax: readBytesMax })
-        for (const batch of batches) {
-          const leastMs = found === undefined ? sinceMs : found.timestamp + 1
-          if (batchMaxTimestampMs(batch) < leastMs) continue
-          const { partitionLeaderEpoch: leaderEpoch } = readBatchHeader(batch)
-          const record = yield* this.look(batch, from, leastMs, wanted)
-          if (record !== undefined) found = { ...record, leaderEpoch }
-          if (found !== undefined && wanted === "first") return found
-          yield* pause
-        }
-        next = nextOffset
       }
-    })
-  }
+      next = nextOffset
+    }
+  })
 
   private look(batch: Uint8Array, from: number, sinceMs: number, wanted: Wanted): Effect.Effect<Stamped | undefined> {
     return Effect.tryPromise(async () => inBatch(await decompressBatchAsync(batch), from, sinceMs, wanted)).pipe(

@@ -117,6 +117,11 @@ export class BatchTail {
     }
   }
 
+  /** Puts an equal copy in place of a batch. */
+  substitute(index: number, copy: Uint8Array): void {
+    this.#batches[this.#head + index] = copy
+  }
+
   /** Puts another run in place of all. */
   replace(batches: Array<Uint8Array>): void {
     this.#batches = batches

@@ -7,6 +7,7 @@
  *
  * Format 2 says that the log may refer to batches in segment files. Releases before 0.6.0 would remove those, and refuse this format.
  * Format 3 says that it may also refer to batches in its own earlier frames. Release 0.6.0 refuses it.
+ * Format 4 is format 3 with a file of carried tails, which releases before 0.7.1 would remove. It is written only while there is such a file.
  */
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -38,13 +39,17 @@ export interface CatalogShard {
   readonly segments: ReadonlyArray<Segment>
 }
 
-export interface Catalog {
+export interface Catalog<Shards extends Iterable<CatalogShard> = ReadonlyArray<CatalogShard>> {
   readonly format: CatalogFormat
   readonly cuts: ReadonlyArray<Cut>
   readonly walSequence: number
   readonly nextShardNumber: number
-  readonly shards: ReadonlyArray<CatalogShard>
+  readonly shards: Shards
+  /** The file of `CarriedTails`, with its synced size. */
+  readonly tails?: { readonly generation: number; readonly sizeBytes: number } | undefined
 }
+
+type AnyCatalog = Catalog<Iterable<CatalogShard>>
 
 /** A segment as a row: base, end, generation, bytes, index bytes, max timestamp, opened at, sealed, clean. */
 type SegmentRow = readonly [number, number, number, number, number, number, number, 0 | 1, 0 | 1]
@@ -56,6 +61,7 @@ interface CatalogText {
   readonly nextShardNumber: number
   readonly shards: ReadonlyArray<ShardRow>
   readonly cuts?: ReadonlyArray<Cut>
+  readonly tails?: Catalog["tails"]
 }
 
 const segmentToRow = (segment: Segment): SegmentRow => [
@@ -81,39 +87,52 @@ const segmentFromRow = (shardNumber: number, row: SegmentRow): Segment => {
   return segment
 }
 
-/** The catalog's segments are read before the first step ends. */
-function* encode(catalog: Catalog): Generator<undefined, Buffer> {
-  const text: CatalogText = {
-    format: catalog.format,
-    walSequence: catalog.walSequence,
-    nextShardNumber: catalog.nextShardNumber,
-    shards: catalog.shards.map((shard) => [
-      shard.number,
-      shard.name,
-      shard.startOffset,
-      shard.storedOffset,
-      shard.segments.map(segmentToRow)
-    ]),
-    ...(catalog.cuts.length > 0 ? { cuts: catalog.cuts } : {})
+const shardToRow = ({ name, number, segments, startOffset, storedOffset }: CatalogShard): ShardRow => [
+  number,
+  name,
+  startOffset,
+  storedOffset,
+  segments.map(segmentToRow)
+]
+
+/** Returns the text in pieces. */
+function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: AnyCatalog): Generator<undefined, Array<Buffer>> {
+  const head = { format: tails === undefined ? format : 4, walSequence, nextShardNumber }
+  const rest = { ...(cuts.length > 0 ? { cuts } : {}), tails }
+  const pieces = [Buffer.alloc(checksumBytes, "\n")]
+  let checksum = 0
+  const add = (text: string): void => {
+    const piece = Buffer.from(text)
+    checksum = crc32c(piece, 0, piece.length, checksum)
+    pieces.push(piece)
   }
-  const { shards, ...rest } = text
-  const isLong = shards.length > shardsPerLine
-  const lines = [Buffer.from(isLong ? `${JSON.stringify(rest).slice(0, -1)},"shards":[` : JSON.stringify(text))]
-  if (isLong) {
-    for (let at = 0; at < shards.length; at += shardsPerLine) {
-      lines.push(Buffer.from(`\n${at === 0 ? " " : ","}${JSON.stringify(shards.slice(at, at + shardsPerLine)).slice(1, -1)}`))
+  let rows: Array<ShardRow> = []
+  const addLine = (): void => {
+    const before = pieces.length === 1 ? `${JSON.stringify({ ...head, ...rest }).slice(0, -1)},"shards":[\n ` : "\n,"
+    add(before + JSON.stringify(rows).slice(1, -1))
+    rows = []
+  }
+  for (const shard of shards) {
+    if (rows.length === shardsPerLine) {
+      addLine()
       yield
     }
-    lines.push(Buffer.from("\n]}"))
+    rows.push(shardToRow(shard))
   }
-  const bytes = Buffer.concat([Buffer.alloc(checksumBytes, "\n"), ...lines])
-  bytes.write(checksumOf(bytes), "latin1")
-  return bytes
+  if (pieces.length === 1) add(JSON.stringify({ ...head, shards: rows, ...rest } satisfies CatalogText))
+  else {
+    addLine()
+    add("\n]}")
+  }
+  pieces[0].write(toHex(checksum), "latin1")
+  return pieces
 }
 
-export const encodeCatalog = (catalog: Catalog): Buffer => finishAtOnce(encode(catalog))
+export const encodeCatalog = (catalog: AnyCatalog): Buffer => Buffer.concat(finishAtOnce(encode(catalog)))
 
-const checksumOf = (bytes: Buffer): string => crc32c(bytes, checksumBytes).toString(16).padStart(8, "0")
+const toHex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
+
+const checksumOf = (bytes: Buffer): string => toHex(crc32c(bytes, checksumBytes))
 
 const verify = (bytes: Buffer, path: string): void => {
   if (bytes.length < checksumBytes || bytes.toString("latin1", 0, 8) !== checksumOf(bytes))
@@ -136,11 +155,11 @@ function* decode(bytes: Buffer, path: string): Generator<undefined, Catalog> {
       ? bytes.toString("utf8", checksumBytes)
       : bytes.toString("utf8", checksumBytes, firstEnd) + bytes.toString("utf8", lastStart)
   const text = JSON.parse(outer) as CatalogText
-  if (text.format !== 1 && text.format !== 2 && text.format !== 3) {
+  if (text.format !== 1 && text.format !== 2 && text.format !== 3 && text.format !== 4) {
     // It is not reported as damage, which a node of a cluster would answer by rebuilding its replicas.
     throw definiteError({
       reason: "unsupported",
-      message: `the catalog has format ${text.format}, this version reads 1 to 3`
+      message: `the catalog has format ${text.format}, this version reads 1 to 4`
     })
   }
   const shards = text.shards.map(shardFromRow)
@@ -150,8 +169,8 @@ function* decode(bytes: Buffer, path: string): Generator<undefined, Catalog> {
     start = end
     yield
   }
-  const { cuts = [], format, nextShardNumber, walSequence } = text
-  return { format, cuts, walSequence, nextShardNumber, shards }
+  const { cuts = [], format, nextShardNumber, tails, walSequence } = text
+  return { format: format === 4 ? 3 : format, cuts, walSequence, nextShardNumber, shards, tails }
 }
 
 /** Throws `corrupt` where the text is not what was written. */
@@ -171,15 +190,15 @@ export const verifyCatalog = async (disk: DiskService, directory: string): Promi
   return bytes !== undefined
 }
 
-/** Swaps the catalog in, durably; `before` makes durable what it names. Its segments may change as soon as this returns its promise. */
+/** Swaps the catalog in, durably; `before` makes durable what it names. It is read in steps, so it must not change. */
 export const saveCatalog = async (
   disk: DiskService,
   directory: string,
-  catalog: Catalog,
+  catalog: AnyCatalog,
   before: () => Promise<void> = () => Promise.resolve()
 ): Promise<void> => {
   const temporary = join(directory, "catalog.new")
-  const bytes = await finishInSteps(encode(catalog))
+  const bytes = Buffer.concat(await finishInSteps(encode(catalog)))
   await before()
   try {
     disk.unlink(temporary)

@@ -9,15 +9,19 @@
 import { join } from "node:path"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { finishInSteps } from "@effectmq/schemas/Ticks"
 import type { DiskService } from "../../Disk.js"
 import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"
 import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
+import { CarriedTails } from "./CarriedTails.js"
 import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
+import { chooseCarried } from "./chooseCarried.js"
 import { cleanShard, shardsToClean } from "./cleanShard.js"
 import { Compaction } from "./Compaction.js"
+import { DiscardedSegments } from "./DiscardedSegments.js"
 import { FileHandles } from "./FileHandles.js"
 import type { FileLogOptions } from "./FileLogOptions.js"
 import { FileShard, LogEntry, type ShardHost } from "./FileShard.js"
@@ -28,6 +32,7 @@ import type { Segment } from "./Segment.js"
 import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
 import { SegmentWriter } from "./SegmentWriter.js"
+import { ShardsSnapshot } from "./ShardsSnapshot.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { storeReferenced } from "./storeReferenced.js"
 import type { WalFiles } from "./WalFiles.js"
@@ -37,6 +42,8 @@ import { WriteBehind } from "./WriteBehind.js"
 
 const noBytes = new Uint8Array(0)
 const referenceTicksMax = 5
+/** A catalog of more shards takes so long to write that discarded segments wait for a tick, and for one more with each multiple of this. */
+const shardsPerSaveTick = 10_000
 const smallBatchBytesMax = 32 * 1024
 
 export interface FileLogHooks {
@@ -69,11 +76,11 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly #compactionWriter: SegmentWriter
   readonly compaction: Compaction
   readonly segmentsDirectory: string
-  /** Segments whose files stay for a copy, by name. If a later segment of that name is discarded, the files wait for the next catalog. */
-  #held: Map<string, Segment> | undefined
-  #garbage: Array<Segment> = []
+  readonly carried = new CarriedTails(this)
+  readonly #discarded = new DiscardedSegments(this)
   #checkpoint: Promise<void> | undefined
   #checkpointAgain = false
+  #flushesAll = false
   #flushing: Promise<unknown> = Promise.resolve()
   #saving: Promise<unknown> = Promise.resolve()
   #cleaning: Promise<unknown> = Promise.resolve()
@@ -265,42 +272,33 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** A copy of the log is being made. */
   get isCopied(): boolean {
-    return this.#held !== undefined
+    return this.#discarded.isHeld
   }
 
   /** Files of segments stay until the answer is called, whatever becomes of the segments. */
   holdSegments(): () => void {
-    const held = new Map<string, Segment>()
-    this.#held = held
-    return () => {
-      if (this.#held === held) this.#held = undefined
-      // The directory may be another process's by now, which removes what it does not need.
-      if (this.wal.error?.reason !== "closed") for (const segment of held.values()) this.removeFiles(segment)
-      held.clear()
-    }
+    const release = this.#discarded.hold()
+    // The directory may be another process's by now, which removes what it does not need.
+    return () => release(this.wal.error?.reason !== "closed")
   }
 
   /** What there is now. */
-  catalog(): Catalog {
+  catalog(): Catalog<ShardsSnapshot> {
     return {
       format: this.frames.format,
       cuts: this.cuts.filter(({ walSequence }) => walSequence >= this.walSequence),
       walSequence: this.walSequence,
       nextShardNumber: this.nextShardNumber,
-      shards: [...this.shardsByNumber.values()].map((shard) => ({
-        number: shard.number,
-        name: shard.name,
-        startOffset: shard.start,
-        storedOffset: shard.stored,
-        segments: shard.segments
-      }))
+      shards: new ShardsSnapshot(this.shardsByNumber.values()),
+      tails: this.carried.named
     }
   }
 
   // Checkpoints and the catalog
 
-  /** Writes everything behind and releases the log files before. Never rejects. */
-  checkpoint(): Promise<void> {
+  /** Writes everything behind and releases the log files before. With `segments`, no tail is carried. Never rejects. */
+  checkpoint(into?: "segments"): Promise<void> {
+    this.#flushesAll ||= into === "segments"
     this.#checkpointAgain = true
     this.#checkpoint ??= this.#checkpoints().finally(() => {
       this.#checkpoint = undefined
@@ -313,9 +311,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #checkpoints(): Promise<void> {
     while (this.#checkpointAgain && this.#goOn()) {
       this.#checkpointAgain = false
-      const cut = this.wal.cutSequence
+      const [cut, flushesAll] = [this.wal.cutSequence, this.#flushesAll]
+      this.#flushesAll = false
       const done = await this.#durably(async () => {
-        await this.#exclusively(() => this.writeBehind.flushAll())
+        await this.#exclusively(() => this.#storeTails(flushesAll))
         if (!this.#goOn()) return
         this.walSequence = Math.max(this.walSequence, cut)
         await this.#save()
@@ -323,6 +322,13 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       })
       this.#retryCheckpoint = !done
     }
+  }
+
+  async #storeTails(flushesAll: boolean): Promise<void> {
+    const mayCarry = (shard: FileShard) => !flushesAll && shard.options.syncsAlone !== true && !this.large.hasFiles(shard)
+    const choice = await finishInSteps(chooseCarried([...this.writeBehind.dirty], mayCarry, this.options))
+    await this.writeBehind.flushAll(choice.flushed)
+    if (this.#goOn()) await this.carried.store(choice)
   }
 
   /** Flushing, sealing and dropping what grows take turns. */
@@ -348,10 +354,17 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     for (const segment of segments) {
       segment.dropped = true
       this.tables.drop(segment)
-      this.#held?.delete(segment.name)
-      this.#garbage.push(segment)
+      this.#discarded.add(segment)
     }
-    if (segments.length > 0 && !this.#saveWanted) this.#saveSoon()
+    if (segments.length === 0 || this.#saveWanted) return
+    if (this.#ticksPerSave === 0) this.#saveSoon()
+    else this.#saveWanted = true
+  }
+
+  /** If the disk is short of space, nothing waits. */
+  get #ticksPerSave(): number {
+    const ticks = Math.floor(this.shardsByNumber.size / shardsPerSaveTick)
+    return ticks === 0 || this.wal.error !== undefined || this.reserve?.isLow() === true ? 0 : ticks
   }
 
   #saveSoon(): void {
@@ -366,8 +379,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     const result = this.#saving.then(async () => {
       if (!this.#goOn()) return
       this.#saveWanted = false
-      const garbage = this.#garbage
-      this.#garbage = []
+      const garbage = this.#discarded.take()
       const catalog = this.catalog()
       const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
       try {
@@ -381,14 +393,14 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
           }
         )
       } catch (error) {
-        this.#garbage = [...garbage, ...this.#garbage]
+        this.#discarded.putBack(garbage)
         this.#saveWanted = true
         throw error
       }
       this.frames.savedFormat = catalog.format
       this.#areCutsSaved = true
       this.discard(this.large.release(catalog))
-      for (const segment of garbage) this.removeFiles(segment)
+      await this.#discarded.removeAll(garbage)
       if (garbage.length > 0) void this.reserve?.refresh()
     })
     this.#saving = result.catch(() => undefined)
@@ -396,20 +408,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   removeFiles(segment: Segment): void {
-    if (this.#held !== undefined) return void this.#held.set(segment.name, segment)
-    // It is discarded again when the log needs it no more.
-    if (this.large.referencesInto(segment) !== undefined) return
-    // A file whose large batches were never committed may have become a segment since it was discarded.
-    const shard = this.shardsByNumber.get(segment.shardNumber)
-    if ([shard?.flushed, ...(shard?.segments ?? [])].some((one) => one !== segment && one?.name === segment.name)) return
-    for (const path of [segment.logPath(this.segmentsDirectory), segment.indexPath(this.segmentsDirectory)]) {
-      this.handles.drop(path)
-      try {
-        this.disk.unlink(path)
-      } catch {
-        // A file that no catalog names is removed at the next start.
-      }
-    }
+    this.#discarded.removeFiles(segment)
   }
 
   /** Lets a log that was full take entries again, if it gets a file. */
@@ -423,8 +422,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.wal.error !== undefined && this.wal.error.reason !== "full") return
     const { removedPath } = this.files
     if (removedPath !== undefined) this.wal.fence(new Error(`${removedPath} has been removed`))
-    if (this.#retryCheckpoint) await this.checkpoint()
-    if (this.#saveWanted) await this.#durably(() => this.#save())
+    if (this.#retryCheckpoint || this.carried.isMostlyObsolete) await this.checkpoint()
+    if (this.#saveWanted && this.#ticks % Math.max(1, this.#ticksPerSave) === 0) await this.#durably(() => this.#save())
     await this.resume()
     if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
   }
@@ -443,7 +442,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   async #clean(which: "due" | "all", shards: Iterable<FileShard> | undefined): Promise<void> {
-    if (which === "all") await this.checkpoint()
+    if (which === "all") await this.checkpoint("segments")
     let failure: unknown
     for await (const shard of shardsToClean([...(shards ?? this.shardsByNumber.values())], this.hooks.now)) {
       if (!this.#goOn()) break

@@ -14,7 +14,7 @@ import { definiteError } from "../../WriteOutcome.js"
 import { encodeCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { NeededFile } from "./LargeBatches.js"
-import { type ScrubReports, scrubWal } from "./Scrub.js"
+import { type ScrubReports, scrubTails } from "./Scrub.js"
 import type { Segment } from "./Segment.js"
 import { SegmentCheck } from "./SegmentCheck.js"
 import { corrupt } from "./StorageFailure.js"
@@ -155,7 +155,9 @@ const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<Readon
       logsByName.set(segment.name, { bytes: sizeBytes, inspection: ofSegment(log, segment, 0) })
       overlaysByName.set(`${segment.name}.log`, unadopted)
     }
-    for (const { segments, startOffset } of catalog.shards) {
+    const { file: tails } = log.carried
+    if (tails !== undefined) source(`${tails.name}.log`, tails.sizeBytes, ofWal)
+    for (const { segments, start: startOffset } of log.shardsByNumber.values()) {
       for (const segment of segments) {
         const { indexBytes, name, sizeBytes } = segment
         const bytes = Math.max(sizeBytes, logsByName.get(name)?.bytes ?? 0)
@@ -192,8 +194,8 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
     releaseSegments()
   }
   try {
-    // A damaged write-ahead log would keep the whole copy from opening. It can be repaired from memory now.
-    if (log.wal.error === undefined) for await (const _ of scrubWal(log, reports));
+    // A damaged write-ahead log or file of carried tails would keep the whole copy from opening. They can be repaired from memory now.
+    if (log.wal.error === undefined) for await (const _ of scrubTails(log, reports));
     // Records that are in segments need not be copied from the write-ahead log.
     await log.checkpoint()
     disk.makeDirectory(join(options.directory, folder))

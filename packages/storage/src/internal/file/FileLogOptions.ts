@@ -15,7 +15,7 @@ export interface FileLogOptions {
   readonly toleratesDamagedSegments: boolean
   /** Size of one file of the write-ahead log; 64 MiB. */
   readonly walFileBytes: number
-  /** Most files of the log; together with `walFileBytes` also about the most memory that tails take; 4. */
+  /** Most files of the log; together with `walFileBytes` also about the most memory that tails take, apart from carried ones; 4. */
   readonly walFilesMax: number
   /** A group commit takes no more than this at once; 2 MiB. */
   readonly groupBytesMax: number
@@ -32,6 +32,8 @@ export interface FileLogOptions {
   readonly compactSegmentBytes: number
   /** How long compaction keeps the record that removes a key; 5 minutes. */
   readonly tombstoneRetentionMs: number
+  /** A checkpoint that finds more short tails than this carries them in one shared file, instead of syncing a segment for each; 1,024. */
+  readonly shortTailsMax: number
   /** Open files of segments, and tables of segments in memory, kept for the next use; 128 each. */
   readonly openFilesMax: number
   readonly tablesMax: number
@@ -49,6 +51,7 @@ export const fileLogDefaults: Omit<FileLogOptions, "directory" | "witnessPath"> 
   segmentBytes: 128 * 1024 * 1024,
   compactSegmentBytes: 32 * 1024 * 1024,
   tombstoneRetentionMs: 5 * 60 * 1000,
+  shortTailsMax: 1024,
   openFilesMax: 128,
   tablesMax: 128
 }

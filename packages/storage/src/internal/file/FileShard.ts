@@ -81,6 +81,8 @@ export class FileShard extends BaseShard implements Shard {
   flushed: Segment | undefined
   /** What lies before is in segments, or gone. */
   stored = 0
+  /** The batches of the tail before this offset are in the file of `CarriedTails`. */
+  carried = 0
   /** Entries that wait for a sync. */
   unsynced = 0
   /** Wall-clock ms since which the tail has held batches. */

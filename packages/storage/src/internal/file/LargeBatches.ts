@@ -23,6 +23,7 @@ import type { Catalog } from "./Catalog.js"
 import type { FileHandles, HeldFile } from "./FileHandles.js"
 import type { FileShard, LogEntry } from "./FileShard.js"
 import { Segment } from "./Segment.js"
+import type { ShardsSnapshot } from "./ShardsSnapshot.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { type FrameFields, frameKind } from "./WalFrame.js"
 
@@ -115,6 +116,10 @@ export class LargeBatches {
   journalsStagedIn({ baseOffset, generation, shardNumber }: Segment, start: number, end: number): Array<FileShard> {
     const staged = (generation === 0 ? this.#find(shardNumber, baseOffset)?.staged : undefined) ?? []
     return [...new Set(staged.filter((one) => overlaps(one, start, end)).map(({ journal }) => journal))]
+  }
+
+  hasFiles({ number }: FileShard): boolean {
+    return this.#filesByShard.has(number)
   }
 
   /** The numbers of the shards that have referenced files. */
@@ -276,14 +281,13 @@ export class LargeBatches {
   }
 
   /** Forgets the references that a saved catalog has made needless. Returns the files that did not become segments. */
-  release(saved: Catalog): Array<Segment> {
+  release(saved: Catalog<ShardsSnapshot>): Array<Segment> {
     const unused: Array<Segment> = []
     if (this.#filesByShard.size === 0) return unused
     const wanted = new Set(this.#filesByShard.keys())
     for (const files of this.#filesByShard.values())
       for (const { staged } of files) for (const { journal } of staged) wanted.add(journal.number)
-    const storedByShard = new Map<number, number>()
-    for (const { number, storedOffset } of saved.shards) if (wanted.has(number)) storedByShard.set(number, storedOffset)
+    const storedByShard = saved.shards.storedOffsets(wanted)
     const storedOf = (number: number) =>
       storedByShard.get(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
     for (const [number, files] of this.#filesByShard) {

@@ -57,7 +57,9 @@ class LogSpace implements DiskUser, EngineSpace {
   /** Tails are an estimate, since their large batches are on the disk already, and other processes on this disk cannot see them. */
   measured(): void {
     const { isExhausted, roomBytes } = this.reserve
-    if (this.#isFlushing || isExhausted || this.#tailBytes <= inFlightBytesFor(roomBytes)) return
+    // A checkpoint would leave the carried tails where they are.
+    const unwrittenBytes = this.#tailBytes - (this.log.carried.file?.sizeBytes ?? 0)
+    if (this.#isFlushing || isExhausted || unwrittenBytes <= inFlightBytesFor(roomBytes)) return
     this.#isFlushing = true
     setImmediate(() => void this.log.checkpoint().then(() => (this.#isFlushing = false)))
   }

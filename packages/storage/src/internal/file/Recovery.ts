@@ -1,7 +1,7 @@
 /**
  * From the files of a directory to a running log: the catalog, then the frames of the write-ahead log from where the catalog says.
  *
- * Only the log's tail and the batches that it refers to are read; the rest waits until somebody reads it.
+ * Only the carried tails, the log's tail and the batches that it refers to are read; the rest waits until somebody reads it.
  * What was never synced and is torn is cut.
  * What was read is made durable before anything is built upon it.
  * Damage to what was synced is reported as `corrupt` and nothing is changed: the answer is a replica or a backup, not less data.
@@ -247,6 +247,8 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
   await disk.syncDirectory(segmentsDirectory)
   await disk.syncDirectory(options.directory)
   const unnamed = await checkSegments(log, catalog)
+  if (catalog.tails !== undefined) await log.carried.load(catalog.tails)
+  if (log.carried.file !== undefined) unnamed.delete(`${log.carried.file.name}.log`)
   const lastSequence = catalog.walSequence + sequence.length - 1
   const replay = new Replay(log, catalog, lastSequence)
   const ends: Array<number> = []

@@ -2,7 +2,7 @@
  * One pass that reads everything the engine has stored and verifies its checksums, so that damage is found before a reader or a restart needs
  * the data.
  *
- * The content of the catalog and of the write-ahead log is also in memory, so the pass repairs damage to them itself. A damaged segment is
+ * The content of the catalog, of the write-ahead log and of the carried tails is also in memory, so the pass repairs damage to them itself. A damaged segment is
  * noted in `SegmentTables.damaged` until it is replaced from another replica.
  */
 import { type DiskFile, DiskError, readFully } from "../../Disk.js"
@@ -12,6 +12,7 @@ import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
 import { flushLog } from "./rewriteLog.js"
 import type { Segment } from "./Segment.js"
+import { readBlock } from "./TailsFile.js"
 import { decodeWalHeader, intactFramesEnd, walHeaderSizeBytes } from "./WalFrame.js"
 
 /** Each step yields the number of bytes that it has read. The caller pauses between steps. */
@@ -23,6 +24,7 @@ export interface ScrubReports {
 }
 
 const stepBytes = 512 * 1024
+const carriedEveryBytes = 2 * 1024 * 1024 * 1024
 
 /** A full disk or a lack of descriptors says nothing about the stored bytes. */
 const isDamage = (error: unknown): error is Error =>
@@ -60,7 +62,7 @@ async function* scrubWalFile(log: FileLog, file: DiskFile, sequence: number, end
   return undefined
 }
 
-export async function* scrubWal(log: FileLog, reports: ScrubReports): Steps {
+async function* scrubWal(log: FileLog, reports: ScrubReports): Steps {
   for (const { end, file, sequence } of log.files.syncedParts()) {
     const position = sequence < log.walSequence ? undefined : yield* scrubWalFile(log, file, sequence, end)
     // A checkpoint may have released the file meanwhile, and the log may be writing it again.
@@ -70,6 +72,33 @@ export async function* scrubWal(log: FileLog, reports: ScrubReports): Steps {
     await flushLog(log)
     return reports.repaired(`the content of ${file.path} was written to segments from memory`)
   }
+}
+
+async function* scrubCarried(log: FileLog, reports: ScrubReports): Steps {
+  const { file } = log.carried
+  if (file === undefined) return
+  const path = file.logPath(log.segmentsDirectory)
+  try {
+    for (let position = 0; position < file.sizeBytes && !file.dropped; ) {
+      const { length } = await readBlock(log.disk, path, position, file.sizeBytes)
+      position += length
+      yield length
+    }
+  } catch (error) {
+    if (file.dropped) return
+    if (!isDamage(error)) throw error
+    reports.damaged(error.message)
+    log.carried.isDamaged = true
+    await log.checkpoint()
+    if (log.carried.isDamaged) throw log.wal.error ?? error
+    reports.repaired(`the content of ${path} was written again from memory`)
+  }
+}
+
+/** Verifies the files whose batches are also in memory. */
+export async function* scrubTails(log: FileLog, reports: ScrubReports): Steps {
+  yield* scrubWal(log, reports)
+  yield* scrubCarried(log, reports)
 }
 
 async function* scrubSegment(log: FileLog, shard: FileShard, segment: Segment): Steps {
@@ -94,9 +123,18 @@ export async function* scrub(log: FileLog, reports: ScrubReports): Steps {
   // A log that takes no writes cannot be repaired from memory, and a failed write may have left anything in its files.
   if (log.wal.error === undefined) {
     await scrubCatalog(log, reports)
-    yield* scrubWal(log, reports)
+    yield* scrubTails(log, reports)
   }
+  let passedBytes = 0
   for (const shard of [...log.shardsByNumber.values()]) {
-    for (const segment of [...shard.segments]) yield* scrubSegment(log, shard, segment)
+    if (shard.segments.length === 0) continue
+    for (const segment of [...shard.segments]) {
+      yield* scrubSegment(log, shard, segment)
+      // Damage to the carried tails stops the next start, so they do not wait for the end of a long pass.
+      passedBytes += Math.max(segment.sizeBytes, stepBytes)
+      if (passedBytes < carriedEveryBytes || log.wal.error !== undefined) continue
+      passedBytes = 0
+      yield* scrubCarried(log, reports)
+    }
   }
 }

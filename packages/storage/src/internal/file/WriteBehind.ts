@@ -1,7 +1,7 @@
 /**
  * Moves what the write-ahead log holds into segments, shard by shard in big writes, so that log files can be used again.
  *
- * A checkpoint: write and sync every shard's tail, swap in the catalog that names the result, release the log files before the point
+ * A checkpoint: write and sync every shard's tail, or carry it (`CarriedTails`), swap in the catalog that names the result, release the log files before the point
  * where it began. A crash at any moment leaves the last catalog and the log from its point on, which is enough.
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
@@ -46,11 +46,11 @@ export class WriteBehind {
     readonly isAwaited: () => boolean = () => false
   ) {}
 
-  /** Writes and syncs every tail as far as it is committed now. Journals come last, since they are usually trimmed by then. */
-  async flushAll(): Promise<void> {
+  /** Writes and syncs these tails as far as they are committed now. Journals come last, since they are usually trimmed by then. */
+  async flushAll(shards: ReadonlyArray<FileShard>): Promise<void> {
     const [short, long]: [Array<FileShard>, Array<FileShard>] = [[], []]
     const journalEnds = new Map<FileShard, number>()
-    for (const shard of this.dirty) {
+    for (const shard of shards) {
       if (shard.options.syncsAlone === true) journalEnds.set(shard, shard.committed)
       else (shard.tail.sizeBytes <= shortTailBytesMax ? short : long).push(shard)
     }

@@ -114,46 +114,52 @@ export class ShardMoves {
     })
   }
 
-  private open(engine: ShardEngineService, id: ShardId, options: ShardOptions): Effect.Effect<Shard, StorageError> {
+  private readonly open = Effect.fnUntraced(function* (
+    this: ShardMoves,
+    engine: ShardEngineService,
+    id: ShardId,
+    options: ShardOptions
+  ) {
     const name = shardIdToString(id)
     const former = (options.formerEngines ?? [])
       .flatMap((one) => this.engineByName.get(one) ?? [])
       .filter((one) => one !== engine)
-    return Effect.gen(this, function* () {
-      for (const one of [engine, ...former]) {
-        const place = this.placeByKey.get(`${one.name}/${name}`)
-        if (place !== undefined) return yield* this.keepIn(engine, place, options)
-      }
-      const home = options.formerEngines === undefined ? engine : yield* this.homeOf(engine, former, id, options)
-      this.storedByEngine.get(home)?.shards.add(id)
-      const shard = yield* home.open(id, options)
-      // The first listing may have begun meanwhile.
-      this.storedByEngine.get(home)?.shards.add(id)
-      // Somebody else may have opened it meanwhile.
-      const opened = this.placeByKey.get(`${engine.name}/${name}`)
-      if (opened !== undefined) return opened.shard
-      const place = new Place(new MovableShard(shard, id), home, engine, options)
-      this.placeByKey.set(`${engine.name}/${name}`, place).set(`${home.name}/${name}`, place)
-      this.begin(place)
-      return place.shard
-    })
-  }
+    for (const one of [engine, ...former]) {
+      const place = this.placeByKey.get(`${one.name}/${name}`)
+      if (place !== undefined) return yield* this.keepIn(engine, place, options)
+    }
+    const home = options.formerEngines === undefined ? engine : yield* this.homeOf(engine, former, id, options)
+    this.storedByEngine.get(home)?.shards.add(id)
+    const shard = yield* home.open(id, options)
+    // The first listing may have begun meanwhile.
+    this.storedByEngine.get(home)?.shards.add(id)
+    // Somebody else may have opened it meanwhile.
+    const opened = this.placeByKey.get(`${engine.name}/${name}`)
+    if (opened !== undefined) return opened.shard
+    const place = new Place(new MovableShard(shard, id), home, engine, options)
+    this.placeByKey.set(`${engine.name}/${name}`, place).set(`${home.name}/${name}`, place)
+    this.begin(place)
+    return place.shard
+  })
 
   /** Sets the options anew, and where the shard is to be. */
-  private keepIn(engine: ShardEngineService, place: Place, options: ShardOptions): Effect.Effect<Shard, StorageError> {
-    return Effect.gen(this, function* () {
-      place.options = options
-      const { home, shard } = place
-      const reopened = yield* home.open(shard.id, options)
-      // Another node has had it meanwhile: what users of the old one remember is out of date.
-      if (home.isShared === true && home === place.home && reopened !== shard.current)
-        place.shard = new MovableShard(reopened, shard.id)
-      place.goal = engine
-      this.placeByKey.set(`${engine.name}/${shardIdToString(place.shard.id)}`, place)
-      this.begin(place)
-      return place.shard
-    })
-  }
+  private readonly keepIn = Effect.fnUntraced(function* (
+    this: ShardMoves,
+    engine: ShardEngineService,
+    place: Place,
+    options: ShardOptions
+  ) {
+    place.options = options
+    const { home, shard } = place
+    const reopened = yield* home.open(shard.id, options)
+    // Another node has had it meanwhile: what users of the old one remember is out of date.
+    if (home.isShared === true && home === place.home && reopened !== shard.current)
+      place.shard = new MovableShard(reopened, shard.id)
+    place.goal = engine
+    this.placeByKey.set(`${engine.name}/${shardIdToString(place.shard.id)}`, place)
+    this.begin(place)
+    return place.shard
+  })
 
   private stored(engine: ShardEngineService): Effect.Effect<StoredPartitions, StorageError> {
     const known = this.storedByEngine.get(engine)

@@ -1,0 +1,82 @@
+/**
+ * The segments that their shards no longer have. Their files are removed once a saved catalog has forgotten them, and no copy of the log needs them.
+ */
+import { Steps } from "@effectmq/schemas/Ticks"
+import type { DiskService } from "../../Disk.js"
+import type { FileHandles } from "./FileHandles.js"
+import type { FileShard } from "./FileShard.js"
+import type { LargeBatches } from "./LargeBatches.js"
+import type { Segment } from "./Segment.js"
+
+export interface DiscardingLog {
+  readonly disk: DiskService
+  readonly handles: FileHandles
+  readonly large: LargeBatches
+  readonly segmentsDirectory: string
+  readonly shardsByNumber: ReadonlyMap<number, FileShard>
+}
+
+export class DiscardedSegments {
+  /** Segments whose files stay for a copy, by name. If a later segment of that name is discarded, the files wait for the next catalog. */
+  #held: Map<string, Segment> | undefined
+  #waiting: Array<Segment> = []
+
+  constructor(readonly log: DiscardingLog) {}
+
+  get isHeld(): boolean {
+    return this.#held !== undefined
+  }
+
+  add(segment: Segment): void {
+    this.#held?.delete(segment.name)
+    this.#waiting.push(segment)
+  }
+
+  /** Hands the waiting segments to the catalog that is being saved. */
+  take(): ReadonlyArray<Segment> {
+    return this.#waiting.splice(0)
+  }
+
+  /** The catalog could not be saved. */
+  putBack(segments: ReadonlyArray<Segment>): void {
+    this.#waiting = segments.concat(this.#waiting)
+  }
+
+  /** No files are removed until the returned function is called. It removes them then, if its argument is true. */
+  hold(): (mayRemove: boolean) => void {
+    const held = new Map<string, Segment>()
+    this.#held = held
+    return (mayRemove) => {
+      if (this.#held === held) this.#held = undefined
+      if (mayRemove) for (const segment of held.values()) this.removeFiles(segment)
+      held.clear()
+    }
+  }
+
+  /** No other catalog may be saved meanwhile. */
+  async removeAll(segments: ReadonlyArray<Segment>): Promise<void> {
+    const steps = new Steps()
+    for (const segment of segments) {
+      this.removeFiles(segment)
+      if (steps.isDue()) await steps.pause()
+    }
+  }
+
+  removeFiles(segment: Segment): void {
+    const { disk, handles, large, segmentsDirectory, shardsByNumber } = this.log
+    if (this.#held !== undefined) return void this.#held.set(segment.name, segment)
+    // It is discarded again when the log needs it no more.
+    if (large.referencesInto(segment) !== undefined) return
+    // A file whose large batches were never committed may have become a segment since it was discarded.
+    const shard = shardsByNumber.get(segment.shardNumber)
+    if ([shard?.flushed, ...(shard?.segments ?? [])].some((one) => one !== segment && one?.name === segment.name)) return
+    for (const path of [segment.logPath(segmentsDirectory), segment.indexPath(segmentsDirectory)]) {
+      handles.drop(path)
+      try {
+        disk.unlink(path)
+      } catch {
+        // A file that no catalog names is removed at the next start.
+      }
+    }
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Very many shards with short tails: a checkpoint carries them in one file, and its work does not grow with their number.
+ * The fault sweep also carries tails, with a fault at each call of the disk.
+ */
+import { describe, expect, it } from "vitest"
+import type { FileLogOptions } from "../src/internal/file/FileLogOptions.js"
+import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
+import { rewriteLog } from "../src/internal/file/rewriteLog.js"
+import { scrub } from "../src/internal/file/Scrub.js"
+import { ShardsSnapshot } from "../src/internal/file/ShardsSnapshot.js"
+import { lend } from "../src/LentBatch.js"
+import type { Shard } from "../src/Shard.js"
+import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { append, appendBatch, batchOf, idOf, readAll, run, seeded, startBare } from "./Support.js"
+
+const options: Partial<FileLogOptions> = { shortTailsMax: 8, walFileBytes: 1024 * 1024, groupBytesMax: 65_536 }
+
+const callsSince = (disk: SimulatedDisk, after: number) =>
+  Array.from({ length: disk.calls - after }, (_, index) => disk.callAt(after + index + 1))
+const tailsFiles = (disk: SimulatedDisk) => disk.paths().filter((path) => path.includes("/segments/0-0-"))
+const valuesOf = async (shard: Shard) => (await readAll(shard)).map(({ value }) => value)
+
+/** The first round of records is carried, and the write-ahead log no longer has it. */
+const carrying = async (count: number, more: Partial<FileLogOptions> = {}) => {
+  const disk = new SimulatedDisk(seeded(count))
+  const engine = await startBare(disk, { ...options, ...more })
+  const shards = await Promise.all(Array.from({ length: count }, (_, at) => engine.open(`t${at}`)))
+  const write = (round: number, bytes = 0) =>
+    Promise.all(shards.map((shard, at) => append(shard, [{ key: "k", value: `${round} of ${at}`.padEnd(bytes) }])))
+  const checkpoint = async () => {
+    engine.fileLog.files.retireAll()
+    await append(await engine.open("other"), [{ key: "k", value: "in the next file" }])
+    await engine.fileLog.checkpoint()
+  }
+  await write(1)
+  await checkpoint()
+  return { ...engine, disk, shards, write, checkpoint }
+}
+
+const valuesAfterCrash = async (disk: SimulatedDisk, topic: string) => {
+  const engine = await startBare(disk.restarted("lost"), options)
+  const values = await valuesOf(await engine.open(topic))
+  await engine.close()
+  return values
+}
+
+const scrubAll = async (log: Parameters<typeof scrub>[0]) => {
+  const reports: Array<string> = []
+  for await (const _ of scrub(log, { damaged: () => reports.push("damaged"), repaired: () => reports.push("repaired") }));
+  return reports
+}
+
+describe("a checkpoint", () => {
+  it("makes about as many calls of the disk for 2,000 short tails as for 200, and a start has all records", async () => {
+    const calls: Array<number> = []
+    for (const count of [200, 2000]) {
+      const { close, disk, fileLog, write } = await carrying(count)
+      await write(2)
+      const before = disk.calls
+      await fileLog.checkpoint()
+      calls.push(disk.calls - before)
+      expect(disk.paths().filter((path) => path.includes("/segments/")).length).toBeLessThan(20)
+      for (const at of [0, 100, count - 1]) expect(await valuesAfterCrash(disk, `t${at}`)).toEqual([`1 of ${at}`, `2 of ${at}`])
+      await close()
+    }
+    expect(calls[1]).toBeLessThanOrEqual(calls[0] + 2)
+  })
+
+  it("carries nothing for a few shards, so their catalog keeps its format", async () => {
+    const { close, disk } = await carrying(7)
+    expect(tailsFiles(disk)).toEqual([])
+    expect(disk.content("/data/catalog").toString()).toContain('"format":1')
+    await close()
+  })
+
+  it("does not write a carried batch again, also after a restart", async () => {
+    const first = await carrying(200)
+    await first.close()
+    const { disk } = first
+    const [path] = tailsFiles(disk)
+    const sizeBytes = disk.sizeOf(path)
+    const { close, fileLog, open } = await startBare(disk, options)
+    await append(await open("t100"), [{ key: "k", value: "more" }])
+    await fileLog.checkpoint()
+    expect(tailsFiles(disk)).toEqual([path])
+    expect(disk.sizeOf(path) - sizeBytes).toBeLessThan(300)
+    expect(disk.content("/data/catalog").toString()).toContain('"format":4')
+    await close()
+  })
+
+  it("keeps the carried tails within twice the size of a log file, and writes the longest to segments", async () => {
+    const walFileBytes = 32 * 1024
+    const { checkpoint, close, disk, fileLog, shards, write } = await carrying(100, { walFileBytes })
+    for (let round = 2; round < 12; round++) {
+      await write(round, 200)
+      await checkpoint()
+      expect(fileLog.tails.sizeBytes).toBeLessThan(2 * walFileBytes)
+      expect(tailsFiles(disk).map((path) => disk.sizeOf(path) < 5 * walFileBytes)).toEqual([true])
+    }
+    for (const at of [0, 50, 99]) expect(await valuesAfterCrash(disk, `t${at}`)).toEqual(await valuesOf(shards[at]))
+    await close()
+  })
+
+  it("gives the memory of a carried batch back to its lender", async () => {
+    const { close, fileLog, shards } = await carrying(100)
+    const batch = batchOf([{ key: "k", value: "lent" }])
+    lend(batch, () => batch.fill(0))
+    await appendBatch(shards[50], batch)
+    await fileLog.checkpoint()
+    expect(batch.every((byte) => byte === 0)).toBe(true)
+    expect(await valuesOf(shards[50])).toEqual(["1 of 50", "lent"])
+    await close()
+  })
+})
+
+describe("the file of carried tails", () => {
+  it("does not bring back what was trimmed or removed, and shrinks without another write", async () => {
+    const { close, disk, engine, fileLog, open, shards, tick } = await carrying(200)
+    await run(shards[100].trim(1))
+    await run(engine.remove(idOf("t101")))
+    await append(await open("t101"), [{ key: "k", value: "successor" }])
+    expect([await valuesAfterCrash(disk, "t100"), await valuesAfterCrash(disk, "t101")]).toEqual([[], ["successor"]])
+    await fileLog.checkpoint()
+    expect([await valuesAfterCrash(disk, "t100"), await valuesAfterCrash(disk, "t101")]).toEqual([[], ["successor"]])
+    await Promise.all(shards.slice(0, 199).map(({ id }) => run(engine.remove(id))))
+    await tick()
+    expect(tailsFiles(disk)).toEqual([])
+    expect(await valuesAfterCrash(disk, "t199")).toEqual(["1 of 199"])
+    await close()
+  })
+
+  const damages: Readonly<Record<string, (bytes: Buffer) => Buffer | undefined>> = {
+    deleted: () => undefined,
+    truncated: (bytes) => bytes.subarray(0, -1),
+    zeroed: (bytes) => bytes.fill(0),
+    changed: (bytes) => bytes.fill(7, 19, 20)
+  }
+
+  it.each(Object.entries(damages))("stops a start if it is %s, unless the scrub has written it again", async (_, damage) => {
+    const { close, disk, fileLog } = await carrying(100)
+    const [path] = tailsFiles(disk)
+    disk.replace(path, damage(disk.content(path)))
+    await expect(valuesAfterCrash(disk, "t50")).rejects.toMatchObject({
+      reason: "corrupt",
+      message: expect.stringContaining(path)
+    })
+    expect(await scrubAll(fileLog)).toEqual(["damaged", "repaired"])
+    expect(await scrubAll(fileLog)).toEqual([])
+    expect(await valuesAfterCrash(disk, "t50")).toEqual(["1 of 50"])
+    await close()
+  })
+
+  it("is written anew, and not continued, if it was deleted", async () => {
+    const { checkpoint, close, disk, write } = await carrying(100)
+    disk.replace(tailsFiles(disk)[0], undefined)
+    await write(2)
+    await checkpoint()
+    expect(await valuesAfterCrash(disk, "t50")).toEqual(["1 of 50", "2 of 50"])
+    await close()
+  })
+
+  it("is part of a copy, although the log replaces it meanwhile", async () => {
+    const { close, disk, fileLog } = await carrying(100)
+    const copy = await prepareCopy(fileLog, { damaged: () => {}, repaired: () => {} })
+    const files = await copy.capture()
+    await fileLog.checkpoint("segments")
+    const target = new SimulatedDisk(seeded(1))
+    for (const folder of ["/data", "/data/wal", "/data/segments"]) target.makeDirectory(folder)
+    for (const { path, read, sizeBytes } of files.map((file) => ({ ...file, read: file.read.bind(file) })))
+      target.writev(target.open(`/data/${path}`, "write"), [await read(0, sizeBytes)], 0)
+    await copy.release()
+    expect(tailsFiles(disk)).toEqual([])
+    const restored = await startBare(target, options)
+    expect(await valuesOf(await restored.open("t50"))).toEqual(["1 of 50"])
+    await Promise.all([restored.close(), close()])
+  })
+
+  it("is emptied by a rewrite, which must leave no stale batch", async () => {
+    const { close, disk, fileLog } = await carrying(100)
+    let seen = 0
+    await rewriteLog(fileLog, {
+      generation: 1,
+      isRepeated: false,
+      isStale: () => ++seen < 0,
+      convert: (_, batch) => Promise.resolve(batch),
+      plan: () => {},
+      advance: () => Promise.resolve()
+    })
+    expect([seen, tailsFiles(disk)]).toEqual([101, []])
+    await close()
+  })
+})
+
+describe("the catalog of very many shards", () => {
+  it("describes the moment at which it was taken, although it is encoded later", async () => {
+    const { close, engine, fileLog, shards, write } = await carrying(3)
+    const snapshot = new ShardsSnapshot(fileLog.shardsByNumber.values())
+    const before = structuredClone([...snapshot])
+    await write(2)
+    await fileLog.checkpoint()
+    await run(shards[1].trim(2))
+    await run(engine.remove(idOf("t2")))
+    expect(before.map(({ segments }) => segments.length)).toEqual([1, 1, 1, 1])
+    expect(structuredClone([...snapshot])).toEqual(before)
+    await close()
+  })
+
+  it("is saved once for all shards that were removed since the last tick", async () => {
+    const { close, disk, engine, fileLog, shards, tick } = await carrying(5)
+    for (let at = 0; at < 10_000; at++) fileLog.open(idOf("idle", at), { durability: "fsync", cleanup: "delete" })
+    const before = disk.calls
+    for (const { id } of shards) await run(engine.remove(id))
+    await tick()
+    expect(callsSince(disk, before).filter((call) => call.startsWith("rename"))).toHaveLength(1)
+    expect(disk.paths().filter((path) => path.endsWith(".log"))).toHaveLength(1)
+    await close()
+  })
+})
