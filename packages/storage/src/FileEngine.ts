@@ -30,6 +30,7 @@ import { toStorageError } from "./internal/file/StorageFailure.js"
 import { type ScrubOptions, watchDamage } from "./internal/file/watchDamage.js"
 import * as NodeDisk from "./NodeDisk.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
+import { shardListing } from "./ShardListing.js"
 import type { StorageError } from "./StorageError.js"
 
 export type FileEngineOptions = { readonly directory: string } & {
@@ -66,7 +67,10 @@ const service = (
       const isSet = (["retentionMs", "retentionBytes", "segmentMs"] as const).some((name) => before?.[name] !== options[name])
       return before !== undefined && isSet ? Effect.tap(opening, cleanSoon) : opening
     }),
-  list: Effect.sync(() => Array.from(log.shardsByNumber.values(), (shard) => shard.id)),
+  list: Effect.flatMap(
+    Effect.sync(() => [...log.shardsByNumber.values()]),
+    shardListing((shard: FileShard) => shard.id)
+  ),
   remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: (cause) => toStorageError("removing a shard", cause) }),
   clean: Effect.tryPromise({ try: () => log.clean("all"), catch: (cause) => toStorageError("cleaning", cause) }),
   fenced: () => log.wal.error,

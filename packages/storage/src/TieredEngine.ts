@@ -25,6 +25,7 @@ import { TierUpkeep } from "./internal/tier/TierUpkeep.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
+import { shardListing } from "./ShardListing.js"
 import type { StorageError } from "./StorageError.js"
 import type { TierWriters } from "./TierWriters.js"
 
@@ -178,7 +179,10 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       }),
       tierFault: () => fault,
       open: (id, options) => (isOwn(id) ? inner.open(id, options) : open(id, options)),
-      list: Effect.map(inner.list, (ids) => ids.filter(({ topic }) => topic !== journalTopic)),
+      list: Effect.flatMap(
+        inner.list,
+        shardListing((id: ShardId) => (id.topic === journalTopic ? undefined : id))
+      ),
       remove: (id) =>
         Effect.gen(function* () {
           const name = shardIdToString(id)

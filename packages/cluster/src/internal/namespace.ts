@@ -3,8 +3,8 @@
  * Every other group has its number after the tenant: `default~1001/orders/0`.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { shardListing } from "@effectmq/storage/ShardListing"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 
@@ -21,14 +21,6 @@ export const namespace = (engine: ShardEngineService, groupId: number, nodeId: n
     if (suffix === undefined) return tenant.includes("~") ? undefined : id
     return tenant.endsWith(ending) ? { tenant: tenant.slice(0, -ending.length), topic, partition } : undefined
   }
-  const ownOf = (all: ReadonlyArray<ShardId>): Effect.Effect<ReadonlyArray<ShardId>> => {
-    const ids: Array<ShardId> = []
-    const add = (one: ShardId): void => {
-      const id = inGroup(one)
-      if (id !== undefined) ids.push(id)
-    }
-    return Effect.as(visitInSteps(all, add), ids)
-  }
   const { damage, repair } = engine
   return {
     ...engine,
@@ -38,6 +30,6 @@ export const namespace = (engine: ShardEngineService, groupId: number, nodeId: n
     open: (id, options) =>
       engine.open(stored(id), options.formerEngines === undefined ? options : { ...options, formerEngines: undefined }),
     remove: (id) => engine.remove(stored(id)),
-    list: Effect.flatMap(engine.list, ownOf)
+    list: Effect.flatMap(engine.list, shardListing(inGroup))
   }
 }

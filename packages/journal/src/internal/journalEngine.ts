@@ -2,9 +2,9 @@
  * An engine behind a journal: shards are created, configured and removed on all replicas.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { shardListing } from "@effectmq/storage/ShardListing"
 import * as Effect from "effect/Effect"
 import { asStorageError, keyOf, placeOf, toJson } from "./calls.js"
 import { JournalShard, type JournalWriter, type ShardCopy } from "./JournalShard.js"
@@ -26,6 +26,9 @@ export const journalEngine = (
 ): ShardEngineService => {
   const opened = new Map<string, { readonly shard: JournalShard; options: string | undefined }>()
   const keyPrefix = `${engine.name}/`
+  const idsOf = shardListing((key: string) =>
+    key.startsWith(keyPrefix) ? (opened.get(key)?.shard.id ?? placeOf(key).id) : undefined
+  )
   const turns = new Map<string, Promise<unknown>>()
 
   /** One call at a time for each name: a shard is created anew only when the one before it is gone. */
@@ -77,9 +80,7 @@ export const journalEngine = (
     list: Effect.suspend(() => {
       const keys = [...shards.held.keys()]
       for (const key of opened.keys()) if (!shards.held.has(key)) keys.push(key)
-      const ids: Array<ShardId> = []
-      const add = (key: string) => key.startsWith(keyPrefix) && ids.push(opened.get(key)?.shard.id ?? placeOf(key).id)
-      return Effect.as(visitInSteps(keys, add), ids)
+      return idsOf(keys)
     }),
     space: {
       roomBytes: () => writer.roomBytes(),

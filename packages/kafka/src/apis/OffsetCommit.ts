@@ -1,13 +1,19 @@
 /**
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
-import { apiWith } from "../Api.js"
-import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
+import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import * as Effect from "effect/Effect"
+import { apiWith, type Call } from "../Api.js"
+import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int64, nullable, optional, since, string, uuid } from "../codec/Field.js"
 import { auditCommits } from "../internal/admin/auditCommits.js"
 import { checkOffsets } from "../internal/checkOffsets.js"
+import { encodeInSteps } from "../internal/encodeInSteps.js"
+import { type OffsetCommit, offsetRecord } from "../groups/GroupCoordinator.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { isStorable } from "../groups/core/GroupRecords.js"
+import { limits } from "../internal/limits.js"
 import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
@@ -48,25 +54,83 @@ const table = new ApiTable({
 const byIdSince = 10
 const groupNotFoundSince = 9
 
-export const offsetCommit = apiWith(table, auditCommits, (request, call, auditCommit) => {
+/** A request with more partitions is handled in steps. */
+const partitionsAtOnceMax = 4096
+
+type Request = RequestOf<typeof table>
+type Checked = ReturnType<typeof checkOffsets>
+type AuditCommit = Effect.Effect.Success<typeof auditCommits>
+
+const check = ({ groupId, topics }: Request, { client, version }: Call): Checked =>
+  checkOffsets(topics, { refusal: groupProblem(client, groupId), isById: version >= byIdSince }, client)
+
+/** Returns the error code for the whole commit, or undefined if `done` will get it. */
+const store = (
+  { generationIdOrMemberEpoch: generation, groupId, groupInstanceId, memberId }: Request,
+  call: Call,
+  { commits, reachesGroup }: Checked,
+  auditCommit: AuditCommit,
+  done: (errorCode: number) => void
+): number | undefined => {
   const { client, version } = call
-  const { generationIdOrMemberEpoch, groupId, groupInstanceId, memberId } = request
-  const checks = { refusal: groupProblem(client, groupId), isById: version >= byIdSince }
-  const { answerWith, commits, reachesGroup } = checkOffsets(request.topics, checks, client)
-  if (!reachesGroup) return answerWith(ErrorCode.none)
-  if (version >= groupNotFoundSince && generationIdOrMemberEpoch >= 0 && client.groups.group(groupId) === undefined) {
-    return answerWith(ErrorCode.groupIdNotFound)
-  }
-  const answer = new PendingAnswer<ResponseOf<typeof table>>()
-  const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationIdOrMemberEpoch }
-  const audit = auditCommit?.(call, groupId, commits, generationIdOrMemberEpoch >= 0)
+  if (!reachesGroup) return ErrorCode.none
+  if (version >= groupNotFoundSince && generation >= 0 && client.groups.group(groupId) === undefined)
+    return ErrorCode.groupIdNotFound
+  const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation }
+  const audit = auditCommit?.(call, groupId, commits, generation >= 0)
   const problem = client.groups.commit(groupId, identity, commits, (error) => {
-    if (error === undefined) audit?.()
-    if (error === undefined) traceCommit(call, groupId, commits)
-    if (error === undefined) answer.settle(answerWith(ErrorCode.none))
-    else if (error.reason === "too-large") answer.settle(answerWith(ErrorCode.invalidCommitOffsetSize))
-    else answer.settle(answerWith(ErrorCode.coordinatorNotAvailable))
+    if (error !== undefined)
+      return done(error.reason === "too-large" ? ErrorCode.invalidCommitOffsetSize : ErrorCode.coordinatorNotAvailable)
+    audit?.()
+    traceCommit(call, groupId, commits)
+    done(ErrorCode.none)
   })
   if (problem === "invalidCommitOffsetSize") call.log("warn", "a consumer group has no room for offsets", { groupId })
-  return problem === undefined ? answer : answerWith(ErrorCode[problem])
+  return problem && ErrorCode[problem]
+}
+
+function* withRecords(groupId: string, commits: ReadonlyArray<OffsetCommit>): Generator<void, Array<OffsetCommit>> {
+  const encoded: Array<OffsetCommit> = []
+  // The coordinator refuses a larger commit, which must not take its memory here either.
+  let leftBytes = isStorable(groupId) ? limits.commitBytesMax : 0
+  for (const commit of commits) {
+    const record = leftBytes > 0 ? offsetRecord(groupId, commit) : undefined
+    leftBytes -= (record?.[0].length ?? 0) + (record?.[1]?.length ?? 0)
+    encoded.push({ topic: commit.topic, partition: commit.partition, committed: commit.committed, record })
+    if (encoded.length % 64 === 0) yield
+  }
+  return encoded
+}
+
+/** The commit is still one write. Like a small one, it is stored even if the client has not waited for the answer. */
+const storeInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
+  const { topics } = call.client
+  yield* nextTurn
+  const early = check(request, call)
+  yield* nextTurn
+  const commits = yield* inSteps(() => withRecords(request.groupId, early.commits))
+  yield* nextTurn
+  // The offset of a topic that was deleted meanwhile must not reach its successor.
+  const isCurrent = commits.every(({ committed, topic }) => topics.get(topic)?.topicId === committed.topicId)
+  const checked = isCurrent ? { ...early, commits } : check(request, call)
+  const stored = new PendingAnswer<number>()
+  const refusal = store(request, call, checked, auditCommit, (errorCode) => stored.settle(errorCode))
+  if (refusal !== undefined) stored.settle(refusal)
+  return { checked, stored }
+}, Effect.uninterruptible)
+
+const commitInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
+  const { checked, stored } = yield* storeInSteps(request, call, auditCommit)
+  const errorCode = (yield* stored.effect) as number
+  yield* nextTurn
+  return { topics: yield* encodeInSteps(call, table, ["topics"], checked.answerWith(errorCode).topics) }
+})
+
+export const offsetCommit = apiWith(table, auditCommits, (request, call, auditCommit) => {
+  const partitionCount = request.topics.reduce((count, { partitions }) => count + partitions.length, 0)
+  if (partitionCount > partitionsAtOnceMax) return commitInSteps(request, call, auditCommit)
+  const checked = check(request, call)
+  const answer = new PendingAnswer<ResponseOf<typeof table>>()
+  const refusal = store(request, call, checked, auditCommit, (errorCode) => answer.settle(checked.answerWith(errorCode)))
+  return refusal === undefined ? answer : checked.answerWith(refusal)
 })

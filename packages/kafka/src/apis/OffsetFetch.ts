@@ -1,6 +1,7 @@
 /**
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
@@ -20,6 +21,7 @@ import {
   uuid
 } from "../codec/Field.js"
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
+import type { CommittedOffset } from "../groups/core/GroupRecords.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
 import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
@@ -98,9 +100,29 @@ interface Wanted {
 
 const byIdSince = 10
 
-const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client, version }: Call): TopicAnswer => {
+/** The offsets of one topic, as they were when the request was read. */
+interface TopicRead {
+  readonly wanted: Wanted
+  readonly topic: Topic | undefined
+  readonly offsets: ReadonlyArray<CommittedOffset | undefined>
+}
+
+const readWanted = (offsets: GroupOffsets | undefined, wanted: Wanted, { client, version }: Call): TopicRead => {
+  const topic = version >= byIdSince ? client.topics.byUuid(wanted.topicId) : client.topics.get(wanted.name)
+  return { wanted, topic, offsets: wanted.partitionIndexes.map((index) => offsets?.get(topic?.name ?? wanted.name, index)) }
+}
+
+const readAll = (offsets: GroupOffsets | undefined, { client }: Call): ReadonlyArray<TopicRead> => {
+  const reads: Array<TopicRead> = []
+  offsets?.topics().forEach((partitions, name) => {
+    const wanted = { name, topicId: "", partitionIndexes: [...partitions.keys()] }
+    reads.push({ wanted, topic: client.topics.get(name), offsets: [...partitions.values()] })
+  })
+  return reads
+}
+
+const answerOf = ({ offsets, topic, wanted }: TopicRead, { client, version }: Call): TopicAnswer => {
   const { name, partitionIndexes, topicId } = wanted
-  const topic = version >= byIdSince ? client.topics.byUuid(topicId) : client.topics.get(name)
   const isDenied =
     topic === undefined ? version < byIdSince && isRefusedByName(client, "describe", name) : !maySeeOffsets(client, topic)
   const missing = version >= byIdSince ? ErrorCode.unknownTopicId : ErrorCode.none
@@ -108,8 +130,8 @@ const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client,
   return {
     name,
     topicId,
-    partitions: partitionIndexes.map((partitionIndex) => {
-      const committed = errorCode === ErrorCode.none ? offsets?.get(topic?.name ?? name, partitionIndex) : undefined
+    partitions: partitionIndexes.map((partitionIndex, at) => {
+      const committed = errorCode === ErrorCode.none ? offsets[at] : undefined
       return {
         partitionIndex,
         committedOffset: committed?.offset ?? -1,
@@ -122,13 +144,17 @@ const fetchTopic = (offsets: GroupOffsets | undefined, wanted: Wanted, { client,
   }
 }
 
-/** All that the group has committed, as far as the client may know of it. */
-const everything = (groupId: string, { client }: Call): ReadonlyArray<Wanted> =>
-  [...(client.groups.group(groupId)?.offsets.topics() ?? [])].flatMap(([name, partitions]) => {
-    const topic = client.topics.get(name)
-    if (topic === undefined || !maySeeOffsets(quietly(client), topic)) return []
-    return [{ name, topicId: client.topics.uuidOf(topic), partitionIndexes: [...partitions.keys()] }]
-  })
+/** `isAll`: the client has named no topics, so those that it may not know of are left out. */
+function* answersOf(reads: ReadonlyArray<TopicRead>, isAll: boolean, call: Call): Generator<TopicAnswer> {
+  const { client } = call
+  const looking = quietly(client)
+  for (const read of reads) {
+    const { topic } = read
+    if (!isAll) yield answerOf(read, call)
+    else if (topic !== undefined && maySeeOffsets(looking, topic))
+      yield { ...answerOf(read, call), topicId: client.topics.uuidOf(topic) }
+  }
+}
 
 /** Each topic and partition once: an offset may have 4,096 characters of metadata. */
 const merged = (topics: ReadonlyArray<Wanted>): ReadonlyArray<Wanted> => {
@@ -143,18 +169,6 @@ const merged = (topics: ReadonlyArray<Wanted>): ReadonlyArray<Wanted> => {
 }
 
 const noMember: { readonly memberId: string | null; readonly memberEpoch: number } = { memberId: null, memberEpoch: -1 }
-
-const fetchGroup = (groupId: string, topics: ReadonlyArray<Wanted> | null, call: Call, member = noMember): GroupAnswer => {
-  const problem = call.client.groups.group(groupId)?.modern?.fetchProblem(member.memberId ?? undefined, member.memberEpoch)
-  const errorCode = groupProblem(call.client, groupId, "describe") ?? (problem && ErrorCode[problem])
-  const offsets = call.client.groups.group(groupId)?.offsets
-  return errorCode === undefined
-    ? {
-        groupId,
-        topics: (topics === null ? everything(groupId, call) : merged(topics)).map((wanted) => fetchTopic(offsets, wanted, call))
-      }
-    : { groupId, topics: [], errorCode }
-}
 
 const unstable = { committedOffset: -1, committedLeaderEpoch: -1, metadata: "", errorCode: ErrorCode.unstableOffsetCommit }
 
@@ -171,49 +185,69 @@ const withRetriedPartitions = (answer: GroupAnswer, topics: ReadonlyArray<Wanted
   }))
 })
 
-/** Offsets that a transaction may be about to replace are held back [KIP-447]. The consumer asks again. */
-const stableOnly = (transactions: TransactionsService, answer: GroupAnswer, { client, version }: Call): GroupAnswer => {
+/**
+ * Offsets that a transaction may be about to replace are held back [KIP-447]. The consumer asks again.
+ * Returns undefined if all offsets of the group are stable.
+ */
+const unstableTest = (transactions: TransactionsService, groupId: string, { client }: Call) => {
   const { tenant } = client.principal
-  const host = transactions.hostOf(tenant, answer.groupId)
-  const isLoading = host?.isLoading(tenant) !== false
-  const pending = host?.openByTenant.get(tenant)?.pending
-  const topics = answer.topics.map((topic) => {
-    const name = version >= byIdSince ? (client.topics.byUuid(topic.topicId)?.name ?? "") : topic.name
-    const isUnstable = (index: number) => isLoading || pending?.has(answer.groupId, name, index) === true
-    const partitions = topic.partitions.map((one) =>
-      one.errorCode === ErrorCode.none && isUnstable(one.partitionIndex) ? { ...one, ...unstable } : one
-    )
-    return { ...topic, partitions }
-  })
-  return { ...answer, topics }
+  const host = transactions.hostOf(tenant, groupId)
+  if (host?.isLoading(tenant) !== false) return () => true
+  const pending = host.openByTenant.get(tenant)?.pending
+  return pending?.hasGroup(groupId) === true ? (name: string, index: number) => pending.has(groupId, name, index) : undefined
 }
 
-/** All offsets are read in one turn, and a long list of them is encoded in steps. */
-const encodedIfLong = (answer: GroupAnswer, call: Call): GroupAnswer | Effect.Effect<GroupAnswer> => {
-  if (answer.topics.reduce((count, { partitions }) => count + partitions.length, 0) <= elementsAtOnceMax) return answer
+const stableOnly = (topic: TopicAnswer, isUnstable: (name: string, index: number) => boolean, { client, version }: Call) => {
+  const name = version >= byIdSince ? (client.topics.byUuid(topic.topicId)?.name ?? "") : topic.name
+  const partitions = topic.partitions.map((one) =>
+    one.errorCode === ErrorCode.none && isUnstable(name, one.partitionIndex) ? { ...one, ...unstable } : one
+  )
+  return { ...topic, partitions }
+}
+
+interface WantedGroup {
+  readonly groupId: string
+  readonly topics: ReadonlyArray<Wanted> | null
+  readonly memberId: string | null
+  readonly memberEpoch: number
+}
+
+const groupErrorOf = ({ groupId, memberEpoch, memberId }: WantedGroup, { client }: Call): number | undefined => {
+  const problem = client.groups.group(groupId)?.modern?.fetchProblem(memberId ?? undefined, memberEpoch)
+  return groupProblem(client, groupId, "describe") ?? (problem && ErrorCode[problem])
+}
+
+/** All offsets are read in one turn. A long answer is made and encoded in steps after that. */
+const fetchGroup = (
+  wanted: WantedGroup,
+  call: Call,
+  /** Absent unless the client requires stable offsets. */
+  transactions: TransactionsService | undefined
+): GroupAnswer | Effect.Effect<GroupAnswer> => {
+  const { groupId, topics } = wanted
+  const errorCode = groupErrorOf(wanted, call)
+  if (errorCode !== undefined) {
+    const refused = { groupId, topics: [], errorCode }
+    return transactions !== undefined && errorCode === ErrorCode.notCoordinator ? withRetriedPartitions(refused, topics) : refused
+  }
+  const offsets = call.client.groups.group(groupId)?.offsets
+  const reads = topics === null ? readAll(offsets, call) : merged(topics).map((one) => readWanted(offsets, one, call))
+  const isUnstable = transactions && unstableTest(transactions, groupId, call)
+  const all = answersOf(reads, topics === null, call)
+  // Whether an offset is stable must be decided in the turn in which it was read.
+  const answers = isUnstable === undefined ? all : Array.from(all, (topic) => stableOnly(topic, isUnstable, call))
+  if (reads.reduce((count, read) => count + read.offsets.length, 0) <= elementsAtOnceMax) return { groupId, topics: [...answers] }
   const path = call.version >= 8 ? ["groups", "topics"] : ["topics"]
-  return Effect.map(encodeInSteps(call, table, path, answer.topics), (topics) => ({ ...answer, topics }))
+  return Effect.map(encodeInSteps(call, table, path, answers), (encoded) => ({ groupId, topics: encoded }))
 }
 
 export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requireStable, topics }, call, transactions) => {
-  const shown = (answer: GroupAnswer, wanted: ReadonlyArray<Wanted> | null): GroupAnswer => {
-    if (!requireStable) return answer
-    const hasMoved = answer.errorCode === ErrorCode.notCoordinator
-    return hasMoved ? withRetriedPartitions(answer, wanted) : stableOnly(transactions, answer, call)
-  }
-  if (call.version >= 8) {
-    return answerList(call, table, {
-      field: "groups",
-      rest: {},
-      items: groups,
-      each: (one) => encodedIfLong(shown(fetchGroup(one.groupId, one.topics, call, one), one.topics), call)
-    })
-  }
-  const wanted = topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null
-  const answer = shown(fetchGroup(groupId, wanted, call), wanted)
-  const { errorCode } = answer
-  if (errorCode === undefined || call.version >= 2) return encodedIfLong(answer, call)
+  const fetch = (wanted: WantedGroup) => fetchGroup(wanted, call, requireStable ? transactions : undefined)
+  if (call.version >= 8) return answerList(call, table, { field: "groups", rest: {}, items: groups, each: fetch })
+  const answer = fetch({ groupId, topics: topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null, ...noMember })
+  if (Effect.isEffect(answer) || answer.errorCode === undefined || call.version >= 2) return answer
   // Version 1 has no field for the error of a group.
+  const { errorCode } = answer
   const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
   return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
 })

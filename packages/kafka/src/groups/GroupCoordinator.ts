@@ -50,7 +50,14 @@ export { defaultGroupLimits, type GroupCoordinatorLimits }
 
 export interface OffsetCommit extends OffsetPlace {
   readonly committed: CommittedOffset
+  /** The result of `offsetRecord`, if the caller has made it ahead. */
+  readonly record?: KeyedRecord | undefined
 }
+
+export const offsetRecord = (groupId: string, { committed, partition, topic }: OffsetCommit): KeyedRecord => [
+  offsetKey(groupId, topic, partition),
+  encodeOffset(committed)
+]
 
 /** A group, with what is known of it beside its members. */
 export interface Group {
@@ -260,9 +267,7 @@ export class GroupCoordinator {
   storeOffsets(groupId: string, commits: ReadonlyArray<OffsetCommit>, done: Done): void {
     const group = this.groupsById.get(groupId) ?? this.begin(groupId)
     this.tombstones.writeOf(groupId)
-    const records = commits.map(
-      ({ committed, partition, topic }) => [offsetKey(groupId, topic, partition), encodeOffset(committed)] as const
-    )
+    const records = commits.map((commit) => commit.record ?? offsetRecord(groupId, commit))
     const topicIds = commits.map(({ topic }) => this.topics.get(topic)?.topicId)
     this.write(group, records, (error) => {
       // `forgetTopics` does not see a commit that is being written. The next start removes its record.

@@ -22,6 +22,8 @@ export class GroupOffsets {
   private readonly byTopic = new Map<string, Map<number, CommittedOffset>>()
 
   sizeBytes = 0
+  /** While it is 0, the size of a topic's offsets follows from their number. */
+  private metadataCharacters = 0
 
   /** The record of each offset repeats the group's id. */
   constructor(private readonly groupIdBytes = 0) {}
@@ -45,21 +47,23 @@ export class GroupOffsets {
 
   set(topic: string, partition: number, committed: CommittedOffset): void {
     const partitions = this.byTopic.get(topic)
-    this.sizeBytes += this.bytesOf(topic, committed) - this.bytesOf(topic, partitions?.get(partition))
+    this.count(topic, partitions?.get(partition), -1)
+    this.count(topic, committed, 1)
     if (partitions === undefined) this.byTopic.set(topic, new Map([[partition, committed]]))
     else partitions.set(partition, committed)
   }
 
   delete(topic: string, partition: number): void {
     const partitions = this.byTopic.get(topic)
-    this.sizeBytes -= this.bytesOf(topic, partitions?.get(partition))
+    this.count(topic, partitions?.get(partition), -1)
     if (partitions?.delete(partition) === true && partitions.size === 0) this.byTopic.delete(topic)
   }
 
   /** Returns the offsets that it has removed. */
   deleteTopic(topic: string): ReadonlyMap<number, CommittedOffset> {
     const partitions = this.byTopic.get(topic) ?? new Map<number, CommittedOffset>()
-    for (const committed of partitions.values()) this.sizeBytes -= this.bytesOf(topic, committed)
+    if (this.metadataCharacters === 0) this.sizeBytes -= partitions.size * (entryBytes + this.groupIdBytes + topic.length)
+    else for (const committed of partitions.values()) this.count(topic, committed, -1)
     this.byTopic.delete(topic)
     return partitions
   }
@@ -73,5 +77,10 @@ export class GroupOffsets {
       })
     }
     return places
+  }
+
+  private count(topic: string, committed: CommittedOffset | undefined, sign: 1 | -1): void {
+    this.sizeBytes += sign * this.bytesOf(topic, committed)
+    this.metadataCharacters += sign * (committed?.metadata.length ?? 0)
   }
 }

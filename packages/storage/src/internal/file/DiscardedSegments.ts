@@ -8,6 +8,11 @@ import type { FileShard } from "./FileShard.js"
 import type { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
 
+/** Removing a file takes about 0.2 ms for each MiB of it that is in the system's cache. */
+const turnBytesMax = 32 * 1024 * 1024
+/** The two files of an empty segment take as long as this many bytes. */
+const fileCostBytes = 512 * 1024
+
 export interface DiscardingLog {
   readonly disk: DiskService
   readonly handles: FileHandles
@@ -56,9 +61,14 @@ export class DiscardedSegments {
   /** No other catalog may be saved meanwhile. */
   async removeAll(segments: ReadonlyArray<Segment>): Promise<void> {
     const steps = new Steps()
+    let turnBytes = 0
     for (const segment of segments) {
+      if (turnBytes >= turnBytesMax) {
+        await steps.pause()
+        turnBytes = 0
+      }
       this.removeFiles(segment)
-      if (steps.isDue()) await steps.pause()
+      turnBytes += fileCostBytes + segment.sizeBytes
     }
   }
 

@@ -14,6 +14,8 @@ import { isNoSpace } from "./StorageFailure.js"
 
 /** Most bytes of one write and one chunk of the index, beyond one batch. */
 const chunkBytes = 4 * 1024 * 1024
+/** A chunk is indexed and copied in one turn, which takes a microsecond for each batch. */
+const chunkBatchesMax = 8192
 
 /** Most bytes of one sync, beyond one chunk. */
 const syncBytesMax = 32 * 1024 * 1024
@@ -189,7 +191,7 @@ export class WriteBehind {
     const run: Array<Uint8Array> = []
     const nextFileAt = this.writer.large.nextFileAt(shard, offset + 1)
     let bytes = 0
-    for (let index = shard.tail.indexOf(offset); index < shard.tail.count; index++) {
+    for (let index = shard.tail.indexOf(offset); index < shard.tail.count && run.length < chunkBatchesMax; index++) {
       const batch = shard.tail.at(index)
       if (batchEndOffset(batch) > limit || (run.length > 0 && bytes + batch.length > chunkBytes)) break
       if (run.length > 0 && batchBaseOffset(batch) >= nextFileAt) break

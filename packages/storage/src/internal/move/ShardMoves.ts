@@ -18,6 +18,7 @@ import * as Schedule from "effect/Schedule"
 import { isMarker, markerOf } from "../../MoveMarker.js"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
+import { shardListing } from "../../ShardListing.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { copyCommitted } from "./copyShard.js"
@@ -73,7 +74,10 @@ export class ShardMoves {
       name: engine.name,
       batchBytesMax: engine.batchBytesMax,
       open: (id, options) => (isOwn(id) ? engine.open(id, options) : this.openOnce(engine, id, options)),
-      list: Effect.map(engine.list, (ids) => ids.filter((id) => !isMarker(id))),
+      list: Effect.flatMap(
+        engine.list,
+        shardListing((id: ShardId) => (isMarker(id) ? undefined : id))
+      ),
       remove: (id) => (isOwn(id) ? engine.remove(id) : this.remove(engine, id)),
       clean: engine.clean,
       fenced: fenced.bind(engine),

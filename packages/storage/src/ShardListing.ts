@@ -1,0 +1,53 @@
+/**
+ * Converts the listing of an engine for the layer above it. A dozen parts of a node list all shards when it starts or takes a shard group
+ * over, and there may be a hundred thousand. So the conversion runs in steps, and its result is reused while the source only grows.
+ */
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import * as Effect from "effect/Effect"
+
+interface Converted<A> {
+  readonly source: ReadonlyArray<A>
+  readonly ids: ReadonlyArray<ShardId>
+}
+
+/** A shorter listing is converted at once. */
+const sharedLengthMin = 512
+
+const beginsWith = <A>(items: ReadonlyArray<A>, first: ReadonlyArray<A>): boolean => {
+  if (first.length > items.length) return false
+  for (let at = 0; at < first.length; at++) if (items[at] !== first[at]) return false
+  return true
+}
+
+/** `convert` must always return an equal id for the same item, or undefined to leave it out. A source must not change after it was given. */
+export const shardListing = <A>(
+  convert: (item: A) => ShardId | undefined
+): ((source: ReadonlyArray<A>) => Effect.Effect<ReadonlyArray<ShardId>>) => {
+  const oneAtATime = inTurns(1)
+  // Listings come in bursts, and the garbage collector may have the result after that.
+  let last: WeakRef<Converted<A>> | undefined
+  const extend = (known: Converted<A>, source: ReadonlyArray<A>): Effect.Effect<Converted<A>> => {
+    if (source.length === known.source.length) return Effect.succeed(known)
+    const ids = known.ids.slice()
+    const add = (item: A): void => {
+      const id = convert(item)
+      if (id !== undefined) ids.push(id)
+    }
+    return Effect.as(visitInSteps(source.slice(known.source.length), add), { source, ids })
+  }
+  const shared = (source: ReadonlyArray<A>) =>
+    Effect.suspend(() => {
+      const known = last?.deref()
+      const start = known !== undefined && beginsWith(source, known.source) ? known : { source: [], ids: [] }
+      return Effect.map(extend(start, source), (converted) => {
+        last = new WeakRef(converted)
+        return converted.ids
+      })
+    })
+  return (source) =>
+    source.length < sharedLengthMin
+      ? Effect.sync(() => source.flatMap((item) => convert(item) ?? []))
+      : oneAtATime(shared(source))
+}
