@@ -81,15 +81,34 @@ export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
 })
 
 const stepMsMax = 10
+const stepMsMin = 1
+/** The jobs that continue in one turn share this time. A node that starts runs the same job for each of its shard groups. */
+const turnMsMax = 20
+
+/** The jobs that wait for the same turn of the event loop. */
+let waiting: { count: number } | undefined
+
+/** Registers a job that pauses now. The result is called when the job continues, and returns the time until which its step may run. */
+const beginPause = (): (() => number) => {
+  const jobs = (waiting ??= { count: 0 })
+  jobs.count++
+  return () => {
+    if (waiting === jobs) waiting = undefined
+    return performance.now() + Math.max(stepMsMin, Math.min(stepMsMax, turnMsMax / jobs.count))
+  }
+}
 
 /**
  * Makes the pause for one long job, which runs it between its items. The pause lets the event loop turn once the job has taken 10 ms since
- * the last turn, and otherwise does nothing. Whatever the job reads may have changed after a pause.
+ * the last turn, or less if other jobs run too, and otherwise does nothing. Whatever the job reads may have changed after a pause.
  */
 export const makePause = (): Effect.Effect<void> => {
   let untilMs = performance.now() + stepMsMax
-  const turn = Effect.tap(nextTurn, () => {
-    untilMs = performance.now() + stepMsMax
+  const turn = Effect.suspend(() => {
+    const endPause = beginPause()
+    return Effect.map(nextTurn, () => {
+      untilMs = endPause()
+    })
   })
   return Effect.suspend(() => (performance.now() < untilMs ? Effect.void : turn))
 }
@@ -135,8 +154,9 @@ export class Steps {
 
   /** Calls back after a turn of the event loop. */
   resume(task: () => void): void {
+    const endPause = beginPause()
     setImmediate(() => {
-      this.untilMs = performance.now() + stepMsMax
+      this.untilMs = endPause()
       task()
     })
   }

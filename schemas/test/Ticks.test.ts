@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { sortInSteps } from "../src/sortInSteps.js"
-import { finishAtOnce, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
+import { finishAtOnce, finishInSteps, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
 
@@ -39,4 +39,22 @@ it.each([0, 1, 256, 257, 5000])("sorts %i items in steps, and keeps equal ones i
   const items = Array.from({ length }, (_, at) => ({ at, key: (at * 7919) % 101 }))
   const compare = (left: { key: number }, right: { key: number }) => left.key - right.key
   expect(finishAtOnce(sortInSteps(items, compare))).toEqual(items.toSorted(compare))
+})
+
+it("shares the time of a turn among the jobs that continue in it", async () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+  function* job(): Generator<void> {
+    for (let item = 0; item < 100; item++) yield void nowMs++
+  }
+  let isDone = false
+  const jobs = Promise.all(Array.from({ length: 10 }, () => finishInSteps(job()))).then(() => (isDone = true))
+  const turnsMs: Array<number> = []
+  for (let fromMs = nowMs; !isDone; fromMs = nowMs) {
+    await new Promise((resolve) => setImmediate(resolve))
+    turnsMs.push(nowMs - fromMs)
+  }
+  await jobs
+  clock.mockRestore()
+  expect(Math.max(...turnsMs)).toBe(20)
 })

@@ -444,7 +444,10 @@ export class Replica {
 
   private applyRound(): Promise<void> | undefined {
     const changing = this.shards.allow(this.cleaning)
-    if (changing !== undefined) return changing
+    return changing ?? this.shards.startRetention()?.then(() => this.applyEntries()) ?? this.applyEntries()
+  }
+
+  private applyEntries(): Promise<void> | undefined {
     const entries = this.tail.slice(this.applied, Math.min(this.committed, this.synced), roundBytesMax)
     const last = entries.at(-1)
     if (last === undefined) return undefined

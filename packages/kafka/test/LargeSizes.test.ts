@@ -1,14 +1,20 @@
 /**
  * Work that is done in steps because there are many partitions, groups or producers. Its results must be those of a small size.
  */
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"
+import { defaultGroupLimits, type Group, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { LagReader } from "../src/internal/groups/LagReader.js"
+import { lagSlices } from "../src/internal/groups/lagSlices.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
+import { TenantTopics } from "../src/topics/TenantTopics.js"
 import { batchOf, type Fields, KafkaWorld, produceOf, until } from "./support/KafkaWorld.js"
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
@@ -53,6 +59,88 @@ it.each([5, 8])("OffsetFetch %i returns the offsets of many partitions", async (
   const offsets = partitionsOf((version >= 8 ? answer.groups[0] : answer).topics).map(({ committedOffset }) => committedOffset)
   expect(offsets).toEqual([...range(600), ...range(600)])
 })
+
+const largeCommit = async () => {
+  world = await KafkaWorld.make()
+  for (const name of names) await world.createTopic(name, { partitions: 1000 })
+  const client = world.connect()
+  await client.call("Metadata", 9, { topics: [] })
+  // The last offset of a partition counts, and the partition 1000 does not exist.
+  const partitions = range(3003).map((at) => ({ partitionIndex: at % 1001, committedOffset: at, committedMetadata: "" }))
+  const request = { groupId: "g", memberId: "", topics: names.map((name) => ({ name, partitions })) }
+  const committed = async () => (await client.call("OffsetFetch", 5, { groupId: "g", topics: null })).topics
+  return { client, request, committed }
+}
+
+it("a large commit is one write of records that were encoded ahead, and answers for each partition", async () => {
+  const { client, committed, request } = await largeCommit()
+  const storeOffsets = vi.spyOn(GroupCoordinator.prototype, "storeOffsets")
+  const { topics } = await client.call("OffsetCommit", 8, request)
+  const given = storeOffsets.mock.calls.map(([, commits]) => commits.filter(({ record }) => record !== undefined).length)
+  storeOffsets.mockRestore()
+  expect(given).toEqual([6000])
+  expect(partitionsOf(topics).map(({ errorCode }) => errorCode)).toEqual(range(6006).map((at) => (at % 1001 === 1000 ? 3 : 0)))
+  expect(partitionsOf(await committed()).map(({ committedOffset }) => committedOffset)).toEqual(
+    range(2000).map((at) => 2002 + (at % 1000))
+  )
+  const refused = await client.call("OffsetCommit", 8, { ...request, generationIdOrMemberEpoch: 3, memberId: "unknown" })
+  expect(partitionsOf(refused.topics).filter(({ errorCode }) => errorCode === 0)).toEqual([])
+})
+
+it("a large commit refuses the offsets of a topic that is deleted between its steps", async () => {
+  const { client, committed, request } = await largeCommit()
+  const { get } = TenantTopics.prototype
+  let lookups = 0
+  const deletion = vi.spyOn(TenantTopics.prototype, "get").mockImplementation(function (this: TenantTopics, name) {
+    return name === "b" && lookups++ > 0 ? undefined : get.call(this, name)
+  })
+  const { topics } = await client.call("OffsetCommit", 8, request)
+  deletion.mockRestore()
+  expect(topics.map(({ partitions }: Fields) => partitions[0].errorCode)).toEqual([0, 3])
+  expect((await committed()).map(({ name }: Fields) => name)).toEqual(["a"])
+})
+
+it("the slices of a pass over the lag look at each partition once, and at a bounded number at a time", async () => {
+  const groupOf = (topics: ReadonlyArray<number>, offset: number) => {
+    const offsets = new GroupOffsets()
+    const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: 0 }
+    for (const topic of topics) for (const partition of range(10)) offsets.set(`t${topic}`, partition, committed)
+    return { offsets } as Group
+  }
+  const groups = [groupOf(range(250), 1), groupOf([0, 249], 2)]
+  const looks: Array<number> = []
+  const lagByGroup = new Map<Group, number>()
+  const add = (group: Group, { lag }: { readonly lag: number }) => lagByGroup.set(group, (lagByGroup.get(group) ?? 0) + lag)
+  for (const slice of finishAtOnce(lagSlices(groups))) {
+    const reader = new LagReader({
+      get: (name) => ({ name, topicId: 1, partitions: 10 }) as Topic,
+      endsOf: (wanted) => {
+        looks.push(wanted.length)
+        return Effect.succeed(wanted.map(() => ({ startOffset: 0, endOffset: 5 })))
+      }
+    })
+    await Effect.runPromise(reader.forEach(slice.groups, add, slice.names))
+  }
+  expect([looks, [...lagByGroup.values()]]).toEqual([
+    [1000, 1000, 500],
+    [10_000, 60]
+  ])
+})
+
+it.each(["", "metadata"])(
+  "the size of a group's offsets returns to zero with their topics, if their metadata is %j",
+  (metadata) => {
+    const offsets = new GroupOffsets(3)
+    const committed = { offset: 1, leaderEpoch: -1, metadata: "", committedMs: 0 }
+    for (const name of names) for (const at of range(5)) offsets.set(name, at, at === 2 ? { ...committed, metadata } : committed)
+    const { sizeBytes } = offsets
+    offsets.deleteTopic("a")
+    expect(offsets.sizeBytes).toBe(sizeBytes / 2)
+    offsets.set("b", 2, committed)
+    offsets.deleteTopic("b")
+    expect(offsets.sizeBytes).toBe(0)
+  }
+)
 
 it("DescribeProducers lists many producers", async () => {
   world = await KafkaWorld.make()

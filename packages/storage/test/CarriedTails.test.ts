@@ -216,3 +216,32 @@ describe("the catalog of very many shards", () => {
     await close()
   })
 })
+
+describe("long work of the file engine", () => {
+  it("removes the files of many segments over several turns", async () => {
+    const { close, disk, fileLog } = await carrying(300, { shortTailsMax: 1000 })
+    let turn = 0
+    const removalsByTurn: Array<number> = []
+    const unlink = disk.unlink.bind(disk)
+    disk.unlink = (path) => {
+      if (removalsByTurn[turn] === undefined) setImmediate(() => turn++)
+      removalsByTurn[turn] = (removalsByTurn[turn] ?? 0) + (path.endsWith(".log") ? 1 : 0)
+      unlink(path)
+    }
+    await Promise.all([...fileLog.shardsByNumber.values()].map(({ id }) => fileLog.remove(id)))
+    await fileLog.checkpoint()
+    expect(disk.list("/data/segments")).toEqual([])
+    expect(Math.max(...removalsByTurn)).toBeLessThanOrEqual(64)
+    await close()
+  })
+
+  it("writes a tail of very many small batches in several chunks", async () => {
+    const { close, fileLog, open } = await startBare(new SimulatedDisk(seeded(1)), { ...options, segmentBytes: 2 ** 20 })
+    const shard = await open("small")
+    await Promise.all(Array.from({ length: 9000 }, () => append(shard, [{ key: undefined, value: "v" }])))
+    await fileLog.checkpoint()
+    const [{ segments }] = fileLog.shardsByNumber.values()
+    expect((await fileLog.tables.get(segments[0])).chunks.map(({ endOffset }) => endOffset)).toEqual([8192, 9000])
+    await close()
+  })
+})

@@ -40,8 +40,9 @@ export class LocalGroup {
   get progress(): GroupProgress | undefined {
     if (this.group?.primary !== this.host.nodeId) return undefined
     if (this.tenure?.activation.isServing === true) this.problem = undefined
-    const progress = this.tenure?.progress ?? { groupId: this.groupId, followers: [] }
-    return { ...progress, problem: progress.problem ?? this.problem }
+    const progress: GroupProgress = this.tenure?.progress ?? { groupId: this.groupId, followers: [] }
+    // A copy would read `sizeBytes`, which is a sum over all shards.
+    return Object.assign(progress, { problem: progress.problem ?? this.problem })
   }
 
   readonly hasFailed = (): boolean => performance.now() - this.failedAtMs < restMs

@@ -10,7 +10,7 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { forEachInSteps, Steps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn, Steps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
@@ -39,6 +39,8 @@ type AppliedEntry = Pick<TailEntry, "bytes"> & Partial<Pick<TailEntry, "logged" 
 /** What the engines may remove by themselves. With `following`, they only compact what the primary has compacted. */
 export type Cleaning = "none" | "following" | "retention" | "all"
 
+const appliesRetention = (cleaning: Cleaning): boolean => cleaning === "retention" || cleaning === "all"
+
 export class ShardDamaged extends Error {
   constructor(readonly key: string) {
     super(`shard ${key} lacks records that were applied to it`)
@@ -54,6 +56,7 @@ const smallBatchBytes = 32 * 1024
 /** The catalog's records for this many shards fit into the room that `makeRoomForRemoval` makes. */
 const fullDiskRemovalsMax = 16
 const removalsMax = 256
+const retentionsPerStep = 128
 /** Matches no shard of the owner, so the next copy replaces it. */
 const neverBorn = -1
 
@@ -64,6 +67,8 @@ export class ShardSet {
 
   readonly primary: PrimaryCleaning
   private cleaning: Cleaning = "none"
+  /** The shards whose engines have not been told yet that they may apply retention. */
+  private unretained: Iterator<[string, HeldShard]> | undefined
   /** The results of `engineOptions` under the current `cleaning`. */
   private commonOptions = new WeakMap<ShardOptions, ShardOptions>()
 
@@ -135,12 +140,34 @@ export class ShardSet {
     return engine.damage?.().some(({ id }) => keyOf(engine.name, id) === key) === true
   }
 
-  /** undefined if it is so already. */
+  /**
+   * Returns undefined if it is so already. Entries wait for the result, so it covers only the shards that could otherwise lose records, or that
+   * are compacted. A large group starts its retention later, with `startRetention`.
+   */
   allow(cleaning: Cleaning): Promise<void> | undefined {
     if (cleaning === this.cleaning) return undefined
+    const changesRetention = appliesRetention(cleaning) !== appliesRetention(this.cleaning)
+    const startsLater = appliesRetention(cleaning) && this.held.size > retentionsPerStep
     this.cleaning = cleaning
     this.commonOptions = new WeakMap()
-    return this.load([...this.held].filter(([, { options }]) => isCleaned(options)))
+    if (changesRetention) this.unretained = startsLater ? this.held.entries() : undefined
+    const urgent: Array<readonly [string, HeldShard]> = []
+    this.held.forEach((held, key) => {
+      if (changesRetention && !startsLater ? isCleaned(held.options) : compacts(held.options.cleanup)) urgent.push([key, held])
+    })
+    return this.load(urgent)
+  }
+
+  /** Gives some more shards their retention. Returns undefined if all have it. It must not run beside `apply`, which may remove them. */
+  startRetention(): Promise<void> | undefined {
+    if (this.unretained === undefined) return undefined
+    const step: Array<readonly [string, HeldShard]> = []
+    while (step.length < retentionsPerStep && this.unretained !== undefined) {
+      const next = this.unretained.next()
+      if (next.done === true) this.unretained = undefined
+      else step.push(next.value)
+    }
+    return this.load(step.filter(([, { options }]) => isCleaned(options))).then(() => this.run(nextTurn))
   }
 
   async clear(): Promise<void> {
@@ -350,10 +377,12 @@ export class ShardSet {
     const isCommon = isInStoreEngine && !compacts(options.cleanup)
     const known = isCommon ? this.commonOptions.get(options) : undefined
     if (known !== undefined) return known
+    // Unless a shard is compacted, it is kept in the same way with and without a primary, so a failover need not open it again.
+    const isFollowing = cleaning === "following" || (cleaning === "none" && !compacts(options.cleanup))
     const effective: ShardOptions = {
       ...options,
       ...(cleaning === "none" ? { retentionMs: undefined, retentionBytes: undefined } : {}),
-      ...(cleaning === "following" ? this.primary.optionsOf(key, options) : {}),
+      ...(isFollowing ? this.primary.optionsOf(key, options) : {}),
       ...(cleaning === "all" || cleaning === "following" ? {} : withoutCompaction),
       durability: isInStoreEngine ? "os" : "fsync"
     }

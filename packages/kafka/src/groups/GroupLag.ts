@@ -3,7 +3,11 @@
  * are told.
  */
 import type { Meters } from "@effectmq/metrics/Meters"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
+import type { GroupLags } from "../internal/groups/LagReader.js"
+import { lagSlices } from "../internal/groups/lagSlices.js"
+import type { Group } from "./GroupCoordinator.js"
 import type { GroupOperations } from "./GroupOperations.js"
 
 /** Pairs of group and topic. */
@@ -12,6 +16,9 @@ const intervalMsMin = 10_000
 const intervalMsMax = 60_000
 /** The interval grows with the work of a pass, so that an idle node with many offsets stays idle. See `LagReader.units`. */
 const unitsPerMs = 25
+/** A pass over very many partitions rests between its slices, so that it is no burst of work for the cluster. */
+const sliceRestMsMax = 500
+const passRestMsMax = 45_000
 
 interface Lag {
   readonly labels: { readonly tenant: string; readonly group: string; readonly topic: string }
@@ -24,21 +31,28 @@ const highestLags = (tenants: Iterable<readonly [tenant: string, GroupOperations
   Effect.gen(function* () {
     let lags: Array<Lag> = []
     let least = -1
-    let units = 0
+    let [units, restedMs] = [0, 0]
     for (const [tenant, operations] of tenants) {
-      const reader = operations.lagReader()
-      // A partition that cannot be read is reported by the requests that need it.
-      yield* reader.forEach([...operations.coordinator.groups()], ({ classic }, { lagByTopic }) => {
+      const note = ({ classic }: Group, { lagByTopic }: GroupLags): void => {
         for (const [topic, value] of lagByTopic) {
           if (value > least) lags.push({ labels: { tenant, group: classic.groupId, topic }, value })
           if (lags.length < 10 * toldMax) continue
           lags = highest(lags)
           least = lags[toldMax - 1].value
         }
-      })
-      units += reader.units
+      }
+      const slices = yield* inSteps(() => lagSlices([...operations.coordinator.groups()]))
+      for (const [at, { groups, names }] of slices.entries()) {
+        const restMs = at === 0 ? 0 : Math.min(sliceRestMsMax, (passRestMsMax - restedMs) / (slices.length - at))
+        if (restMs > 0) yield* Effect.sleep(restMs)
+        restedMs += restMs
+        const reader = operations.lagReader()
+        // A partition that cannot be read is reported by the requests that need it.
+        yield* reader.forEach(groups, note, slices.length === 1 ? undefined : names)
+        units += reader.units
+      }
     }
-    return { lags: highest(lags), units }
+    return { lags: highest(lags), restedMs, units }
   })
 
 /** Runs until it is interrupted. */
@@ -53,9 +67,9 @@ export const tellLag = (
     () => told
   )
   return Effect.flatMap(groups, highestLags).pipe(
-    Effect.flatMap(({ lags, units }) => {
+    Effect.flatMap(({ lags, restedMs, units }) => {
       told = lags
-      return Effect.sleep(Math.min(Math.max(units / unitsPerMs, intervalMsMin), intervalMsMax))
+      return Effect.sleep(Math.max(Math.min(units / unitsPerMs, intervalMsMax) - restedMs, intervalMsMin))
     }),
     Effect.forever
   )

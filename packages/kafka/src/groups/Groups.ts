@@ -4,7 +4,7 @@
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
@@ -21,12 +21,14 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { Topics, type TopicsService } from "../topics/Topics.js"
-import { GroupCoordinator, type GroupCoordinatorLimits } from "./GroupCoordinator.js"
+import { type Group, GroupCoordinator, type GroupCoordinatorLimits } from "./GroupCoordinator.js"
 import { tellLag } from "./GroupLag.js"
 import { coordinatorOf, offsetsTopic } from "./GroupSlots.js"
 import { GroupOperations, type PendingLookup } from "./GroupOperations.js"
 
 const maintainIntervalMs = 5000
+/** The size of about 7,000 offsets. */
+const largeGroupBytes = 1024 * 1024
 
 export interface GroupsOptions {
   readonly engine: EngineName
@@ -56,7 +58,13 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
 
     const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
       const isGone = deletedTopicTest(metadata, tenant)
-      return visitInSteps([...coordinator.groups()], (one) => coordinator.forgetTopics(isGone, [one]))
+      const groups = [...coordinator.groups()]
+      // The look at a large group gets a turn of its own.
+      const look = (one: Group) => {
+        const forget = Effect.sync(() => coordinator.forgetTopics(isGone, [one]))
+        return one.offsets.sizeBytes < largeGroupBytes ? forget : Effect.zipRight(nextTurn, Effect.zipRight(forget, nextTurn))
+      }
+      return forEachInSteps(groups, look)
     }
 
     const open = (tenant: string) =>

@@ -6,6 +6,7 @@
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { groupOf } from "@effectmq/metadata/core/Groups"
+import type { Ownership } from "@effectmq/cluster/Ownership"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
 import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
 import type { PartitionGroup } from "../internal/PartitionGroup.js"
@@ -126,14 +127,14 @@ export class TenantTopics {
     return Effect.flatMap(first.producers(this.tenant), (store) => store.giveProducerId)
   })
 
-  /** Closes the partitions whose topic was deleted, whose shard group has left this node, or that have left their group. */
-  closeDeparted(names: Iterable<string> = this.partitionsByTopic.keys()): void {
+  /** Closes the partitions whose topic was deleted, whose shard group has left this node, or that have left their group. With `only`, it looks at one group. */
+  closeDeparted(names: Iterable<string> = this.partitionsByTopic.keys(), only?: Ownership): void {
     for (const name of names) {
       const partitions = this.partitionsByTopic.get(name)
       if (partitions === undefined) continue
       let forgetting: Set<PartitionGroup | undefined> | undefined
       for (const partition of partitions) {
-        if (partition === undefined) continue
+        if (partition === undefined || (only !== undefined && partition.ownership !== only)) continue
         const topic = this.latest(partition.topic)
         if (this.groupOf(topic ?? partition.topic, partition.index) === partition.group) {
           if (topic !== undefined) continue

@@ -58,7 +58,7 @@ const make = (given: Options<TopicsOptions>) =>
     const topicsByTenant = new Map<string, TenantTopics>()
     const groups = yield* register((group) => {
       group.onLeave(() => {
-        for (const topics of topicsByTenant.values()) topics.closeDeparted()
+        for (const topics of topicsByTenant.values()) topics.closeDeparted(undefined, group.ownership)
       })
       return activatePartitions(group, options.engine, limits)
     }, options.nodeId)

@@ -6,6 +6,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
+import type { CommittedOffset } from "../../groups/core/GroupRecords.js"
 import type { Group } from "../../groups/GroupCoordinator.js"
 import type { GroupProgress, PartitionProgress } from "../../groups/GroupOperations.js"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
@@ -39,6 +40,20 @@ const lagOfCommit = (group: Group, committed: Parameters<typeof shareLag>[0], st
 const byPlace = (left: Unavailable, right: Unavailable): number =>
   left.topic === right.topic ? left.partition - right.partition : left.topic < right.topic ? -1 : 1
 
+type TopicOffsets = readonly [topic: string, committedByPartition: ReadonlyMap<number, CommittedOffset>]
+
+/** The offsets of a group in the given topics, or in all. */
+const offsetsIn = ({ offsets }: Group, names: ReadonlySet<string> | undefined): Iterable<TopicOffsets> => {
+  const all = offsets.topics()
+  if (names === undefined) return all
+  const found: Array<TopicOffsets> = []
+  for (const name of names.size < all.size ? names : all.keys()) {
+    const committedByPartition = all.get(name)
+    if (committedByPartition !== undefined && names.has(name)) found.push([name, committedByPartition])
+  }
+  return found
+}
+
 export class LagReader {
   /** All work so far, counted in committed offsets. */
   units = 0
@@ -47,15 +62,19 @@ export class LagReader {
 
   constructor(private readonly topics: Pick<TenantTopics, "get" | "endsOf">) {}
 
-  /** A partition that cannot be read does not hide the others. */
-  forEach(groups: ReadonlyArray<Group>, visit: (group: Group, lags: GroupLags) => void): Effect.Effect<void> {
+  /** A partition that cannot be read does not hide the others. With `names`, only those topics count. */
+  forEach(
+    groups: ReadonlyArray<Group>,
+    visit: (group: Group, lags: GroupLags) => void,
+    names?: ReadonlySet<string>
+  ): Effect.Effect<void> {
     return Effect.gen(this, function* () {
-      yield* this.look(groups)
+      yield* this.look(groups, names)
       for (const group of groups) {
         const lagByTopic: Array<readonly [string, number]> = []
         const unavailable: Array<Unavailable> = []
         let lag = 0
-        for (const [topic, committedByPartition] of group.offsets.topics()) {
+        for (const [topic, committedByPartition] of offsetsIn(group, names)) {
           const ends = this.endsOf(topic)
           let topicLag: number | undefined
           committedByPartition.forEach((committed, partition) => {
@@ -115,7 +134,7 @@ export class LagReader {
   }
 
   /** Finds the ends of all partitions in which the groups have offsets. */
-  private look(groups: ReadonlyArray<Group>): Effect.Effect<void> {
+  private look(groups: ReadonlyArray<Group>, names?: ReadonlySet<string>): Effect.Effect<void> {
     return Effect.gen(this, function* () {
       const wanted: Array<TopicPartition> = []
       const targets: Array<SeenTopic> = []
@@ -127,7 +146,7 @@ export class LagReader {
         })
       )
       for (const group of groups) {
-        for (const [name, committedByPartition] of group.offsets.topics()) {
+        for (const [name, committedByPartition] of offsetsIn(group, names)) {
           const seen = this.seen(name)
           if (seen === undefined || seen.unseenCount === 0) continue
           for (const partition of committedByPartition.keys()) {
@@ -140,7 +159,7 @@ export class LagReader {
           if (wanted.length >= looksPerStep) yield* ask
           if (this.spend(committedByPartition.size)) yield* nextTurn
         }
-        if (this.spend(1 + group.offsets.topics().size)) yield* nextTurn
+        if (this.spend(1 + Math.min(group.offsets.topics().size, names?.size ?? Number.POSITIVE_INFINITY))) yield* nextTurn
       }
       if (wanted.length > 0) yield* ask
     })

@@ -9,7 +9,7 @@
  * - The file is replaced only after every shard that is not carried in the new one has been flushed.
  * - Carried batches are views of the file's blocks, so they keep no request or journal entry in memory.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
 import { type DiskFile, type DiskService, writeFully } from "../../Disk.js"
 import { giveBack } from "../../LentBatch.js"
 import type { Catalog } from "./Catalog.js"
@@ -28,6 +28,13 @@ export interface CarryingLog {
   readonly shardsByNumber: ReadonlyMap<number, FileShard>
   readonly tails: { readonly sizeBytes: number }
   discard(segments: ReadonlyArray<Segment>): void
+}
+
+function* markCarried({ carried, endOffsets }: TailChoice): Generator<void> {
+  for (let at = 0; at < carried.length; at++) {
+    carried[at].carried = endOffsets[at]
+    if (at % 256 === 0) yield
+  }
 }
 
 export class CarriedTails {
@@ -69,7 +76,7 @@ export class CarriedTails {
 
   /** Makes the chosen tails durable. The caller has flushed all others, and lets no flush run meanwhile. */
   async store(choice: TailChoice): Promise<void> {
-    const { carried, carriedBytes, endOffsets } = choice
+    const { carried, carriedBytes } = choice
     const { disk, segmentsDirectory } = this.log
     if (carried.length === 0) return this.#replace(undefined)
     const kept = this.isDamaged || !this.#isIntact() ? undefined : this.file
@@ -84,7 +91,7 @@ export class CarriedTails {
       if (isNew) this.log.discard([target])
       throw error
     }
-    for (let at = 0; at < carried.length; at++) carried[at].carried = endOffsets[at]
+    await finishInSteps(markCarried(choice))
     if (!isNew) return
     // The chosen shards may have been removed meanwhile.
     if (target.sizeBytes === 0) this.log.discard([target])

@@ -6,7 +6,7 @@
  * - While a copy is not whole, a marker shard lies beside it: after a crash the copying goes on, and the older engine counts.
  * - The older engine's shard is removed once the new one has all of it durably.
  */
-import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
@@ -23,6 +23,7 @@ import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { copyCommitted } from "./copyShard.js"
 import { MovableShard } from "./MovableShard.js"
+import { NamedTurns } from "./NamedTurns.js"
 import { StoredPartitions } from "./StoredPartitions.js"
 
 /** Once a round copies no more than this, appends are held back for the last one. */
@@ -54,7 +55,7 @@ export class ShardMoves {
   private readonly engineByName: ReadonlyMap<EngineName, ShardEngineService>
   /** By engine and name of the shard; one that moves stands under both engines. */
   private readonly placeByKey = new Map<string, Place>()
-  private readonly turnByName = new Map<string, { readonly run: InTurn; users: number }>()
+  private readonly openings = new NamedTurns()
   /** The shards that an engine had when it was first asked, and has got since. A shard is added before it is created. */
   private readonly storedByEngine = new Map<ShardEngineService, { readonly shards: StoredPartitions; isWhole: boolean }>()
   private readonly listing = inTurns(1)
@@ -106,16 +107,7 @@ export class ShardMoves {
 
   /** One at a time for each shard: where it lies is found out once. */
   private openOnce(engine: ShardEngineService, id: ShardId, options: ShardOptions): Effect.Effect<Shard, StorageError> {
-    const name = shardIdToString(id)
-    return Effect.suspend(() => {
-      const turn = this.turnByName.get(name) ?? { run: inTurns(1), users: 0 }
-      this.turnByName.set(name, turn)
-      turn.users++
-      return Effect.ensuring(
-        turn.run(this.open(engine, id, options)),
-        Effect.sync(() => --turn.users === 0 && this.turnByName.delete(name))
-      )
-    })
+    return this.openings.run(shardIdToString(id), this.open(engine, id, options))
   }
 
   private readonly open = Effect.fnUntraced(function* (
