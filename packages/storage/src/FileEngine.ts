@@ -17,6 +17,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
 import { Disk, type DiskService } from "./Disk.js"
+import { cleanInRounds } from "./internal/file/cleanInRounds.js"
 import type { FileLog } from "./internal/file/FileLog.js"
 import type { FileShard } from "./internal/file/FileShard.js"
 import { removeLeftCopy } from "./internal/file/FileLogCopy.js"
@@ -178,13 +179,12 @@ export const make = (given: Options<FileEngineOptions>) =>
         log.wal.error === undefined ? 0 : 1
       )
     }
-    const clean = (shards?: ReadonlyArray<FileShard>) =>
+    const clean = (shards: ReadonlyArray<FileShard>) =>
       Effect.catchAll(
         Effect.tryPromise({ try: () => log.clean("due", shards), catch: (cause) => toStorageError("cleaning", cause) }),
         (error: StorageError) => Effect.logError("retention or compaction found a damaged segment", error)
       )
-    const cleanAll = Effect.zipRight(Effect.sync(trimFrames), clean())
-    yield* cleanAll.pipe(Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)), Effect.forkScoped)
+    yield* Effect.forkScoped(cleanInRounds(log.shardsByNumber, options.cleanIntervalMs ?? 30_000, trimFrames, clean))
     yield* Effect.promise(() => log.tick()).pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
     const stop = live.onChange((changed) =>
       log.configure(withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes, ...changed })))

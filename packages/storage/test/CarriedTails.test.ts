@@ -2,7 +2,9 @@
  * Very many shards with short tails: a checkpoint carries them in one file, and its work does not grow with their number.
  * The fault sweep also carries tails, with a fault at each call of the disk.
  */
-import { describe, expect, it } from "vitest"
+import * as Effect from "effect/Effect"
+import { describe, expect, it, vi } from "vitest"
+import { cleanInRounds } from "../src/internal/file/cleanInRounds.js"
 import type { FileLogOptions } from "../src/internal/file/FileLogOptions.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { rewriteLog } from "../src/internal/file/rewriteLog.js"
@@ -232,6 +234,24 @@ describe("long work of the file engine", () => {
     await fileLog.checkpoint()
     expect(disk.list("/data/segments")).toEqual([])
     expect(Math.max(...removalsByTurn)).toBeLessThanOrEqual(64)
+    await close()
+  })
+
+  it("spreads the look at very many shards over the interval of cleaning", async () => {
+    const shards = new Map(Array.from({ length: 6100 }, (_, at) => [at, at]))
+    const looked: Array<ReadonlyArray<number>> = []
+    const clean = (slice: ReadonlyArray<number>) =>
+      Effect.suspend(() => (looked.push(slice) < 3 ? Effect.void : Effect.interrupt))
+    await Effect.runPromiseExit(cleanInRounds(shards, 3, () => {}, clean))
+    expect(looked.map(({ length }) => length)).toEqual([2034, 2034, 2032])
+    expect(looked.flat()).toEqual([...shards.values()])
+  })
+
+  it("releases the full file of the log at the checkpoint that its end has started", async () => {
+    const { close, fileLog, open } = await startBare(new SimulatedDisk(seeded(1)))
+    const shards = await Promise.all(Array.from({ length: 30 }, (_, at) => open(`t${at}`)))
+    for (let at = 0; fileLog.files.current?.sequence === 1; at++) await append(shards[at % 30], [{ key: "k", value: "v" }])
+    await vi.waitUntil(() => fileLog.walSequence === 2, 20_000)
     await close()
   })
 

@@ -8,6 +8,18 @@ import { pooled, range } from "../scale/tasks.mjs"
 import { batchOf, KafkaClient } from "./KafkaClient.mjs"
 import { retried, slices } from "./Run.mjs"
 
+/** Waits for work in the background, such as a checkpoint, and measures its turns. */
+const settle = (run) =>
+  run.step("background work ends", async () => {
+    const usedMs = () => run.cluster.counters().map(({ cpu }) => cpu / 1000)
+    for (let looks = 0; looks < 60; looks++) {
+      const before = usedMs()
+      await sleep(1000)
+      if (usedMs().every((ms, at) => ms - before[at] < 100)) return
+    }
+    return "still busy"
+  })
+
 const partitions = async (run, count) => {
   const kafka = new KafkaClient(run)
   const names = slices(Math.ceil(count / 10), 100).map((slice) => slice.map((at) => `topic-${at}`))
@@ -18,6 +30,7 @@ const partitions = async (run, count) => {
     pooled(Math.ceil(all.length / 500), 1, (at) => kafka.produce(all.slice(at * 500, at * 500 + 500), records))
   await run.step("first write to each", writeToEach)
   await run.step("second write to each", writeToEach)
+  await settle(run)
   await run.memory("filled", count)
   await run.idle()
   await run.step("metadata of all", () => kafka.partitions())
@@ -29,6 +42,7 @@ const partitions = async (run, count) => {
   await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))
   await run.step("committed offsets of all", async () => assert.equal(await kafka.committedCount("group"), all.length))
   await run.read("/metrics", "/topics", "/topics/topic-0/partitions", "/groups", "/groups/group", "/backlog", "/status")
+  await settle(run)
   await run.idle("idle, with a group on all")
   const check = async (names) => assert((await kafka.offsets(await kafka.partitions(names))).every(({ offset }) => offset === 10))
   let killedMs = performance.now()

@@ -311,12 +311,13 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #checkpoints(): Promise<void> {
     while (this.#checkpointAgain && this.#goOn()) {
       this.#checkpointAgain = false
-      const [cut, flushesAll] = [this.wal.cutSequence, this.#flushesAll]
+      // The header of a file that has just been begun is usually durable by the time the tails are.
+      const [begun, flushesAll] = [this.files.current?.sequence ?? this.wal.cutSequence, this.#flushesAll]
       this.#flushesAll = false
       const done = await this.#durably(async () => {
         await this.#exclusively(() => this.#storeTails(flushesAll))
         if (!this.#goOn()) return
-        this.walSequence = Math.max(this.walSequence, cut)
+        this.walSequence = Math.max(this.walSequence, Math.min(begun, this.wal.cutSequence))
         await this.#save()
         this.wal.release(this.walSequence)
       })
@@ -453,7 +454,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
         else if (!(await this.#durably(() => Promise.reject(error)))) failure ??= error
       }
     }
-    if (this.#saveWanted && this.#goOn()) await this.#durably(() => this.#save())
+    if (this.#saveWanted && this.#goOn() && (which === "all" || this.#ticksPerSave === 0)) await this.#durably(() => this.#save())
     if (failure !== undefined) throw failure
   }
 
