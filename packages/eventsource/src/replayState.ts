@@ -6,8 +6,8 @@
  * every other key down with it. Damage on disk is another matter: the read fails with `StorageError`, and so does the replay.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { replayShard } from "@effectmq/storage/replayShard"
+import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { replayRecords } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -23,17 +23,15 @@ export const replayState = (shard: Shard, apply: (record: RecordCursor) => void)
   Effect.gen(function* () {
     let count = 0
     let first: { readonly offset: number; readonly cause: string } | undefined
-    yield* replayShard(shard, shard.startOffset(), (batch, fromOffset) =>
-      forEachRecord(batch, (record) => {
-        try {
-          if (record.offset >= fromOffset) apply(record)
-        } catch (error) {
-          if (!(error instanceof BytesError || error instanceof SyntaxError)) throw error
-          count++
-          first ??= { offset: record.offset, cause: error.message }
-        }
-      })
-    )
+    yield* replayRecords(shard, (record) => {
+      try {
+        apply(record)
+      } catch (error) {
+        if (!(error instanceof BytesError || error instanceof SyntaxError)) throw error
+        count++
+        first ??= { offset: record.offset, cause: error.message }
+      }
+    })
     if (first === undefined) return
     const warning = Effect.logWarning(`records of ${shard.id.topic} cannot be read, and are skipped`)
     yield* Effect.annotateLogs(warning, { tenant: shard.id.tenant, count, ...first })

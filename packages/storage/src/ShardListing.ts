@@ -4,7 +4,7 @@
  */
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
 interface Converted<A> {
@@ -13,9 +13,10 @@ interface Converted<A> {
 }
 
 /** A shorter listing is converted at once. */
-const sharedLengthMin = 512
+const sharedLengthMin = 2000
 
 const beginsWith = <A>(items: ReadonlyArray<A>, first: ReadonlyArray<A>): boolean => {
+  if (first === items) return true
   if (first.length > items.length) return false
   for (let at = 0; at < first.length; at++) if (items[at] !== first[at]) return false
   return true
@@ -41,9 +42,10 @@ export const shardListing = <A>(
     Effect.suspend(() => {
       const known = last?.deref()
       const start = known !== undefined && beginsWith(source, known.source) ? known : { source: [], ids: [] }
-      return Effect.map(extend(start, source), (converted) => {
+      return Effect.flatMap(extend(start, source), (converted) => {
         last = new WeakRef(converted)
-        return converted.ids
+        // Each caller searches the whole listing, so each gets a turn of its own.
+        return Effect.as(nextTurn, converted.ids)
       })
     })
   return (source) =>

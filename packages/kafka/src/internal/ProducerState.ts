@@ -69,8 +69,13 @@ export class EncodedProducers implements Iterable<ProducerState> {
   /** Moves the reader past so many producers. */
   static read(reader: ByteReader, length: number): EncodedProducers {
     const start = reader.position
+    const { buffer } = reader
+    const end = start + reader.remaining
+    // A varlong ends with its only byte below 0x80. Decoding those of 200,000 producers would take ten times as long.
     const skip = (count: number) => {
-      for (let left = count; left > 0; left--) reader.varlong()
+      let at = reader.position
+      for (let left = count; left > 0 && at <= end; at++) if (buffer[at] < 0x80) left--
+      reader.skip(at - reader.position)
     }
     for (let left = length; left > 0; left--) {
       skip(4)
