@@ -10,12 +10,13 @@ import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"
 import { defaultGroupLimits, type Group, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { Coordinators } from "../src/internal/Coordinators.js"
 import { LagReader } from "../src/internal/groups/LagReader.js"
 import { lagSlices } from "../src/internal/groups/lagSlices.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import { TenantTopics } from "../src/topics/TenantTopics.js"
-import { batchOf, type Fields, KafkaWorld, produceOf, until } from "./support/KafkaWorld.js"
+import { batchOf, type Fields, KafkaWorld, produceOf, until, type WorldOptions } from "./support/KafkaWorld.js"
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
 
@@ -60,8 +61,8 @@ it.each([5, 8])("OffsetFetch %i returns the offsets of many partitions", async (
   expect(offsets).toEqual([...range(600), ...range(600)])
 })
 
-const largeCommit = async () => {
-  world = await KafkaWorld.make()
+const largeCommit = async (options: WorldOptions = {}) => {
+  world = await KafkaWorld.make(options)
   for (const name of names) await world.createTopic(name, { partitions: 1000 })
   const client = world.connect()
   await client.call("Metadata", 9, { topics: [] })
@@ -98,6 +99,24 @@ it("a large commit refuses the offsets of a topic that is deleted between its st
   deletion.mockRestore()
   expect(topics.map(({ partitions }: Fields) => partitions[0].errorCode)).toEqual([0, 3])
   expect((await committed()).map(({ name }: Fields) => name)).toEqual(["a"])
+})
+
+it.each([
+  { lost: "group", errorCode: 30 },
+  { lost: "topics", errorCode: 29 },
+  { lost: "coordinator", errorCode: 16 }
+])("a large commit is refused if its client loses the $lost between its steps", async ({ errorCode, lost }) => {
+  let isLost = false
+  const subscribe = (name: string) => {
+    const isGroup = name === "$groups/g"
+    if (isGroup) setImmediate(() => (isLost = true))
+    return !isLost || lost !== (isGroup ? "group" : "topics")
+  }
+  const { client, request } = await largeCommit({ permissions: () => ({ publish: () => true, subscribe }) })
+  const hosting = vi.spyOn(Coordinators.prototype, "has").mockImplementation(() => !isLost || lost !== "coordinator")
+  const { topics } = await client.call("OffsetCommit", 8, request)
+  hosting.mockRestore()
+  expect(new Set(partitionsOf(topics).map((partition) => partition.errorCode))).toEqual(new Set([errorCode]))
 })
 
 it("the slices of a pass over the lag look at each partition once, and at a bounded number at a time", async () => {

@@ -16,6 +16,7 @@ import { isStorable } from "../groups/core/GroupRecords.js"
 import { limits } from "../internal/limits.js"
 import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
+import { mayRead, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
   key: 8,
@@ -102,17 +103,25 @@ function* withRecords(groupId: string, commits: ReadonlyArray<OffsetCommit>): Ge
   return encoded
 }
 
+/** During the steps, the group may have moved to another node, the client may have lost a right, or a topic may have been replaced. */
+const isStillValid = (groupId: string, commits: ReadonlyArray<OffsetCommit>, { client }: Call): boolean => {
+  const looking = quietly(client)
+  if (groupProblem(looking, groupId) !== undefined) return false
+  return commits.every(({ committed, topic: name }, at) => {
+    if (at > 0 && commits[at - 1].topic === name) return true
+    const topic = client.topics.get(name)
+    return topic !== undefined && topic.topicId === committed.topicId && mayRead(looking, topic)
+  })
+}
+
 /** The commit is still one write. Like a small one, it is stored even if the client has not waited for the answer. */
 const storeInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
-  const { topics } = call.client
   yield* nextTurn
   const early = check(request, call)
   yield* nextTurn
   const commits = yield* inSteps(() => withRecords(request.groupId, early.commits))
   yield* nextTurn
-  // The offset of a topic that was deleted meanwhile must not reach its successor.
-  const isCurrent = commits.every(({ committed, topic }) => topics.get(topic)?.topicId === committed.topicId)
-  const checked = isCurrent ? { ...early, commits } : check(request, call)
+  const checked = isStillValid(request.groupId, commits, call) ? { ...early, commits } : check(request, call)
   const stored = new PendingAnswer<number>()
   const refusal = store(request, call, checked, auditCommit, (errorCode) => stored.settle(errorCode))
   if (refusal !== undefined) stored.settle(refusal)
