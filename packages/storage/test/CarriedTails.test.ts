@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
 import { cleanInRounds } from "../src/internal/file/cleanInRounds.js"
-import type { FileLogOptions } from "../src/internal/file/FileLogOptions.js"
+import { type FileLogOptions, fileLogDefaults } from "../src/internal/file/FileLogOptions.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { rewriteLog } from "../src/internal/file/rewriteLog.js"
 import { scrub } from "../src/internal/file/Scrub.js"
@@ -15,7 +15,12 @@ import type { Shard } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
 import { append, appendBatch, batchOf, idOf, readAll, run, seeded, startBare } from "./Support.js"
 
-const options: Partial<FileLogOptions> = { shortTailsMax: 8, walFileBytes: 1024 * 1024, groupBytesMax: 65_536 }
+const options: Partial<FileLogOptions> = {
+  carriesTails: true,
+  shortTailsMax: 8,
+  walFileBytes: 1024 * 1024,
+  groupBytesMax: 65_536
+}
 
 const callsSince = (disk: SimulatedDisk, after: number) =>
   Array.from({ length: disk.calls - after }, (_, index) => disk.callAt(after + index + 1))
@@ -111,6 +116,43 @@ describe("a checkpoint", () => {
     await fileLog.checkpoint()
     expect(batch.every((byte) => byte === 0)).toBe(true)
     expect(await valuesOf(shards[50])).toEqual(["1 of 50", "lent"])
+    await close()
+  })
+})
+
+describe("a directory that an earlier release must be able to open", () => {
+  const formatOf = (disk: SimulatedDisk) => Number(/"format":(\d)/.exec(disk.content("/data/catalog").toString())?.[1])
+
+  it("gets no carried tails by default, until the option is turned on", async () => {
+    const { checkpoint, close, disk, fileLog, write } = await carrying(20, { carriesTails: fileLogDefaults.carriesTails })
+    expect([formatOf(disk), tailsFiles(disk)]).toEqual([1, []])
+    fileLog.configure({ ...fileLog.options, carriesTails: true })
+    await write(2)
+    await checkpoint()
+    expect(formatOf(disk)).toBe(4)
+    await close()
+  })
+
+  it("loses the file, and no record, once the option is turned off", async () => {
+    const { close, disk, fileLog, tick } = await carrying(20)
+    expect(formatOf(disk)).toBe(4)
+    fileLog.configure({ ...fileLog.options, carriesTails: false })
+    await tick()
+    expect([formatOf(disk), tailsFiles(disk)]).toEqual([1, []])
+    expect(await valuesAfterCrash(disk, "t10")).toEqual(["1 of 10"])
+    await close()
+  })
+
+  it("keeps the file for a while after a start without the option, which the compatibility level may still turn on", async () => {
+    const { close: stop, disk } = await carrying(40)
+    await stop()
+    const { close, fileLog, tick } = await startBare(disk, { ...options, carriesTails: false })
+    await tick()
+    await fileLog.checkpoint()
+    expect(formatOf(disk)).toBe(4)
+    for (let count = 0; count < 60; count++) await tick()
+    expect([formatOf(disk), tailsFiles(disk)]).toEqual([3, []])
+    expect(await valuesAfterCrash(disk, "t30")).toEqual(["1 of 30"])
     await close()
   })
 })

@@ -20,7 +20,7 @@ const shardOptions: Record<string, ShardOptions> = {
 }
 
 const largeBatchBytes = 500
-const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes, shortTailsMax: 0 })
+const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes, carriesTails: true, shortTailsMax: 0 })
 
 type Started = Awaited<ReturnType<typeof startEngine>>
 

@@ -14,7 +14,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 2, release: "0.7.0" },
   { level: 3, release: "0.7.1" },
   { level: 4, release: "0.7.1" },
-  { level: 5, release: "0.7.1" }
+  { level: 5, release: "0.7.1" },
+  { level: 6, release: "0.7.1" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -103,6 +104,12 @@ const changesByName = {
     level: 5,
     description:
       "A tombstone no longer becomes a record with empty fields. An SQL rule that only reads fields of the payload passes it on as a tombstone, and a webhook with such a body makes it a dead letter."
+  },
+  "shared-tails": {
+    level: 6,
+    description:
+      "A node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.7.1 refuse a data directory with that file.",
+    defaultsBefore: { "storage.sharedTails": false }
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -100,7 +100,8 @@ const file = (live: Live<Settings>, toleratesDamagedSegments: boolean): EngineLa
       scrubBytesPerSecond: now["storage.scrub.bytesPerSecond"],
       scrubIntervalMs: now["storage.scrub.intervalSeconds"] * 1000,
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
-      segmentBytes: now["storage.segmentBytes"]
+      segmentBytes: now["storage.segmentBytes"],
+      carriesTails: now["storage.sharedTails"]
     }))
   ).pipe(Layer.provide(Machine.disk))
 

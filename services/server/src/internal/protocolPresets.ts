@@ -93,7 +93,7 @@ type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | `amqp.${"
 type ProtocolKey =
   | Exclude<Extract<keyof Settings, `${"mqtt" | "kafka" | "amqp"}.${string}`>, ServerKey>
   | `limits.${"connectionsMax" | "connectionsPerAddressMax" | "memoryBytesMax"}`
-  | `storage.${"memory.bytesMax" | "memory.fairShares" | "segmentBytes" | "wal.syncIntervalMs"}`
+  | `storage.${"memory.bytesMax" | "memory.fairShares" | "segmentBytes" | "sharedTails" | "wal.syncIntervalMs"}`
 
 /** The settings that have an effect with `protocols`. Any other is a compile error. */
 export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
@@ -133,7 +133,8 @@ export const onDisk = (
     const file = live.map((now) => ({
       directory: join(directory, "shards"),
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
-      segmentBytes: now["storage.segmentBytes"]
+      segmentBytes: now["storage.segmentBytes"],
+      carriesTails: now["storage.sharedTails"]
     }))
     return Layer.merge(
       ShardEngines.layer({ memory: live.map(memoryOptions), file }),

@@ -21,9 +21,12 @@ import { BlockBuilder, entryHeaderBytes, forEachEntry, readBlock, tailsFileOf } 
 
 const blockBytes = 512 * 1024
 const shardsPerBlockMax = 4096
+/** A node learns its compatibility level only after the engine has started. Until then, an existing file stays in use for so many ticks. */
+const startGraceTicks = 60
 
 export interface CarryingLog {
   readonly disk: DiskService
+  readonly options: { readonly carriesTails: boolean }
   readonly segmentsDirectory: string
   readonly shardsByNumber: ReadonlyMap<number, FileShard>
   readonly tails: { readonly sizeBytes: number }
@@ -42,6 +45,8 @@ export class CarriedTails {
   /** The scrub has found the file damaged, so the next checkpoint replaces it. */
   isDamaged = false
   #generation = 0
+  #isAllowed: boolean | undefined
+  #graceTicks = startGraceTicks
 
   constructor(readonly log: CarryingLog) {}
 
@@ -50,9 +55,21 @@ export class CarriedTails {
     return this.file && { generation: this.file.generation, sizeBytes: this.file.sizeBytes }
   }
 
-  /** Whether so many carried records were removed that a checkpoint is worth the disk space and the memory that it frees. */
-  get isMostlyObsolete(): boolean {
-    return this.file !== undefined && this.file.sizeBytes > 2 * this.log.tails.sizeBytes
+  /** Whether the next checkpoint may carry tails. */
+  get isEnabled(): boolean {
+    return (this.#isAllowed ?? this.log.options.carriesTails) || (this.file !== undefined && this.#graceTicks > 0)
+  }
+
+  /** Follows a change of the option `carriesTails`. */
+  allow(isAllowed: boolean): void {
+    if (this.#isAllowed ?? this.log.options.carriesTails) this.#graceTicks = 0
+    this.#isAllowed = isAllowed
+  }
+
+  /** Returns whether a checkpoint is due: the file is no longer allowed, or so many of its records were removed that it should shrink. */
+  tick(): boolean {
+    if (this.#graceTicks > 0) this.#graceTicks--
+    return this.file !== undefined && (!this.isEnabled || this.file.sizeBytes > 2 * this.log.tails.sizeBytes)
   }
 
   /** Puts the carried batches back into the tails of the catalog's shards. Rejects with `corrupt` if the file is damaged. */

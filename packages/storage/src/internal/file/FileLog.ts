@@ -123,7 +123,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   /** From now on: a sync that waits, and a segment that grows, follow as well. */
-  configure(options: Pick<FileLogOptions, "syncIntervalMs" | "segmentBytes">): void {
+  configure(options: Pick<FileLogOptions, "syncIntervalMs" | "segmentBytes" | "carriesTails">): void {
+    this.carried.allow(options.carriesTails)
     this.wal.syncIntervalMs = options.syncIntervalMs
     this.writeBehind.options.segmentBytes = options.segmentBytes
   }
@@ -315,7 +316,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       const [begun, flushesAll] = [this.files.current?.sequence ?? this.wal.cutSequence, this.#flushesAll]
       this.#flushesAll = false
       const done = await this.#durably(async () => {
-        await this.#exclusively(() => this.#storeTails(flushesAll))
+        await this.#exclusively(() => this.#storeTails(flushesAll || !this.carried.isEnabled))
         if (!this.#goOn()) return
         this.walSequence = Math.max(this.walSequence, Math.min(begun, this.wal.cutSequence))
         await this.#save()
@@ -423,7 +424,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (this.wal.error !== undefined && this.wal.error.reason !== "full") return
     const { removedPath } = this.files
     if (removedPath !== undefined) this.wal.fence(new Error(`${removedPath} has been removed`))
-    if (this.#retryCheckpoint || this.carried.isMostlyObsolete) await this.checkpoint()
+    if (this.carried.tick() || this.#retryCheckpoint) await this.checkpoint()
     if (this.#saveWanted && this.#ticks % Math.max(1, this.#ticksPerSave) === 0) await this.#durably(() => this.#save())
     await this.resume()
     if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
