@@ -112,6 +112,18 @@ it.each([...loadingDrivers])("the thread's check keeps the writes that a crash l
   expect(Either.getOrThrow(await everything())).toEqual(acknowledged)
 })
 
+it("the scrub reads large writes a few at a time", async () => {
+  const steps = await use((store) =>
+    Effect.gen(function* () {
+      for (const entry of commands(1, 8, 4)) {
+        if (entry.kind === "command") yield* store.persist({ hardState, entries: [{ ...entry, data: Buffer.alloc(2 ** 20) }] })
+      }
+      return Array.from(yield* Stream.runCollect(store.scrub ?? Stream.empty), (bytes) => Math.round(bytes / 2 ** 20))
+    })
+  )
+  expect(Either.getOrThrow(steps)).toEqual([2, 2, 2, 2])
+})
+
 describe.each(["killed while it was open", "closed"] as const)("a Raft store that was %s", (how) => {
   let whole: ReadonlyMap<Suffix, Buffer>
   let acknowledged: unknown

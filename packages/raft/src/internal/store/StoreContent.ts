@@ -29,11 +29,27 @@ export interface StoreContent {
 }
 
 const rowsPerPage = 64
+/** A page is read and verified in one turn of the event loop. It ends with the row that reaches this size. */
+const bytesPerPage = 2 * 1024 * 1024
 
 interface WriteRow {
   readonly slot: number
   readonly content: Uint8Array
 }
+
+/** Reads the next rows of the log, beginning at this slot. */
+export const readPage = (database: Database, fromSlot: number): Effect.Effect<ReadonlyArray<WriteRow>, SqlError> =>
+  Effect.gen(function* () {
+    const rest = "FROM writes WHERE slot >= ? ORDER BY slot LIMIT ?"
+    const sizes = yield* database.rows<{ readonly bytes: number }>(
+      `SELECT length(content) AS bytes ${rest}`,
+      fromSlot,
+      rowsPerPage
+    )
+    let total = 0
+    const count = sizes.findIndex(({ bytes }) => (total += bytes) >= bytesPerPage) + 1
+    return yield* database.rows<WriteRow>(`SELECT slot, content ${rest}`, fromSlot, count || rowsPerPage)
+  })
 
 const readIdentity = (database: Database): Effect.Effect<{ storeId: string; start: number }, SqlError | Refusal> =>
   Effect.gen(function* () {
@@ -58,8 +74,7 @@ const readWrites = (database: Database, start: number) =>
     let next = head.firstSlot
     while (next <= newest.slot) {
       if (next > head.firstSlot) yield* pause
-      const statement = "SELECT slot, content FROM writes WHERE slot >= ? ORDER BY slot LIMIT ?"
-      const page = yield* database.rows<WriteRow>(statement, next, rowsPerPage)
+      const page = yield* readPage(database, next)
       for (const { slot, content } of page) {
         const write = decodeWrite(content, start)
         if (typeof write === "string") return yield* refuse("damaged", `write ${slot} ${write}`)

@@ -6,7 +6,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { RaftStoreError } from "../../RaftStore.js"
 import type { Database } from "./SqliteFile.js"
-import { readChunk } from "./StoreContent.js"
+import { readChunk, readPage } from "./StoreContent.js"
 import { guarded, refuse } from "./StoreFailure.js"
 import { decodeWrite } from "./WriteRecord.js"
 
@@ -21,8 +21,6 @@ export interface ScrubbedStore {
   exclusively<A, E>(step: Effect.Effect<A, E>): Effect.Effect<A, E>
 }
 
-const rowsPerStep = 64
-
 export const scrubStore = ({
   current,
   database,
@@ -34,11 +32,10 @@ export const scrubStore = ({
     Effect.gen(function* () {
       const { firstSlot, lastSlot } = current()
       const first = Math.max(from, firstSlot)
-      const last = Math.min(lastSlot, first + rowsPerStep - 1)
-      if (first > last) return Option.none()
-      const statement = "SELECT content FROM writes WHERE slot BETWEEN ? AND ?"
-      const rows = yield* database.rows<{ readonly content: Uint8Array }>(statement, first, last)
-      if (rows.length <= last - first || rows.some(({ content }) => typeof decodeWrite(content, start) === "string"))
+      if (first > lastSlot) return Option.none()
+      const rows = yield* readPage(database, first)
+      const last = first + Math.max(rows.length, 1) - 1
+      if (rows.at(-1)?.slot !== last || rows.some(({ content }) => typeof decodeWrite(content, start) === "string"))
         return yield* refuse("damaged", `one of the writes ${first} to ${last} is missing or does not match its checksum`)
       return Option.some([rows.reduce((bytes, { content }) => bytes + content.length, 0), last + 1] as const)
     })
