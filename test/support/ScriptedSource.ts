@@ -37,6 +37,8 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     startOffset: first + 1,
     emptyAnswersLeft: 2,
     brokerCount: 1,
+    /** Only the first partition can be fetched. */
+    partitionCount: 1,
     clusterId: "old",
     leaderEpoch: 0,
     /** The end of every epoch before the current one. */
@@ -53,7 +55,15 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     Metadata: () => ({
       brokers: Array.from({ length: log.brokerCount }, (_, nodeId) => ({ nodeId, host: "127.0.0.1", port })),
       clusterId: log.clusterId,
-      topics: [{ name: "orders", partitions: [{ leaderEpoch: log.leaderEpoch }] }]
+      topics: [
+        {
+          name: "orders",
+          partitions: Array.from({ length: log.partitionCount }, (_, partitionIndex) => ({
+            partitionIndex,
+            leaderEpoch: log.leaderEpoch
+          }))
+        }
+      ]
     }),
     DescribeConfigs: () => ({
       results: [

@@ -129,7 +129,11 @@ export const MirroredTopic = Schema.Struct({
 export type MirroredTopic = typeof MirroredTopic.Type
 
 /** By the name of the topic. The definition outlives its mirror, because a mirror in the other direction begins at its seals. */
-export const mirroredTopics = definitionKind("mirrored-topic", MirroredTopic, { countMax: 100_000, valueLengthMax: 256 * 1024 })
+export const mirroredTopics = definitionKind("mirrored-topic", MirroredTopic, {
+  countMax: 100_000,
+  lengthMax: 96 * 1024 * 1024,
+  valueLengthMax: 256 * 1024
+})
 
 /** The first release that keeps mirrored topics read-only. */
 export const clusterMirrorsSince = "0.7.1"

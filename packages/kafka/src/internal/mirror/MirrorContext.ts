@@ -22,6 +22,7 @@ import type { TenantTopics } from "../../topics/TenantTopics.js"
 import { referenceIn } from "./core/options.js"
 import { choosesTopic } from "./core/patterns.js"
 import type { MirrorHost } from "./MirrorHost.js"
+import { reservedLengthOf } from "./StateBudget.js"
 import { SourceCluster, type SourceMetadata } from "./source/SourceCluster.js"
 
 export interface CopiedTopic {
@@ -35,9 +36,8 @@ export interface MirrorIdentity {
   readonly id: string
 }
 
-/** Keeps one change of the metadata far below its limit of size. */
-const partitionsPerChangeMax = 2048
-const topicsPerChangeMax = 500
+/** A change of the metadata may have twice as many characters, which leaves room for the topic that crosses this limit. */
+const changeLengthMax = 512 * 1024
 
 export function* inChunks<A>(items: ReadonlyArray<A>, countMax: number, weightOf: (item: A) => number = () => 1) {
   for (let from = 0, to = 0; from < items.length; from = to) {
@@ -122,8 +122,7 @@ export class MirrorContext {
   /** Changes the state of topics. `change` runs again if another node has written first. It returns undefined to leave a topic as it is. */
   async changeTopics(topics: ReadonlyArray<Topic>, change: (current: CopiedTopic) => MirroredTopic | undefined): Promise<void> {
     const { tenant } = this.identity
-    const weightOf = ({ partitions }: Topic) => Math.max(partitions, partitionsPerChangeMax / topicsPerChangeMax)
-    for (const chunk of inChunks(topics, partitionsPerChangeMax, weightOf)) {
+    for (const chunk of inChunks(topics, changeLengthMax, reservedLengthOf)) {
       const stepsNow = () =>
         chunk.flatMap(({ name, topicId }) => {
           const current = this.copiedTopics().get(name)

@@ -18,6 +18,7 @@ import { mayCopyInto } from "./Fetchers.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { type Origin, originConfigName, originOf, parseOrigin } from "./origin.js"
+import { StateBudget } from "./StateBudget.js"
 import type { SourceMetadata, SourceTopic } from "./source/SourceCluster.js"
 
 export interface Findings {
@@ -134,6 +135,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
   const { sourceClusterId } = context.definitionIn()?.value ?? {}
   if (source.clusterId !== sourceClusterId)
     throw new Error(`the source is now the cluster ${source.clusterId}, and was ${sourceClusterId}`)
+  const budget = new StateBudget(host.metadata, topics)
   const attempt = (name: string, change: () => Promise<unknown>) =>
     change().catch((error) => void problems.push(`topic ${name}: ${messageOf(error)}`))
   const withSourceConfigs = async (
@@ -149,6 +151,8 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
       const changeOf = async (remote: SourceTopic) => {
         const configs = configsByName.get(remote.name) ?? new Error("the source has not described its configs")
         if (configs instanceof Error) throw configs
+        if (!context.copiedTopics().has(remote.name))
+          budget.reserve(remote.name, Math.max(remote.partitions.length, topics.get(remote.name)?.partitions ?? 0))
         const leftOut = await use(context, source, remote, configs)
         if (leftOut.length > 0) warnings.push(`topic ${remote.name}: these configs were not copied: ${leftOut.join(", ")}`)
       }
@@ -169,6 +173,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
       if (remote.partitions.length <= local.topic.partitions) continue
       await attempt(name, async () => {
         checkRights(context, name)
+        budget.reserve(name, remote.partitions.length)
         await host.run(
           host.maker.addPartitions(local.topic, remote.partitions.length, undefined, { mirrorId: context.identity.id })
         )

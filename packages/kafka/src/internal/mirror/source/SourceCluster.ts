@@ -56,6 +56,8 @@ const timestampByEnd = { start: -2, end: -1, stable: -1 } as const
 
 /** The mirror connects to every broker that the source names. */
 const brokersMax = 1024
+/** The state of every mirrored topic contains the id. */
+const clusterIdLengthMax = 255
 
 interface Link {
   readonly ready: Promise<SourceConnection>
@@ -118,6 +120,8 @@ export class SourceCluster {
         throw error
       })
     if (!answer.clusterId) throw new Error("the source has not told its cluster id")
+    if (answer.clusterId.length > clusterIdLengthMax)
+      throw new Error(`the source's cluster id has more than ${clusterIdLengthMax} characters`)
     if (answer.brokers.length > brokersMax) throw new Error(`the source names more than ${brokersMax} brokers`)
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
     const topicsByName = new Map<string, SourceTopic>()
