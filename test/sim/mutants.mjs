@@ -344,7 +344,7 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 21
+    seed: 46
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
@@ -372,14 +372,14 @@ export const mutants = {
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 11
+    seed: 19
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 7
+    seed: 21
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 7
+    seed: 2
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -419,7 +419,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 9
+    seed: 6
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
@@ -440,7 +440,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/GroupOwnership.ts",
     find: "nowMs < this.leaseEndMs || !this.host.doubt.isActive(nowMs)",
     replace: "true",
-    seed: 3
+    seed: 4
   },
   "a node without a quorum keeps its clients": {
     suite: "owners",
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 239
+    seed: 82
   }
 }
