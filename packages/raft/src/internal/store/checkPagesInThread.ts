@@ -14,11 +14,12 @@ export interface PageCheckRequest {
 
 export type PageCheckResult = "whole" | Pick<RaftStoreError, "reason" | "message">
 
-/** Node cannot run the sources, so from there it takes the built file. */
-const script = new URL(
-  import.meta.url.endsWith(".ts") ? "../../../dist/internal/store/pageCheckThread.js" : "./pageCheckThread.js",
-  import.meta.url
-)
+/** Node cannot run the sources, so from there it takes the built file. This throws in a CommonJS bundle, which has no `import.meta`. */
+const scriptUrl = (): URL =>
+  new URL(
+    import.meta.url.endsWith(".ts") ? "../../../dist/internal/store/pageCheckThread.js" : "./pageCheckThread.js",
+    import.meta.url
+  )
 
 /**
  * Succeeds with false if the thread could not run, as in a user's own bundle that lacks its file. The caller must then check the pages itself.
@@ -27,12 +28,17 @@ const script = new URL(
 export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boolean, RaftStoreError> =>
   Effect.async<boolean, RaftStoreError>((resume) => {
     let outcome: Effect.Effect<boolean, RaftStoreError> = Effect.succeed(false)
-    new Worker(script, { execArgv: [], workerData: request })
+    new Worker(scriptUrl(), { execArgv: [], workerData: request })
       .on("message", (result: PageCheckResult) => {
         outcome = result === "whole" ? Effect.succeed(true) : Effect.fail(new RaftStoreError(result))
       })
       .on("error", (cause) => {
-        outcome = Effect.as(Effect.logWarning(`${request.filename} cannot be checked in a thread: ${cause.message}`), false)
+        outcome = Effect.die(cause)
       })
       .on("exit", () => resume(outcome))
-  }).pipe(Effect.uninterruptible)
+  }).pipe(
+    Effect.catchAllDefect((cause) =>
+      Effect.as(Effect.logWarning(`${request.filename} cannot be checked in a thread: ${cause}`), false)
+    ),
+    Effect.uninterruptible
+  )
