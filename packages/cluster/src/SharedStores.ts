@@ -2,6 +2,7 @@
  * Joins the engines whose store all nodes use (s3, hdfs) with the metadata, which say who has which partition. Engines start before the
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -73,8 +74,10 @@ export class SharedStores implements Sharing {
     )
   }
 
+  /** Shared objects rule out a downgrade, so they also wait for the compatibility level. */
   knowsSharedObjects(): boolean {
-    return this.started !== undefined && isEveryNodeAtLeast(this.started.image(), sharedObjectsSince)
+    const image = this.started?.image()
+    return image !== undefined && hasChange(image, "shared-objects") && isEveryNodeAtLeast(image, sharedObjectsSince)
   }
 
   readonly layer = Layer.scopedDiscard(

@@ -124,6 +124,23 @@ simulated("writes only what 0.7.0 can take over until every node knows shared ob
   expect(asOlderRelease).toThrow("written by a later release")
 })
 
+simulated("reads and cleans the shared objects of an earlier run while it may write no new ones", async () => {
+  const sharing = (isKnown: boolean) => ({ nodeId: 1, mayTake: () => Effect.void, knowsSharedObjects: () => isKnown })
+  const options = { sweepIntervalMs: 3_600_000, sharedMsMax: 3_600_000 }
+  const earlier = await started(["deleted", "kept"], { ...options, sharing: sharing(true) })
+  await write(earlier.node, earlier.shards, 2)
+  await sleep(mergedMs)
+  earlier.node.process.kill()
+  requests.length = 0
+  const { node } = await started(["deleted", "kept"], { ...options, sharing: sharing(false) })
+  await expectValues(node, "kept", 2)
+  expect(objects.holding("<kept:")).toEqual([expect.stringMatching(sharedObjects)])
+  await node.run(() => run(node.engine.remove(idOf("deleted"))))
+  await sleep(purgeAfterMs + mergedMs)
+  expect([objects.holding("<deleted:"), objects.keys(sharedObjects), keysOf("put", sharedObjects)]).toEqual([[], [], []])
+  await expectValues(node, "kept", 2)
+})
+
 for (const isRestarted of [false, true]) {
   simulated(
     `removes deleted and expired records from shared objects in time${isRestarted ? ", after a crash" : ""}`,
