@@ -115,6 +115,11 @@ const changesByName = {
     level: 6,
     description:
       "Small partitions in S3 and HDFS are merged into shared objects, which takes far fewer requests. Releases before 0.7.1 can then no longer read these partitions."
+  },
+  "upsert-deletes": {
+    level: 6,
+    description:
+      "A PostgreSQL connector with --upsert deletes the row of a tombstone, where it used to write the tombstone as a row. Without the DELETE privilege, the tombstone becomes a dead letter."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -8,6 +8,7 @@
  * - Dead letters are stored before the commit, because the records are skipped after it.
  * - A slow server gets fewer rows in each statement and in each transaction, so that every transaction can finish.
  */
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import pg from "pg"
 import { Frame } from "../../core/Frame.js"
@@ -36,7 +37,8 @@ export interface Connection extends PositionsConnection {
 
 interface Transaction extends Pick<Connection, "client" | "table"> {
   readonly options: OptionsOf<"postgres">
-  /** These two are read only for a batch that has a tombstone. */
+  /** Whether the batch has a tombstone that deletes its row. The next two members are read only then. */
+  readonly hasDeletions: boolean
   readonly hasRowSecurity: boolean
   readonly deletionRefusal: Refusal | undefined
 }
@@ -170,16 +172,17 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
   let growsFromMs = 0
 
   const transactionOf = async ({ client, table }: Connection, records: ReadonlyArray<LogRecord>): Promise<Transaction> => {
-    const deletes = keysOf !== undefined && records.some(({ value }) => value === undefined)
-    const access = deletes ? await accessOf(client, options.table) : undefined
+    const mayDelete = keysOf !== undefined && hasChange(job.host.metadata.image(), "upsert-deletes")
+    const hasDeletions = mayDelete && records.some(({ value }) => value === undefined)
+    const access = hasDeletions ? await accessOf(client, options.table) : undefined
     const deletionRefusal = access && refusalToDelete(access)
-    return { client, table, options, hasRowSecurity: access?.hasRowSecurity === true, deletionRefusal }
+    return { client, table, options, hasDeletions, hasRowSecurity: access?.hasRowSecurity === true, deletionRefusal }
   }
 
-  const rowsOf = ({ deletionRefusal, table }: Transaction, records: ReadonlyArray<LogRecord>) =>
+  const rowsOf = ({ deletionRefusal, hasDeletions, table }: Transaction, records: ReadonlyArray<LogRecord>) =>
     convertAll(records, (record): RecordRow => {
       const frame = new Frame(new StoredInput(record.value, record.headers, fieldsOf(record)), job.environment)
-      const deletes = record.value === undefined && keysOf !== undefined
+      const deletes = hasDeletions && record.value === undefined && keysOf !== undefined
       if (deletes && deletionRefusal !== undefined) throw deletionRefusal
       const { cells, omitted } = deletes ? table.deletionOf(keysOf(frame), frame) : table.rowOf(valuesOf(frame), frame)
       return { record, omitted, cells }
