@@ -161,6 +161,31 @@ it("a tombstone stays a record with empty fields for rules and webhooks until le
     expect(await api("GET", `config/connectors.${key}`)).toMatchObject({ value: true, source: "default" })
 })
 
+it("a webhook has a request in flight for each partition until level 6", async () => {
+  const partitions = 70
+  const mayAnswer = Effect.unsafeMakeLatch()
+  const { broker, clients, raise } = await start("0.7.0")
+  const { host, taken } = await webhookServer(undefined, () => Effect.runPromise(mayAnswer.await))
+  const admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
+  await clients.api("PUT", "topics/wide", { partitions })
+  await clients.api("PUT", "connectors/wide", { type: "webhook", url: `http://${host}`, topic: "wide", timeoutSeconds: 60 })
+  const producer = await producerAt(broker.kafkaPort)
+  const messages = Array.from({ length: partitions }, (_, partition) => ({ partition, value: "v" }))
+  await producer.send({ topic: "wide", messages })
+  await reaches(taken, partitions)
+  mayAnswer.unsafeOpen()
+  await admin.countersReach("connectors/wide", { sent: partitions })
+
+  mayAnswer.unsafeClose()
+  expect(await raise(6)).toBe(200)
+  await producer.send({ topic: "wide", messages })
+  await reaches(taken, partitions + 64)
+  await admin.countersReach("connectors/wide", { lag: partitions })
+  expect(taken).toHaveLength(partitions + 64)
+  mayAnswer.unsafeOpen()
+  await admin.countersReach("connectors/wide", { sent: 2 * partitions })
+})
+
 it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {
   const settings = { "cluster.rpc.port": await freePort(), "node.warmUp": false }
   const dataDir = await directoryOf("0.6.0")

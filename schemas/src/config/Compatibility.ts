@@ -120,6 +120,11 @@ const changesByName = {
     level: 6,
     description:
       "A PostgreSQL connector with --upsert deletes the row of a tombstone, where it used to write the tombstone as a row. Without the DELETE privilege, the tombstone becomes a dead letter."
+  },
+  "webhook-requests": {
+    level: 6,
+    description:
+      "A webhook has at most 64 requests in flight for each shard group, instead of one for each partition. It can then be slower if its topic has very many partitions."
   }
 } satisfies Readonly<Record<string, Change>>
 

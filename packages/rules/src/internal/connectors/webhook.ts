@@ -1,10 +1,12 @@
 /**
  * Sends records in HTTP requests, singly or in batches, one request after the other within a partition. Redirects are not followed.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
+import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
+import * as Effect from "effect/Effect"
 import { type BatchFormat, type BulkAction, bulkLine, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
@@ -66,7 +68,10 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const urlTemplate = new Template(options.url)
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const quoted = quoterOf(options)
-  const limits = { attemptsMax, inTurn: inTurns(requestsMax), namesRecords: true }
+  const limited = inTurns(requestsMax)
+  const inTurn: InTurn = (request) =>
+    Effect.suspend(() => (hasChange(job.host.metadata.image(), "webhook-requests") ? limited(request) : request))
+  const limits = { attemptsMax, inTurn, namesRecords: true }
   const handling = tombstoneHandling(options, job.environment)
   const isDeletion = ({ value }: LogRecord) => value === undefined && handling() === "delete"
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
