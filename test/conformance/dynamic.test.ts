@@ -45,7 +45,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys need a connector: see sinks.test.ts and test/chaos/connectorHistories.test.ts.
     const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText", "connectors.undecidedRecords"]
-    // This key needs very many partitions: see the storage package's CarriedTails.test.ts.
+    // This key needs very many partitions: see sharedTails.test.ts.
     const ofLargeNodes = ["storage.sharedTails"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect([...world.shown, ...ofClusters, ...ofConnectors, ...ofLargeNodes, "node.clockGraceMinutes"].sort()).toEqual(
