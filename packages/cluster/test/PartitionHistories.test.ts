@@ -1,6 +1,8 @@
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { apply } from "@effectmq/metadata/core/apply"
+import { decide } from "@effectmq/metadata/core/decide"
+import { implicitGroup } from "@effectmq/metadata/core/Groups"
 import { recordRewind } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { recoveredImage } from "@effectmq/metadata/core/recoveredImage"
@@ -22,6 +24,7 @@ import { openPartition } from "@effectmq/storage/TopicShard"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import * as PartitionHistories from "../src/internal/PartitionHistories.js"
 import { forksMax, openingsMax } from "../src/internal/StoredHistory.js"
@@ -69,7 +72,7 @@ const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
       const layer = Layer.provide(ObjectEngine.layer({ name: "s3" }), Layer.succeed(ObjectStore, bucket))
       all.push({ ...Context.get(yield* Layer.build(layer), ShardEngine), isShared: true })
     }
-    const built = yield* Layer.build(PartitionHistories.layer({ carry: (_, state) => carried.push(state) })).pipe(
+    const built = yield* Layer.build(PartitionHistories.layer({ groupId: 7, carry: (_, state) => carried.push(state) })).pipe(
       Effect.provideService(Metadata, { ...metadata, image: () => image }),
       Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make(all))
     )
@@ -140,6 +143,37 @@ it.scopedLive("a partition forks when it begins empty in another group, and keep
     yield* copy.carried.load(orders(image), 0, undefined)
     expect((yield* other.start(image)).forks()).toEqual([])
   }).pipe(Effect.provide(metadata))
+)
+
+/** Removes node 1 from a group whose only other registered replica is on node 2. */
+const reduced = (image: Image, groupId: number, replicas: ReadonlyArray<number>): Image => {
+  const [node] = image.nodesById.values()
+  const before = {
+    ...image,
+    nodesById: image.nodesById
+      .set("1", { ...node, nodeId: 1, version: "0.7.1" })
+      .set("2", { ...node, nodeId: 2, version: "0.7.1" }),
+    groupsById: image.groupsById.set(`${groupId}`, { ...implicitGroup(1), groupId, revision: 1, replicas })
+  }
+  const { events } = Either.getOrThrow(decide(before, { _tag: "UnregisterNode", commandId: "removal", atMs: 1, nodeId: 1 }))
+  return events.reduce((after: Image, event) => apply(after, event, image.version + 1), before)
+}
+
+it.scopedLive(
+  "a partition forks once if its group continues from a minority of its replicas, but not if it moves there later",
+  () =>
+    Effect.gen(function* () {
+      const [image, disk, other] = [yield* imageWith(), yield* newDisk, yield* newDisk]
+      const unaffected = yield* disk.start(image, 3)
+      const carried = yield* unaffected.carried.save(orders(image), 0)
+      for (const whole of [reduced(image, 7, [1, 2]), reduced(image, 8, [1, 2, 3])])
+        expect((yield* disk.start(whole)).forks()).toEqual([])
+      const lossy = reduced(image, 7, [1, 2, 3])
+      expect(offsetsOf(yield* disk.start(lossy, 1))).toEqual([3])
+      expect(offsetsOf(yield* disk.start(lossy))).toEqual([3])
+      yield* (yield* other.start(lossy, 3)).carried.load(orders(image), 0, carried)
+      expect((yield* other.start(lossy)).forks()).toEqual([])
+    }).pipe(Effect.provide(metadata))
 )
 
 it.scopedLive("at the limit, the oldest fork that remains covers the offsets of the dropped one", () =>

@@ -15,3 +15,9 @@ export const restoredHistories = definitionKind(
 
 /** One record, named `1`, counts the restores and recoveries since release 0.7.1. `version` is that of the metadata before the last one. */
 export const rewinds = definitionKind("rewinds", Schema.Struct({ count: Schema.Int, version: Schema.Int }), { countMax: 1 })
+
+/**
+ * Named by the id of a shard group that has continued from a replica that may lack acknowledged writes, because the others were removed.
+ * `version` is that of the metadata before the last such removal.
+ */
+export const groupReductions = definitionKind("group-reductions", Schema.Struct({ version: Schema.Int }), { countMax: 10_000 })

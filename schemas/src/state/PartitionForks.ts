@@ -29,6 +29,8 @@ export const PartitionForks = Schema.Struct({
   forks: Schema.Array(Fork),
   /** The number of restores and recoveries that `forks` accounts for. */
   rewinds: Schema.Number,
+  /** The version of the last reduction of the partition's shard group that `forks` accounts for. Default: 0. */
+  reduction: Schema.optional(Schema.Number),
   /** Records up to this offset may have left the broker before they were synced. */
   exposedUntil: Schema.optional(Schema.Number),
   /** Every opening since the first of this list, in the order of their offsets. */

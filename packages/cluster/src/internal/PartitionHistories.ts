@@ -2,6 +2,7 @@
  * Gives the partitions of one shard group their `PartitionHistory`. It replaces the group's `ShardEngines`, because a fork has to be
  * recorded between the opening of a partition and its first append.
  */
+import { reductionOf } from "@effectmq/metadata/core/histories"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
@@ -17,7 +18,7 @@ import * as Schedule from "effect/Schedule"
 import { ForkPendingShard } from "./ForkPendingShard.js"
 import { ForkTable } from "./ForkTable.js"
 import type { ActiveGroup } from "./ShardGroupsPort.js"
-import { StoredHistory } from "./StoredHistory.js"
+import { StoredHistory, unforked } from "./StoredHistory.js"
 
 const keyOf = (topicId: number, partition: number): string => `${topicId}/${partition}`
 
@@ -25,7 +26,9 @@ const retryMs = 1000
 
 const isFull = ({ reason }: StorageError): boolean => reason === "full"
 
-const make = (group: Pick<ActiveGroup, "carry">) =>
+type Group = Pick<ActiveGroup, "carry"> & Partial<Pick<ActiveGroup, "groupId">>
+
+const make = (group: Group) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const engines = yield* ShardEngines
@@ -81,7 +84,7 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
         const topic = topicWithId(image(), tenant, name, topicId)
         if (topic === undefined) return Effect.void
         const key = keyOf(topicId, partition)
-        const history = historiesByKey.get(key) ?? new StoredHistory(table, key, image)
+        const history = historiesByKey.get(key) ?? new StoredHistory(table, key, image, group.groupId)
         historiesByKey.set(key, history)
         return Effect.catchIf(history.check(topic, shard, engine.isShared === true), isFull, () =>
           serveOnFullDisk(shard, key, history)
@@ -110,7 +113,10 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
             catch: (error) => ({ message: `the history of the partition cannot be read: ${(error as SyntaxError).message}` })
           })
           yield* table.load()
-          yield* table.store(keyOf(topicId, partition), row)
+          // The partition has lost nothing in the earlier reductions of its new group.
+          const reduction = reductionOf(image(), group.groupId, { topicId })
+          const isCurrent = reduction === (row?.reduction ?? 0)
+          yield* table.store(keyOf(topicId, partition), isCurrent ? row : { ...(row ?? unforked), reduction })
           historiesByKey.delete(keyOf(topicId, partition))
         })
     })
@@ -126,5 +132,5 @@ const make = (group: Pick<ActiveGroup, "carry">) =>
   })
 
 /** To be built before anything opens a partition. */
-export const layer = (group: Pick<ActiveGroup, "carry">): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
+export const layer = (group: Group): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
   Layer.scoped(ShardEngines, make(group))

@@ -7,7 +7,7 @@
  * - Once openings are recorded, each one is durable before anything is appended. A list that could miss one is dropped.
  */
 import { randomInt } from "node:crypto"
-import { rewindsOf } from "@effectmq/metadata/core/histories"
+import { reductionOf, rewindsOf } from "@effectmq/metadata/core/histories"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { firstEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -25,7 +25,7 @@ const openingsSince = "0.7.1"
 
 const newId = (): number => randomInt(2 ** 47, 2 ** 48)
 
-const unforked: PartitionForks = { forks: [], rewinds: 0 }
+export const unforked: PartitionForks = { forks: [], rewinds: 0 }
 
 /** At the limit, the second fork also covers the offsets of the first. Those records get other ids, but never the ids of other records. */
 const bounded = (forks: ReadonlyArray<Fork>): ReadonlyArray<Fork> => {
@@ -55,7 +55,8 @@ export class StoredHistory implements PartitionHistory {
   constructor(
     private readonly table: ForkTable,
     private readonly key: string,
-    private readonly image: () => Image
+    private readonly image: () => Image,
+    private readonly groupId: number | undefined
   ) {
     this.row = this.durableRow = table.get(key) ?? unforked
   }
@@ -84,8 +85,11 @@ export class StoredHistory implements PartitionHistory {
     const isUnforked = this.row.forks.length === 0 && this.row.exposedUntil === undefined
     const hasLostGroup = !isShared && isUnforked && end === 0 && firstEpochOf(topic, shard.id.partition) > 0
     const hasLostTail = end < (this.row.exposedUntil ?? 0)
+    const reduction = reductionOf(this.image(), this.groupId, topic)
+    const isReduced = reduction !== (this.row.reduction ?? 0)
+    if (isReduced) this.row = { ...this.row, reduction }
     if (isFirst || !this.canRollBack) this.addOpening(end)
-    if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail) this.forkAt(end, rewinds)
+    if (rewinds !== this.row.rewinds || hasLostGroup || hasLostTail || (isReduced && !isShared)) this.forkAt(end, rewinds)
     // Other nodes may append to a shared store between two openings, so no position proves a rollback there.
     this.openedAt = isShared ? Number.POSITIVE_INFINITY : Math.min(this.openedAt, end)
     // The readers of a log in memory find out by themselves that it was emptied, without a sync for each batch.
@@ -147,7 +151,7 @@ export class StoredHistory implements PartitionHistory {
 
   private forkAt(offset: number, rewinds: number): void {
     const fork = { id: newId(), offset, version: this.image().version }
-    this.row = { forks: bounded([...this.row.forks, fork]), rewinds, openings: this.row.openings }
+    this.row = { forks: bounded([...this.row.forks, fork]), rewinds, reduction: this.row.reduction, openings: this.row.openings }
   }
 
   /** Forks that are stored with the records replace the group's own row, which a takeover or a restore may have outdated. */
@@ -156,7 +160,7 @@ export class StoredHistory implements PartitionHistory {
     // A restore sets the version of the metadata back. A fork must not seem newer than the connectors that are defined afterwards.
     const { version } = this.image()
     const forks = stored.forks.map((fork) => ({ ...fork, version: Math.min(fork.version, version) }))
-    this.row = { forks, rewinds: stored.rewinds }
+    this.row = { forks, rewinds: stored.rewinds, reduction: this.row.reduction }
   }
 
   /** Writes the row wherever it is not durable yet. */

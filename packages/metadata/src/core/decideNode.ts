@@ -4,6 +4,7 @@
 import { lostNodes } from "@effectmq/schemas/metadata/NodeAdmission"
 import { forgetDamage, forgetEncryption, forgetLoss, recordReplacedStore, recordsOf } from "./admission.js"
 import { groupsReducedWithout } from "./decideGroups.js"
+import { recordReduction } from "./histories.js"
 import { groupsOf } from "./Groups.js"
 import { InvalidMembership, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
@@ -102,6 +103,9 @@ export const unregisterNode: DecideOne<"UnregisterNode"> = (image, { nodeId }) =
         { _tag: "NodeUnregistered", nodeId },
         ...forgetEncryption(image, nodeId),
         ...forgetDamage(image, nodeId),
-        ...groupsReducedWithout(image, nodeId).map((group) => ({ _tag: "GroupPut", ...group }) as const)
+        ...groupsReducedWithout(image, nodeId).flatMap((group) => [
+          { _tag: "GroupPut", ...group } as const,
+          ...recordReduction(image, group)
+        ])
       )
     : refuse(new UnknownNode({ nodeId }))

@@ -4,11 +4,12 @@
  */
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { restoredHistories, rewinds } from "@effectmq/schemas/metadata/RestoredHistories"
+import { groupReductions, restoredHistories, rewinds } from "@effectmq/schemas/metadata/RestoredHistories"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { recordsOf } from "./admission.js"
 import { groupOf, groupsOf } from "./Groups.js"
-import type { Image } from "./Image.js"
+import { type Image, isEveryNodeAtLeast } from "./Image.js"
 
 /** Changes when the metadata are restored or begun anew. A topic that is missing after such a change was not necessarily deleted. */
 export const historyOf = (image: Image, groupId: number): string =>
@@ -47,4 +48,25 @@ export const rewindsOf = (image: Image, { topicId }: Pick<Topic, "topicId">): nu
   if (image.definitions.setOf(rewinds.kind, defaultTenant).byName.size === 0) return 0
   const all = recordsOf(image, rewinds).get(rewindsKey)
   return all !== undefined && topicId <= all.version ? all.count : 0
+}
+
+/** An earlier release would open the group's partitions without a fork. */
+const reductionsSince = "0.7.1"
+
+/** For a group that the removal of a node reduces: the event after which its partitions fork. Each of two replicas has every acknowledged write. */
+export const recordReduction = (image: Image, { groupId, replicas }: ShardGroup): ReadonlyArray<MetadataEvent> => {
+  const mayHaveLost = replicas.length > 0 && (groupOf(image, groupId)?.replicas.length ?? 0) > 2
+  if (!mayHaveLost || !isEveryNodeAtLeast(image, reductionsSince)) return []
+  const { version } = image
+  const value = JSON.stringify({ version })
+  return [
+    { _tag: "DefinitionPut", tenant: defaultTenant, kind: groupReductions.kind, name: `${groupId}`, revision: version + 1, value }
+  ]
+}
+
+/** A number that changes with each such reduction of the group since the topic was created. It is 0 before the first. */
+export const reductionOf = (image: Image, groupId: number | undefined, { topicId }: Pick<Topic, "topicId">): number => {
+  const record = image.definitions.setOf(groupReductions.kind, defaultTenant).byName.get(`${groupId}`)
+  const version: number = record === undefined ? 0 : JSON.parse(record.value).version
+  return topicId <= version ? version : 0
 }
