@@ -14,7 +14,7 @@ const partitionsMax = limits.partitionsPerTopicMax
 const id = "0".repeat(36)
 const mark = { mirror: "m".repeat(64), mirrorId: id, sourceClusterId: id, sourceTopicId: id, hasOwnFilter: true }
 
-/** A topic with divergent records has never fetched, so it has none of the fields that a fetch sets. */
+/** A topic with divergent records has never fetched, so it has none of the fields that a fetch sets. A topic with seals has no histories. */
 const largestStatesOf = (partitions: number): ReadonlyArray<MirroredTopic> => {
   const each = <A>(value: A) => Array.from({ length: partitions }, () => value)
   const [offset, atMs] = [Number.MAX_SAFE_INTEGER, 9_999_999_999_999]
@@ -28,9 +28,10 @@ const largestStatesOf = (partitions: number): ReadonlyArray<MirroredTopic> => {
     seals: each({ ...seal, sourceEndOffset: offset, contactAtMs: atMs })
   }
   const adopted = { unchecked: each(offset), divergent: each({ partition: partitions, from: offset, to: offset }) }
+  const sourceHistories = each(offset)
   // A new field of the state does not compile until it is counted here.
-  const { divergent, unchecked }: Required<MirroredTopic> = { ...fetched, ...adopted }
-  return [fetched, { ...common, divergent, unchecked, seals: each(seal) }]
+  const { divergent, unchecked }: Required<MirroredTopic> = { ...fetched, ...adopted, sourceHistories }
+  return [fetched, { ...fetched, seals: undefined, sourceHistories }, { ...common, divergent, unchecked, seals: each(seal) }]
 }
 
 describe("the state of a mirrored topic", () => {

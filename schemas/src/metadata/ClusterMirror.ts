@@ -116,6 +116,8 @@ export const MirroredTopic = Schema.Struct({
   completeAtMs: Schema.optional(Schema.Array(Schema.Int)),
   /** By partition. */
   sourceEpochs: Schema.optional(Schema.Array(Schema.NullOr(SourceEpoch))),
+  /** By partition, the id of the source's history that was copied. Only EffectMQ names its histories. */
+  sourceHistories: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
   /** By partition, the end at which it waits for an operator, because the logs do not show whether the source has the copied history. */
   undecidedAt: Schema.optional(Schema.Array(Schema.NullOr(Schema.Int))),
   /** By partition, the end at which an operator has last resumed it. */

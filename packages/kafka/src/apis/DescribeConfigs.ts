@@ -13,6 +13,7 @@ import { answerList } from "../internal/answerList.js"
 import { missingTopicCode } from "../internal/missingTopicCode.js"
 import { resource, type ShownConfig, showTopicConfigs, source } from "../topics/describeConfigs.js"
 import { isRefusedByName, maySee, maySeeConfigs } from "../topics/rights.js"
+import { historyConfigName, showHistories } from "../internal/mirror/history/historyConfig.js"
 import { originConfigName, showOrigin } from "../internal/mirror/origin.js"
 
 export const table = new ApiTable({
@@ -75,8 +76,12 @@ export const describeConfigs = api(
       const name = wanted.resourceName
       const topic = client.topics.get(name)
       if (topic !== undefined && maySeeConfigs(client, topic)) {
-        const origin = wanted.configurationKeys?.includes(originConfigName) === true ? showOrigin(metadata.image(), topic) : []
-        return [...showTopicConfigs(topic, options.current), ...origin]
+        const isNamed = (key: string) => wanted.configurationKeys?.includes(key) === true
+        return [
+          ...showTopicConfigs(topic, options.current),
+          ...(isNamed(originConfigName) ? showOrigin(metadata.image(), topic) : []),
+          ...(isNamed(historyConfigName) ? [showHistories(client.topics, topic)] : [])
+        ]
       }
       return isRefusedByName(client, "describe-configs", name) || (topic !== undefined && maySee(client, topic))
         ? refusal(ErrorCode.topicAuthorizationFailed, "not authorized to describe the configs of this topic")

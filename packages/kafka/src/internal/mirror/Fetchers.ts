@@ -15,6 +15,7 @@ import { wholeBatches } from "./batches.js"
 import type { BrokerAddress } from "./core/options.js"
 import { Diverged } from "./history/LogReader.js"
 import { SourceEpochs } from "./history/SourceEpochs.js"
+import { SourceHistories } from "./history/SourceHistories.js"
 import { isUndecided } from "./history/undecided.js"
 import { type CopiedTopic, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
@@ -114,12 +115,14 @@ export class Fetchers {
   /** The rate limit allows no fetch before this time. */
   private notBeforeMs = 0
   private readonly epochs: SourceEpochs
+  private readonly histories: SourceHistories
   /** Verifications run one after another, which bounds their memory. The other partitions are copied meanwhile. */
   private verifications: Promise<void> = Promise.resolve()
   private verifyingOn: SourceConnection | undefined
 
   constructor(private readonly context: MirrorContext) {
     this.epochs = new SourceEpochs(context)
+    this.histories = new SourceHistories(context)
   }
 
   /** Opens the partitions that this node has gained, and forgets those that it has lost. */
@@ -131,10 +134,8 @@ export class Fetchers {
       for (let index = 0; index < topic.partitions && context.isCopying; index++) {
         if (copiesByKey.has(copyKey(topic, index)) || !context.topics.leads(topic, index)) continue
         try {
-          copiesByKey.set(
-            copyKey(topic, index),
-            new PartitionCopy(context, this.epochs, await context.host.run(context.topics.open(topic, index)))
-          )
+          const partition = await context.host.run(context.topics.open(topic, index))
+          copiesByKey.set(copyKey(topic, index), new PartitionCopy(context, this.epochs, this.histories, partition))
         } catch (error) {
           failure ??= error
         }
@@ -238,6 +239,7 @@ export class Fetchers {
       }
     }
     if (wanted.length === 0) return 0
+    await this.readHistories(connection, wanted)
     const share = Math.min(budgetBytes, options.bytesPerSecondMax ?? budgetBytes) / Math.max(this.fetchingBrokers.size, 1)
     const answers = await request(connection, wanted, {
       maxBytes: Math.ceil(Math.min(responseBytesMax, share)),
@@ -247,6 +249,14 @@ export class Fetchers {
       answers.map(([one, answer]) => this.take(one, answer, connection).catch((error) => this.fail(one.copy, error)))
     )
     return answers.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
+  }
+
+  private async readHistories(connection: SourceConnection, wanted: ReadonlyArray<Wanted>): Promise<void> {
+    const due = wanted.filter(({ copy }) => copy.needsHistory)
+    if (due.length === 0) return
+    const names = due.map(({ copy }) => copy.partition.topic.name)
+    const historyOf = await this.histories.read(connection, names)
+    for (const { copy, leaderEpoch } of due) copy.takeHistory(historyOf(copy.partition, leaderEpoch))
   }
 
   private async take(wanted: Wanted, answer: FetchedPartition & { readonly errorCode: number }, connection: SourceConnection) {

@@ -5,7 +5,7 @@
  * - The position is the partition's own end, so there is no checkpoint to lose. A batch is appended only at its own offset.
  * - After every change of the connection or of the source's leader epoch, the last local batches are fetched again and compared. Nothing
  *   is appended or trimmed until they agree, because the source may have been restored or truncated meanwhile. If the source lacks the
- *   last batch, its leader epochs and its compaction must explain that (`verify`).
+ *   last batch, its leader epochs and its compaction must explain that, and it must not name a new history (`verify`).
  * - Local records that the source has deleted are deleted before anything is appended, because they cannot be compared.
  * - A copy that has been incomplete for longer than `delete.retention.ms` takes nothing that the source has compacted, because tombstones
  *   for its own records may be gone.
@@ -24,6 +24,7 @@ import { storedCompleteAtMs } from "./completeness.js"
 import { checkHistory } from "./history/checkHistory.js"
 import { chunksOf, commonEndOf, Diverged, type LocalLog, type LogReader, restored, Undecided } from "./history/LogReader.js"
 import type { SourceEpochs } from "./history/SourceEpochs.js"
+import type { SourceHistories, SourceHistory } from "./history/SourceHistories.js"
 import { askOperator } from "./history/undecided.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
@@ -48,6 +49,10 @@ interface Link {
   /** The end of the last batch that the source has returned and that the copy has too. */
   commonEnd: number
   isVerified: boolean
+  /** No fetched batch is used until it has been read. */
+  history?: SourceHistory | undefined
+  /** The source has answered a fetch, so it has the partition open. */
+  isOpen?: boolean
 }
 
 /** Compaction may have removed the last batch from the source, so more of a compacted log is compared. */
@@ -121,6 +126,7 @@ export class PartitionCopy {
   constructor(
     private readonly context: MirrorContext,
     private readonly epochs: SourceEpochs,
+    private readonly histories: SourceHistories,
     readonly partition: Partition
   ) {}
 
@@ -140,6 +146,18 @@ export class PartitionCopy {
     }
     this.askedAtMs = Math.floor(agreedNowMs())
     return this.isProbingEnd ? shard.endOffset() : this.position
+  }
+
+  /** Whether the source must be asked for its history before the next fetch. */
+  get needsHistory(): boolean {
+    return this.link !== undefined && this.link.history === undefined
+  }
+
+  /** `history` is undefined if the source does not have the partition open. The next fetch opens it. */
+  takeHistory(history: SourceHistory | undefined): void {
+    const { link } = this
+    if (link === undefined) return
+    link.history = history ?? (link.isOpen === true ? new Error("the source has not named the partition's history") : undefined)
   }
 
   /** After a failure, the next fetch begins with a comparison. */
@@ -162,6 +180,8 @@ export class PartitionCopy {
     const { shard } = this.partition
     const localEnd = shard.endOffset()
     if (this.isProbingEnd || link === undefined) return void this.distrust()
+    link.isOpen = true
+    if (link.history === undefined) return undefined
     const batches = wholeBatches(fetched.records ?? Buffer.alloc(0))
     const reached = Math.max(this.position, batches.length === 0 ? 0 : batchEndOffset(batches[batches.length - 1]))
     if (reached - localEnd > gapOffsetsMax) throw new Error(`the source continues at offset ${reached}, which is too far ahead`)
@@ -178,14 +198,18 @@ export class PartitionCopy {
     }
     const hasEvidence =
       Math.max(shard.startOffset(), fetched.logStartOffset) < localEnd || this.epochs.epochOf(this.partition) !== undefined
-    if (!link.isVerified && link.commonEnd < localEnd && hasEvidence) {
+    const lacksLastBatch = !link.isVerified && link.commonEnd < localEnd
+    if (lacksLastBatch && (this.histories.hasChanged(this.partition, link.history) || hasEvidence)) {
       this.contact = { endOffset: fetched.highWatermark, atMs: Math.floor(agreedNowMs()) }
       return "unverified"
     }
     link.isVerified = true
+    await this.histories.store(this.partition, link.history, link.commonEnd)
     // The source's start may be in the middle of a batch for which the response had no room.
     if (batches.length > 0 || reached >= fetched.highWatermark)
       await this.append(batches.slice(known.length), { ...fetched, reached, leaderEpoch: link.leaderEpoch }, source)
+    // After an operator has resumed the partition, the appended batches are the first that the copy shares with the new history.
+    await this.histories.store(this.partition, link.history, link.commonEnd)
     if (this.context.isCopying) this.noteProgress(fetched.highWatermark)
     return undefined
   }
@@ -213,6 +237,8 @@ export class PartitionCopy {
     }
     try {
       await checkHistory({ local, source: source.read, hasRecordsOfOpen, isOverdue: this.isOverdue() })
+      if (this.histories.hasChanged(partition, link.history))
+        throw new Undecided("the source was restored or has lost records, and it does not have the last copied batch")
       // An unclean election has this effect. So has a new replica that copied the log after compaction had emptied the epoch.
       if (lacksEpoch) throw new Undecided(`the source's log does not have leader epoch ${epoch} of the last copied batch`)
     } catch (error) {

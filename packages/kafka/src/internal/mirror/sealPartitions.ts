@@ -32,7 +32,7 @@ const record = (context: MirrorContext, sealings: ReadonlyArray<Sealing>): Promi
         if (!partition.isClosed && !isDone) seals[partition.index] = seal
       }
       // The size of the state is limited, so the seals take the room of the fields that only copying needs.
-      return { ...state, seals, sourceEpochs: undefined, resumedAt: undefined }
+      return { ...state, seals, sourceEpochs: undefined, sourceHistories: undefined, resumedAt: undefined }
     }
   )
 }

@@ -6,12 +6,10 @@
  * epoch whenever the copy reaches beyond that offset.
  */
 import type { SourceEpoch } from "@effectmq/schemas/metadata/ClusterMirror"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { Partition } from "../../../topics/Partition.js"
 import type { MirrorContext } from "../MirrorContext.js"
-
-type EpochsByTopicId = Map<number, { readonly topic: Topic; readonly byPartition: Map<number, SourceEpoch> }>
+import { PartitionChanges } from "./PartitionChanges.js"
 
 /** A former owner of the partition may try to store an earlier epoch. */
 const replaces = (next: SourceEpoch, stored: SourceEpoch | null | undefined): boolean =>
@@ -27,10 +25,17 @@ const lastEpochOf = (batches: ReadonlyArray<Uint8Array>, leaderEpoch: number): S
 }
 
 export class SourceEpochs {
-  private next: { readonly epochs: EpochsByTopicId; readonly stored: Promise<void> } | undefined
-  private last: Promise<unknown> = Promise.resolve()
+  private readonly changes: PartitionChanges<SourceEpoch>
 
-  constructor(private readonly context: MirrorContext) {}
+  constructor(private readonly context: MirrorContext) {
+    this.changes = new PartitionChanges(context, ({ state, topic }, byPartition) => ({
+      ...state,
+      sourceEpochs: Array.from({ length: topic.partitions }, (_, index) => {
+        const [next, before = null] = [byPartition.get(index), state.sourceEpochs?.[index]]
+        return next !== undefined && replaces(next, before) ? next : before
+      })
+    }))
+  }
 
   /** The source's epoch of the partition's last batch, if it is known. */
   epochOf(partition: Partition): number | undefined {
@@ -48,33 +53,10 @@ export class SourceEpochs {
     // The offsets that the source deleted before they were copied may belong to later epochs.
     const isSkipping = batches.length === 0 && reached > partition.shard.endOffset()
     const epoch = isSkipping && before ? { epoch: -1, offset: reached - 1 } : lastEpochOf(batches, leaderEpoch)
-    if (epoch === undefined || !replaces(epoch, before)) return
-    const { index, topic } = partition
-    const { epochs, stored } = (this.next ??= this.nextChange())
-    const { byPartition = new Map<number, SourceEpoch>() } = epochs.get(topic.topicId) ?? {}
-    epochs.set(topic.topicId, { topic, byPartition: byPartition.set(index, epoch) })
-    await stored
+    if (epoch !== undefined && replaces(epoch, before)) await this.changes.store(partition, epoch)
   }
 
   private storedOf({ index, topic }: Partition): SourceEpoch | null | undefined {
     return this.context.copiedTopics().get(topic.name)?.state.sourceEpochs?.[index]
-  }
-
-  /** Many partitions get a new epoch at once, so all that arrive during one change of the metadata share the next one. */
-  private nextChange() {
-    const epochs: EpochsByTopicId = new Map()
-    const stored = this.last.then(() => {
-      this.next = undefined
-      const topics = Array.from(epochs.values(), ({ topic }) => topic)
-      return this.context.changeTopics(topics, ({ state, topic }) => ({
-        ...state,
-        sourceEpochs: Array.from({ length: topic.partitions }, (_, index) => {
-          const [next, before = null] = [epochs.get(topic.topicId)?.byPartition.get(index), state.sourceEpochs?.[index]]
-          return next !== undefined && replaces(next, before) ? next : before
-        })
-      }))
-    })
-    this.last = stored.catch(() => {})
-    return { epochs, stored }
   }
 }

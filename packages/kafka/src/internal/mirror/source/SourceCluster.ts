@@ -173,15 +173,16 @@ export class SourceCluster {
     })
   }
 
-  /** By topic, its configs or why the source does not show them. Without `keys`, all configs. */
+  /** By topic, its configs or why the source does not show them. Without `keys`, all configs. Without `connection`, any broker is asked. */
   async configs(
     names: ReadonlyArray<string>,
-    keys: ReadonlyArray<string> | null = null
+    keys: ReadonlyArray<string> | null = null,
+    connection?: SourceConnection
   ): Promise<ReadonlyMap<string, ReadonlyArray<SourceConfig> | Error>> {
     if (names.length === 0) return new Map()
     const resources = names.map((resourceName) => ({ resourceType: resource.topic, resourceName, configurationKeys: keys }))
     const request = { resources, includeSynonyms: false, includeDocumentation: false }
-    const { results } = await (await this.anyConnection()).call(describeConfigs, [1, 4], request)
+    const { results } = await (connection ?? (await this.anyConnection())).call(describeConfigs, [1, 4], request)
     return new Map(
       results.map(({ configs, errorCode, resourceName }) => [
         resourceName,

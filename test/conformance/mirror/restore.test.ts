@@ -1,0 +1,92 @@
+/**
+ * A mirror whose source is restored from a backup, and then removes every record that would show it.
+ */
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { expect, it, onTestFailed, onTestFinished } from "vitest"
+import { Broker, caughtUp, expectEqualLogs } from "../../support/MirrorSites.js"
+import { until } from "../../support/Until.js"
+
+const configName = "effectmq.mirror.history"
+
+it("waits for the operator after each restore that the records do not show, and not after a restart", {
+  timeout: 90_000
+}, async () => {
+  const [source, target] = await Promise.all([Broker.start(), Broker.start()])
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-mirror-"))
+  onTestFailed(() => console.log(target.process.output.slice(-4000)))
+  onTestFinished(async () => {
+    await Promise.all([source.remove(), target.remove()])
+    rmSync(folder, { recursive: true, force: true })
+  })
+  const backup = join(folder, "backup")
+  const { dataDir } = source.process
+
+  /** The mirror sees only the outcome of `change`. */
+  const unobserved = async (change: () => Promise<void>, { isRestored }: { readonly isRestored: boolean }) => {
+    target.process.pause()
+    await source.process.kill9()
+    if (isRestored) {
+      rmSync(dataDir, { recursive: true })
+      expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
+    }
+    await source.process.start()
+    await change()
+    target.process.resume()
+  }
+  /** Leaves the source with one record, at this offset. */
+  const continueAt = async (name: string, offset: number) => {
+    const endOffset = await source.insist(() => source.offset(name, 0, -1))
+    await source.produce(name, 0, Array(offset - endOffset).fill("deleted"))
+    await source.produce(name, 0, ["last"])
+    await source.deleteBefore(name, 0, offset)
+  }
+  const historyOf = async (resourceName: string) => {
+    const resources = [{ resourceType: 2, resourceName, configurationKeys: [configName] }]
+    const [{ readOnly, value }] = (await source.call("DescribeConfigs", 4, { resources })).results[0].configs
+    expect(readOnly).toBe(true)
+    return JSON.parse(value)[0][1]
+  }
+  const waitsAndResumes = async (name: string, change: () => Promise<void>) => {
+    const before = await target.read(name, 0)
+    await unobserved(change, { isRestored: true })
+    const isWaiting = async () =>
+      (await target.admin("GET", "mirrors/site")).topics.some(
+        (topic: { name: string; isResumable?: boolean }) => topic.name === name && topic.isResumable === true
+      )
+    await until(isWaiting, `${name} waits`)
+    expect(await target.read(name, 0)).toEqual(before)
+    await target.admin("POST", "mirrors/site/resume", { topic: name })
+    await caughtUp(source, target, name)
+    // The mirror fetches this record only after it has stored the new history.
+    await source.produce(name, 0, ["new"])
+    await expectEqualLogs(source, target, name)
+  }
+
+  for (const name of ["changed", "intact"]) {
+    await source.createTopic(name)
+    await source.produce(name, 0, ["saved"])
+  }
+  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  await source.produce("changed", 0, ["lost"])
+  await target.admin("PUT", "mirrors/site", { brokers: [source.address], topics: ["*"], groups: [] })
+  for (const name of ["changed", "intact"]) await caughtUp(source, target, name)
+
+  await waitsAndResumes("changed", () => continueAt("changed", 10))
+  expect(target.process.output).toContain("the source was restored or has lost records")
+  // The same backup leads to another history each time.
+  await waitsAndResumes("changed", () => continueAt("changed", 20))
+  // The restores have kept the last copied batch of this topic.
+  await source.produce("intact", 0, ["new"])
+  await expectEqualLogs(source, target, "intact")
+
+  const history = await historyOf("changed")
+  const deleteOverlaps = async () => {
+    for (const name of ["changed", "intact"]) await continueAt(name, 30)
+  }
+  await unobserved(deleteOverlaps, { isRestored: false })
+  for (const name of ["changed", "intact"]) await expectEqualLogs(source, target, name)
+  expect(await historyOf("changed")).toBe(history)
+  for (const site of [source, target]) expect(await site.configs("changed")).not.toHaveProperty([configName])
+})
