@@ -6,7 +6,6 @@ import { totalmem } from "node:os"
 import { fileURLToPath } from "node:url"
 import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
-import { sleep } from "../processes.mjs"
 import { pooled, range, until } from "../scale/tasks.mjs"
 import { MqttClient } from "./MqttClient.mjs"
 import { retried, slices } from "./Run.mjs"
@@ -39,24 +38,6 @@ const inMemory = async (run, action, from, until) => {
   for (const failure of failures) assert.equal(failure, null)
 }
 
-/** Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. */
-const settleAndIdle = async (run, name) => {
-  const usedMs = () => run.cluster.counters().map(({ cpu }) => cpu / 1000)
-  const isQuietDuring = async (wait) => {
-    const [before, fromMs] = [usedMs(), performance.now()]
-    await wait()
-    return usedMs().every((ms, at) => ms - before[at] < 0.15 * (performance.now() - fromMs))
-  }
-  // Such work may also begin during the measurement. Every attempt is printed.
-  for (let attempts = 0; attempts < 3; attempts++) {
-    await run.step("background work ends", async () => {
-      for (let looks = 0; looks < 60; looks++) if (await isQuietDuring(() => sleep(500))) return
-      return "still busy"
-    })
-    if (await isQuietDuring(() => run.idle(name))) return
-  }
-}
-
 const loadAccounts = (run, kind, count) =>
   run.step("load in bulk", async () => {
     for (const failure of await run.cluster.probe("accounts", { count, kind })) assert.equal(failure, null)
@@ -81,7 +62,7 @@ const devices = async (run, count) => {
   })
   await all("each publishes a retained message", "publish", (at) => sockets[at].publish([`devices/${at}/state`], true))
   await run.memory("connected", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await all("all reconnect", "reconnect", async (at) => {
     sockets[at].socket.destroy()
     sockets[at] = await open(at)
@@ -108,10 +89,10 @@ const sessions = async (run, count) => {
       await inMemory(run, "visit", from, Math.min(count, from + visitsPerRequest))
   })
   await run.memory("filled", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await run.step("one message to each", () => publishMany(run, count, topicOf))
   await run.memory("with messages", count)
-  await settleAndIdle(run, "idle, with messages")
+  await run.settleAndIdle("idle, with messages")
   await run.read("/metrics", "/sessions?contains=99&limit=50", "/subscriptions?contains=none", "/backlog", "/status")
   await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
   const last = `device-${count - 1}`
@@ -133,7 +114,7 @@ const retained = async (run, count) => {
     })
   await run.step("publish", () => publishMany(run, count, (at) => `devices/${at}/state`, true))
   await run.memory("filled", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await run.step("subscribe to one, 100 times", () => pooled(Math.min(count, 100), 10, (at) => read(`devices/${at}/#`, 1)))
   await run.step("subscribe to all", () => read("devices/+/state", count))
   await run.read("/metrics", "/retained", "/retained?limit=50&filter=devices/%2B/none", "/status")
@@ -156,7 +137,7 @@ const straggler = async (run, count) => {
   )
   await publishMany(run, 1, () => "rare/last")
   await run.memory("delivered", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await run.crash(() => withClient(run, "other", {}, () => {}))
   await run.step("the session returns", () => withClient(run, "away", durable, (client) => receive(client, 2)))
 }
@@ -164,7 +145,7 @@ const straggler = async (run, count) => {
 const delayed = async (run, count) => {
   await run.step("publish", () => publishMany(run, count, (at) => `$delayed/${3600 + (at % 3600)}/devices/${at}/wake`))
   await run.memory("filled", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await run.read("/metrics", "/delayed", "/delayed?limit=50")
   await run.crash(async () => assert((await run.api("GET", "/delayed?limit=1")).messages.length > 0))
   await run.memory("restarted", count)
@@ -176,7 +157,7 @@ const users = async (run, count) => {
   // The limit of users must leave room for the 51 others.
   await loadAccounts(run, "users", Math.max(1, count - 51))
   await run.memory("filled", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   await run.step("add one, 50 times", () => pooled(50, 1, (at) => add([`more-${at}`])))
   await run.step("delete one, 50 times", () => pooled(50, 1, (at) => run.api("DELETE", `/users/more-${at}`)))
   await run.step("log in, 500 times", () =>
@@ -197,7 +178,7 @@ const acl = async (run, count) => {
   await run.api("PUT", "/acl/default", { effect: "deny" })
   await loadAccounts(run, "rules", count)
   await run.memory("filled", count)
-  await settleAndIdle(run)
+  await run.settleAndIdle()
   const indexes = range(Math.min(count, 100))
   const clients = await Promise.all(indexes.map((index) => MqttClient.open(run, `device-${index}`, { index })))
   await run.step("change a rule, 200 times", () => pooled(200, 1, () => put(count - 1)))
