@@ -166,8 +166,12 @@ export class Run {
   /** Kills the first node and starts it again. `check` throws until the data is served. In a cluster, the survivors must serve it first. */
   async crash(check) {
     const [victim] = this.nodes
-    const fencingsOf = (node) => node.log().split("has fenced this node").length
-    const fencingsBefore = new Map(this.nodes.map((node) => [node, fencingsOf(node)]))
+    const lastFencingOf = (node) =>
+      node
+        .log()
+        .split("\n")
+        .findLast((line) => line.includes("has fenced this node"))
+    const fencingsBefore = new Map(this.nodes.map((node) => [node, lastFencingOf(node)]))
     if (this.cluster.size > 1) {
       await this.step("failover after kill -9", async () => {
         await this.cluster.kill(victim)
@@ -180,7 +184,9 @@ export class Run {
       await this.#online()
       return retried(check)
     })
-    const fenced = this.nodes.filter((node) => node !== victim && fencingsOf(node) > fencingsBefore.get(node))
+    const fenced = this.nodes.filter(
+      (node) => node !== victim && ![undefined, fencingsBefore.get(node)].includes(lastFencingOf(node))
+    )
     if (this.cluster.size > 1) this.say(`| other nodes that were fenced | | | | ${fenced.length} |`)
   }
 
