@@ -289,9 +289,7 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     expect(await refusalOfPromotion("f")).toContain("is stopped")
   })
 
-  it("follows the manual: a second site, a planned switch, a failover and the return of the lost site", {
-    timeout: 180_000
-  }, async () => {
+  it("follows the manual: a second site, a planned switch, a failover and the return of the lost site", async () => {
     const [a, b] = await Promise.all([Broker.start(), Broker.start()])
     onTestFinished(async () => void (await Promise.all([a.remove(), b.remove()])))
     const replacements = {
