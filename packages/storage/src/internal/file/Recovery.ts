@@ -1,7 +1,7 @@
 /**
  * From the files of a directory to a running log: the catalog, then the frames of the write-ahead log from where the catalog says.
  *
- * Only the carried tails, the log's tail and the batches that it refers to are read; the rest waits until somebody reads it.
+ * Only the carried tails, the log's tail and the batches that it refers to are read; the other files are read when a client needs them.
  * What was never synced and is torn is cut.
  * What was read is made durable before anything is built upon it.
  * Damage to what was synced is reported as `corrupt` and nothing is changed: the answer is a replica or a backup, not less data.

@@ -129,7 +129,7 @@ export class ShardMoves {
     const shard = yield* home.open(id, options)
     // The first listing may have begun meanwhile.
     this.storedByEngine.get(home)?.shards.add(id)
-    // Somebody else may have opened it meanwhile.
+    // Another caller may have opened the shard meanwhile.
     const opened = this.placeByKey.get(`${engine.name}/${name}`)
     if (opened !== undefined) return opened.shard
     const place = new Place(new MovableShard(shard, id), home, engine, options)

@@ -1,5 +1,5 @@
 /**
- * The last phase of `MirrorSimulation`. While the mirror is down, the source compacts away the last copied record. The mirror must go on if
+ * The last phase of `MirrorSimulation`. While the mirror is down, the source compacts away the last copied record. The mirror must continue if
  * that is all. It must stop if the source was also restored from an older disk, although no offset has different records on the two sides.
  */
 import { batchBaseOffset, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
