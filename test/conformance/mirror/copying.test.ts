@@ -126,11 +126,11 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
       return channel
     }
     const publisher = await declared(there)
-    publisher.sendToQueue("c-stream", Buffer.from("streamed"))
+    publisher.sendToQueue("c-stream", Buffer.from("streamed"), { headers: { line: "north" } })
     await publisher.waitForConfirms()
     await mirror("c")
     await caughtUp(source, target, "c")
-    await caughtUp(source, target, "c-stream")
+    await expectEqualLogs(source, target, "c-stream")
 
     const connect = ({ process }: Broker) =>
       mqtt.connectAsync({ port: process.port, host: "127.0.0.1", protocolVersion: 5, reconnectPeriod: 0 })
@@ -142,14 +142,14 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     await device.publishAsync("plant/1", "reading", { qos: 1 })
     const channel = await declared(here)
     await channel.prefetch(10)
-    await channel.consume("c-stream", (message) => received.push(String(message?.content)), {
+    await channel.consume("c-stream", (message) => received.push(`${message?.content} ${message?.properties.headers?.line}`), {
       arguments: { "x-stream-offset": "first" }
     })
     await until(
       () => received.length === 2,
       () => `both arrive: ${received}`
     )
-    expect(received.toSorted()).toEqual(["reading", "streamed"])
+    expect(received.toSorted()).toEqual(["reading", "streamed north"])
 
     await target.admin("PUT", "amqp/policies/short", { pattern: "^c-stream$", definition: { "max-length-bytes": 1 } })
     await until(() => target.process.output.includes("takes this from its source"), "the policy's retention is refused")

@@ -107,7 +107,7 @@ export class Fetchers {
   readonly copiesByKey = new Map<string, PartitionCopy>()
   /** By topic id, why a topic must be stopped, until the metadata say so. */
   readonly stopsByTopicId = new Map<number, string>()
-  /** A fetch has failed, perhaps because the source's leaders have changed. */
+  /** A fetch has failed or a partition has no leader, so the source's leaders may have changed. */
   needsMetadata = false
   private assignmentsByBroker = new Map<string, Array<Assignment>>()
   private readonly fetchingBrokers = new Set<string>()
@@ -175,7 +175,11 @@ export class Fetchers {
     copy.distrust()
     if (remote === undefined) copy.problem = "the source does not have the topic, or does not show it to the mirror"
     else if (copy.partition.index >= remote.partitions.length) copy.problem = "the source does not have this partition"
-    else copy.problem = "it has no leader in the source"
+    else {
+      copy.problem = "it has no leader in the source"
+      // A source that has just restarted elects its leaders well before the next periodic refresh.
+      this.needsMetadata = true
+    }
     return undefined
   }
 

@@ -1,0 +1,28 @@
+/**
+ * A mirror asks for the source's metadata early only if a partition is likely to get a leader soon.
+ */
+import { expect, it } from "vitest"
+import { Fetchers } from "../src/internal/mirror/Fetchers.js"
+import type { MirrorContext } from "../src/internal/mirror/MirrorContext.js"
+import type { PartitionCopy } from "../src/internal/mirror/PartitionCopy.js"
+import type { SourceTopic } from "../src/internal/mirror/source/SourceCluster.js"
+
+const assign = (remote: ReadonlyArray<SourceTopic>) => {
+  const topic = { name: "orders", topicId: 1 }
+  const copied = new Map([[topic.name, { topic, state: { sourceClusterId: "old", sourceTopicId: "id" } }]])
+  const fetchers = new Fetchers({ copiedTopics: () => copied } as unknown as MirrorContext)
+  const copy = { partition: { topic, index: 0 }, openedAtMs: 0, distrust: () => {} } as unknown as PartitionCopy
+  fetchers.copiesByKey.set("1/0", copy)
+  const topicsByName = new Map(remote.map((one) => [one.name, one]))
+  fetchers.assign({ requestedAtMs: 1, clusterId: "old", brokers: [], topicsByName })
+  return { problem: copy.problem, needsMetadata: fetchers.needsMetadata }
+}
+
+it("refreshes the metadata early while a partition has no leader", () => {
+  const leaderless = { name: "orders", topicId: "id", partitions: [{ leader: undefined, leaderEpoch: 1 }] }
+  expect(assign([leaderless])).toEqual({ problem: "it has no leader in the source", needsMetadata: true })
+})
+
+it("keeps to the periodic refresh if the source has deleted the topic", () => {
+  expect(assign([])).toEqual({ problem: expect.stringContaining("does not have the topic"), needsMetadata: false })
+})
