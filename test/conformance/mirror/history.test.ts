@@ -129,6 +129,16 @@ describe("a source without the last copied batch", { timeout: 30_000 }, () => {
     expect(await end()).toBe(base + 6)
   })
 
+  it("is not promoted before its history is compared, although it ends at the same offset", async () => {
+    const { log, replaceTail } = await copy(keysAt(base, ["hot"]))
+    log.emptyAnswersLeft = Number.POSITIVE_INFINITY
+    replaceTail(keysAt(base, ["other"]))
+    const promote = async (timeoutSeconds: number) => (await target.api("POST", "mirrors/old/promote", { timeoutSeconds })).body
+    expect((await promote(1)).message).toContain("still compared with its source")
+    log.emptyAnswersLeft = 0
+    expect((await promote(20)).message).toContain("is stopped")
+  })
+
   it("keeps a local MQTT filter, because the source has none", async () => {
     const { log } = await copy(keysAt(base, ["hot"]))
     await target.admin("PATCH", "topics/orders", { mqttFilter: "orders/#" })

@@ -157,6 +157,19 @@ export class Fetchers {
     for (const key of this.assignmentsByBroker.keys()) if (!this.fetchingBrokers.has(key)) void this.fetchFrom(key)
   }
 
+  /** Whether every partition of the source that this node copies has the history that was copied. */
+  areAllVerified(source: SourceMetadata): boolean {
+    const { context, copiesByKey } = this
+    return [...context.copiedTopics().values()].every(({ topic }) =>
+      (source.topicsByName.get(topic.name)?.partitions ?? []).every(
+        (_, index) =>
+          index >= topic.partitions ||
+          !context.topics.leads(topic, index) ||
+          copiesByKey.get(copyKey(topic, index))?.isVerified === true
+      )
+    )
+  }
+
   close(): void {
     this.pauses.wakeAll()
   }

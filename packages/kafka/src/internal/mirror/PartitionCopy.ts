@@ -134,6 +134,11 @@ export class PartitionCopy {
     return Math.max(0, (this.contact?.endOffset ?? 0) - this.partition.shard.committedOffset())
   }
 
+  /** The source has shown over the current connection that it has the copied history. */
+  get isVerified(): boolean {
+    return this.link?.isVerified === true
+  }
+
   /** The offset for the next fetch over this connection. */
   async nextOffset(connection: object, leaderEpoch: number): Promise<number> {
     const { shard } = this.partition

@@ -59,7 +59,10 @@ export class RunningMirror {
     const { copiesAcls, schemaRegistry } = context.options
     const copying = [
       this.repeat("metadata", tickMs, () => this.refreshMetadata()),
-      this.repeat("offsets", offsetsMs, async () => (this.source === undefined ? nothing : copyOffsets(context, this.source))),
+      this.repeat("offsets", offsetsMs, async () => {
+        const { fetchers, source } = this
+        return source === undefined ? nothing : copyOffsets(context, source, () => fetchers.areAllVerified(source))
+      }),
       this.repeat("topics", metadataMs, async () => (this.isHome ? this.copyTopics() : nothing)),
       this.repeat("completeness", metadataMs, () => this.storeCompleteness()),
       copiesAcls === true && this.repeat("ACLs", catalogMs, async () => (this.isHome ? copyAcls(context) : nothing)),

@@ -132,8 +132,15 @@ const commit = (context: MirrorContext, groups: Coordinators, groupId: string, o
     if (refusal !== undefined) reject(new Error(`its offsets cannot be committed: ${refusal}`))
   })
 
-/** One round. If a promotion has asked for it and all went well, this node's shard groups are struck from that request. */
-export const copyOffsets = async (context: MirrorContext, source: SourceMetadata): Promise<Findings> => {
+/**
+ * One round. If a promotion has asked for it and all went well, this node's shard groups are struck from that request. That also needs
+ * `areCopiesVerified`, because equal end offsets do not show that a restored source has the same records.
+ */
+export const copyOffsets = async (
+  context: MirrorContext,
+  source: SourceMetadata,
+  areCopiesVerified: () => boolean
+): Promise<Findings> => {
   const { host, identity, topics } = context
   const image = host.metadata.image()
   const ownIds = shardGroupIdsOf(image, topics.nodeId)
@@ -164,7 +171,7 @@ export const copyOffsets = async (context: MirrorContext, source: SourceMetadata
         commit(context, groups, groupId, some).catch((error) => problems.push(`group ${groupId}: ${messageOf(error)}`))
     )
   )
-  if (requireStable && problems.length === 0 && context.isCopying) {
+  if (requireStable && problems.length === 0 && context.isCopying && areCopiesVerified()) {
     await context.changeMirror((mirror) => {
       if (mirror.offsetSync === undefined || mirror.offsetSync.id !== sync?.id) return undefined
       const shardGroupIds = mirror.offsetSync.shardGroupIds.filter((id) => !ownIds.includes(id))

@@ -33,12 +33,15 @@ export const waitUntil = async (deadlineMs: number, obstacle: () => Promise<stri
   }
 }
 
+const refuseStopped = (topic: string, reason: string | undefined): void => {
+  if (reason !== undefined) throw new Error(`the topic ${topic} is stopped: ${reason}`)
+}
+
 const endsOf = async (context: MirrorContext, source: SourceMetadata): Promise<ReadonlyArray<SourceEnd>> => {
   const partitions = [...context.copiedTopics().values()].flatMap((local) => {
     const { name: topic } = local.topic
     const remote = source.topicsByName.get(topic)
-    const reason = stopReasonOf(local.state) ?? replacementOf(local, source)
-    if (reason !== undefined) throw new Error(`the topic ${topic} is stopped: ${reason}`)
+    refuseStopped(topic, stopReasonOf(local.state) ?? replacementOf(local, source))
     if (remote === undefined) throw new Error(`the source does not have the topic ${topic} any more: delete it here`)
     return remote.partitions.map(({ leader }, partition) => {
       if (leader === undefined) throw new Error(`${nameOf({ topic, partition })} has no leader in the source`)
@@ -66,8 +69,7 @@ const growthSince = async (context: MirrorContext, before: ReadonlyArray<SourceE
 const awaitRecords = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>, deadlineMs: number): Promise<void> => {
   const obstacleOf = async (end: SourceEnd): Promise<string | undefined> => {
     const local = context.copiedTopics().get(end.topic)
-    const reason = local && stopReasonOf(local.state)
-    if (reason !== undefined) throw new Error(`the topic ${end.topic} is stopped: ${reason}`)
+    refuseStopped(end.topic, local && stopReasonOf(local.state))
     if (local === undefined || local.state.unchecked !== undefined) return `the topic ${end.topic} is not being copied yet`
     try {
       const { host, topics } = context
@@ -101,9 +103,10 @@ const awaitOffsets = async (context: MirrorContext, deadlineMs: number): Promise
   await waitUntil(deadlineMs, () => {
     const current = context.definitionIn()?.value.offsetSync
     if (current?.id !== offsetSync.id) throw new Error("the mirror was changed meanwhile")
+    for (const { state, topic } of context.copiedTopics().values()) refuseStopped(topic.name, stopReasonOf(state))
     return current.shardGroupIds.length === 0
       ? undefined
-      : "the offsets of the consumer groups are not all copied: see the mirror's status"
+      : "the offsets of the consumer groups are not all copied, or a partition is still compared with its source: see the mirror's status"
   })
 }
 
