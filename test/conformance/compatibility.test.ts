@@ -43,7 +43,7 @@ const directoryOf = async (version: string) => {
   return folder
 }
 
-const start = async (version: string, given: Record<string, boolean> = {}) => {
+const start = async (version: string, given: Record<string, boolean | number> = {}) => {
   const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "storage.memory.bytesMax": 1024 * 1024 }
   const broker = await startInProcess({ ...settings, ...given, "data.dir": await directoryOf(version) })
   const clients = clientsOf(broker)
@@ -184,6 +184,40 @@ it("a webhook has a request in flight for each partition until level 6", async (
   expect(taken).toHaveLength(partitions + 64)
   mayAnswer.unsafeOpen()
   await admin.countersReach("connectors/wide", { sent: 2 * partitions })
+})
+
+it("an unlimited shovel delivers more partitions than the other broker allows channels", async () => {
+  const partitions = 8
+  const { broker, clients } = await start("0.7.0", { "amqp.channelMax": 4 })
+  await clients.api("PUT", "topics/wide", { partitions })
+  const to = { url: `amqp://guest:guest@127.0.0.1:${broker.amqpPort}`, queue: "moved" }
+  const messages = Array.from({ length: partitions }, (_, partition) => ({ partition, value: "v" }))
+  await (await producerAt(broker.kafkaPort)).send({ topic: "wide", messages })
+  await clients.api("PUT", "connectors/wide", { type: "shovel", topic: "wide", to, start: "earliest" })
+  await adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` }).countersReach("connectors/wide", { sent: partitions })
+  expect(await (await clients.amqp()).checkQueue("moved")).toMatchObject({ messageCount: partitions })
+})
+
+it("copied topics and decoded values keep their form until level 6", async () => {
+  const { broker, clients, raise } = await start("0.7.0")
+  const { api } = clients
+  const admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
+  await api("PUT", "topics/original", { partitions: 7, cleanup: "compact" })
+  await (await producerAt(broker.kafkaPort)).send({ topic: "original", messages: [{ key: "k", value: "v" }] })
+  const schema = 'syntax = "proto3"; import "google/protobuf/wrappers.proto"; message M { google.protobuf.Int32Value n = 1; }'
+  await api("POST", "schemas/counts/versions", { type: "PROTOBUF", schema })
+  const formsIn = async (name: string) => {
+    const url = `kafka://127.0.0.1:${broker.kafkaPort}`
+    await api("PUT", `connectors/${name}`, { type: "kafka", url, remoteTopic: "original", intoTopic: name })
+    await admin.countersReach(`connectors/${name}`, { sent: 1 })
+    const { cleanup, partitions } = await api("GET", `topics/${name}`)
+    const sql = `SELECT schema_decode('counts', hexstr2bin('0a020807'), 'bare') AS d FROM "in"`
+    const trial = await api("POST", "rules/try", { sql, actions: [{ to: "mqtt", topic: "out", payload: "${d}" }], payload: "{}" })
+    return [cleanup, partitions === 7, atob(trial.outputs[0].messages[0].payloadBase64)]
+  }
+  expect(await formsIn("before")).toEqual(["delete", false, '{"n":{"value":7}}'])
+  expect(await raise(6)).toBe(200)
+  expect(await formsIn("after")).toEqual(["compact", true, '{"n":7}'])
 })
 
 it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {

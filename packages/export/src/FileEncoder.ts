@@ -44,6 +44,8 @@ export interface FileOptions extends ColumnOptions {
   readonly reservedNames?: ReadonlyArray<string> | undefined
   /** Gives the columns the types that release 0.6.0 gave them, where a decimal is bytes and a time of day is an integer. */
   readonly keepsBaseTypes?: boolean | undefined
+  /** JSON columns show times and Protobuf's well-known messages as release 0.7.0 did. */
+  readonly keepsBaseForms?: boolean | undefined
 }
 
 export interface FileEncoder {
@@ -111,7 +113,7 @@ const fileSchemaOf = (image: Image, codecs: SchemaCodecs, tenant: string, column
 
 const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =>
   Effect.gen(function* () {
-    const { format, keepsBaseTypes = false, reservedNames = [], tenant } = options
+    const { format, keepsBaseForms, keepsBaseTypes = false, reservedNames = [], tenant } = options
     const metadata = yield* Metadata
     const codecs = SchemaCodecs.of(metadata)
     const columns = yield* columnSchema(metadata.image(), options)
@@ -122,7 +124,7 @@ const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =
         Effect.promise(() => file.call(make())),
         (answer) => ("bytes" in answer ? Effect.succeed(answer.bytes) : Effect.fail(new ExportError({ message: answer.error })))
       )
-    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes }))
+    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes, keepsBaseForms }))
 
     /** The subject's versions by id and by guid, less those that the thread has. */
     const unsent = new Set<number | string>()

@@ -19,10 +19,11 @@ const x = (type: unknown, more = {}) => avro({ name: "x", type, ...more })
 const decimal = (scale: number, precision = 10) => x({ type: "bytes", logicalType: "decimal", precision, scale })
 const hex = (text: string) => Buffer.from(text, "hex")
 
-const readerOf = (columns: SchemaSource, more: Partial<FileSchema> = {}, keepsBaseTypes = false) =>
+const readerOf = (columns: SchemaSource, more: Partial<FileSchema> = {}, keepsBaseTypes = false, keepsBaseForms = false) =>
   new ValueReader(
     { columns, bound: undefined, isPinned: false, others: [], framing: undefined, message: undefined, ...more },
-    keepsBaseTypes
+    keepsBaseTypes,
+    keepsBaseForms
   )
 
 const read = (columns: SchemaSource, writer: SchemaSource, value: unknown) => {
@@ -88,6 +89,12 @@ it("keeps the digits of a JSON number in JSON text, and loses nothing in a doubl
     cells: { x: 19.9, y: "[19.90]" },
     hasLoss: false
   })
+})
+
+it("keeps the JSON text of release 0.7.0 on request", () => {
+  const source = x({ type: "map", values: { type: "int", logicalType: "date" } })
+  const payload = parseSchema(source).encode({ x: { a: 3 } }, false)
+  expect(readerOf(source, { framing: "bare" }, false, true).read(payload, [])?.cells).toEqual({ x: '{"a":3}' })
 })
 
 it("keeps the base types of release 0.6.0 on request", () => {

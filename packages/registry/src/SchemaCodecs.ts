@@ -28,6 +28,8 @@ export interface SubjectOptions {
   readonly hasLogicalValues?: boolean | undefined
   /** Decode as `DecodeOptions.hasTextTimestamps` describes. */
   readonly hasTextTimestamps?: boolean | undefined
+  /** Decode as `DecodeOptions.keepsBaseForms` describes. */
+  readonly keepsBaseForms?: boolean | undefined
 }
 
 /** A subject as it was at one moment. */
@@ -132,8 +134,8 @@ export class SchemaCodecs {
     const { definitions } = this.metadata.image()
     if (definitions !== this.codecsOf || this.codecsByKey.size >= parsedMax) this.codecsByKey.clear()
     this.codecsOf = definitions
-    const { framing, hasLogicalValues, hasTextTimestamps, isExact, message, subject, version } = options
-    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${hasTextTimestamps}/${subject}`
+    const { framing, hasLogicalValues, hasTextTimestamps, isExact, keepsBaseForms, message, subject, version } = options
+    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${hasTextTimestamps}/${keepsBaseForms}/${subject}`
     let codec = this.codecsByKey.get(key)
     if (codec === undefined) {
       codec = this.codecOf(tenant, options)

@@ -124,6 +124,40 @@ describe("a value keeps its meaning, and returns to the same bytes", () => {
   })
 })
 
+describe("with the base forms of release 0.7.0", () => {
+  const earlierFrameOf = (schema: ParsedSchema, base: unknown) => {
+    const frame = frameOf(schema, { x: base })
+    frame.environment.decode = (payload, { hasBaseTypes }) =>
+      schema.decode(payload, 0, false, { hasLogicalValues: hasBaseTypes !== true, keepsBaseForms: true })
+    return frame
+  }
+
+  it.each<[string, ParsedSchema, unknown]>([
+    ["a date", x(date), -1],
+    ["nanoseconds", x(long("timestamp-nanos")), 2n ** 62n],
+    ["a Timestamp", proto("google.protobuf.Timestamp"), { seconds: 5, nanos: 1 }],
+    ["a Duration", proto("repeated google.protobuf.Duration"), [{ seconds: 5 }]],
+    ["a wrapper", proto("google.protobuf.Int64Value"), { value: 7 }],
+    ["a Struct", proto("google.protobuf.Struct"), { fields: { a: { number_value: 1 } } }],
+    ["a decimal in text", proto("google.type.Decimal"), { value: "-2.50" }]
+  ])("%s looks like its base type, and returns to the same bytes", (_, schema, base) => {
+    const frame = earlierFrameOf(schema, base)
+    for (const form of ["@", "json_encode(@)", "str(@)"]) {
+      const expected = resultOf(form.replace("@", "map_get('x', schema_decode('s', payload, 'base-types'))"), frame)
+      expect(resultOf(form.replace("@", "d.x"), frame)).toBe(expected)
+    }
+    expect(valueOf("schema_encode('s', d)", frame)).toEqual(schema.encode({ x: base }, false))
+  })
+
+  it("decimals in bytes are still corrected, and a time keeps its unit for a column", () => {
+    expect(resultOf("d.x", earlierFrameOf(x(decimal(10, 2)), hex("3132")))).toBe("125.94")
+    const confluent = earlierFrameOf(proto("confluent.type.Decimal"), { value: hex("3132"), precision: 5, scale: 2 })
+    expect(resultOf("d.x", confluent)).toBe("125.94")
+    const frame = earlierFrameOf(x(long("timestamp-micros")), 1)
+    expect(postgresValue("timestamp", false, valueOf("d.x", frame), frame)).toBe("1970-01-01T00:00:00.000001000Z")
+  })
+})
+
 describe("expressions", () => {
   const schema = avro({
     price: decimal(10, 2),

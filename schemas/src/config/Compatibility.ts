@@ -91,7 +91,7 @@ const changesByName = {
   "timestamps-as-text": {
     level: 5,
     description:
-      "SQL rules and connectors write an Avro timestamp-millis, and a computed time such as d.at + 1000, as ISO 8601 text, and not as a number. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
+      "SQL rules and connectors write the dates and times of schemas, and a computed time such as d.at + 1000, as ISO 8601 text, and not as a number or a Protobuf message. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
     defaultsBefore: { "connectors.timestampsAsText": false }
   },
   "ordered-shovels": {
@@ -125,6 +125,37 @@ const changesByName = {
     level: 6,
     description:
       "A webhook has at most 64 requests in flight for each shard group, instead of one for each partition. It can then be slower if its topic has very many partitions."
+  },
+  "webhook-pauses": {
+    level: 6,
+    description:
+      "Retry-After pauses all partitions of a webhook on a node, and not only the one that got the response. A 413 with that header is retried, where it used to cause a dead letter."
+  },
+  "shovel-requests": {
+    level: 6,
+    description:
+      "A shovel from a topic sends at most 32 partitions of a shard group at once. It can then be slower if its topic has very many partitions."
+  },
+  "copied-topic-layout": {
+    level: 6,
+    description:
+      "A topic that is created for a Kafka connector gets the partitions and the cleanup policy of the remote topic, instead of the defaults. Existing topics do not change."
+  },
+  "merge-backlog": {
+    level: 6,
+    description:
+      "Writers to topics in S3 and HDFS are slowed when 2 GiB wait to be merged, and are refused at 4 GiB. The backlog used to have no limit."
+  },
+  "joined-data-sections": {
+    level: 6,
+    description:
+      "An AMQP 1.0 body in several data sections reaches other protocols as the joined bytes, and not as encoded sections with the type amqp-1.0. Stored messages keep their form.",
+    defaultsBefore: { "amqp.joinDataSections": false }
+  },
+  "logical-types": {
+    level: 6,
+    description:
+      "schema_decode and the JSON columns of a Parquet connector give a Protobuf wrapper or Struct as its content, and every date or time other than a timestamp-millis as ISO 8601 text. The argument 'base-types' keeps the earlier output of schema_decode."
   }
 } satisfies Readonly<Record<string, Change>>
 

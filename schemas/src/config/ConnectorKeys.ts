@@ -17,7 +17,7 @@ export const connectorKeys = {
   }),
   "connectors.timestampsAsText": flag({
     fallback: true,
-    doc: "Whether SQL rules and connectors write an Avro `timestamp-millis` and a computed time as ISO 8601 text, like all other times. Otherwise it is a number, which a reader can take for another unit."
+    doc: "Whether SQL rules and connectors write an Avro `timestamp-millis` and a computed time as ISO 8601 text, like all other times. Otherwise it is a number, which a reader can take for another unit. Below compatibility level 6, this setting decides for all dates and times."
   }),
   "connectors.undecidedRecords": oneOf(["stop", "repeat", "skip"], {
     fallback: "stop",

@@ -66,8 +66,8 @@ const nativeOf = (record: RecordCursor, exchange: string, key: string, offset: H
         : Buffer.concat([before, hasValue === 1 ? value : noBytes, reader.bytes(reader.remaining)])
     if (body === undefined) return undefined
     const native = packedMessage(exchange, key, properties, [body], { ...factsOf(record), format })
-    // The value that Kafka's readers see decides. Release 0.7.0 stored several data sections encoded, not joined.
-    return as091(native).body.equals(value) || body.equals(value) ? withHeaders(native, offset) : undefined
+    // The value that Kafka's readers see decides.
+    return as091(native).body.equals(value) ? withHeaders(native, offset) : undefined
   } catch {
     return undefined
   }

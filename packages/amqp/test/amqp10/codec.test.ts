@@ -15,7 +15,7 @@ import { readProperties } from "../../src/codec/ContentHeader.js"
 import { composite, compositeOf } from "../../src/internal/amqp10/codec/Composite.js"
 import { readDescriptor } from "../../src/internal/amqp10/codec/FieldCursor.js"
 import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/internal/amqp10/codec/Frames.js"
-import { noSections, readSections, ScannedMessage } from "../../src/internal/amqp10/codec/Sections.js"
+import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/internal/amqp10/codec/Sections.js"
 import {
   DispositionFields,
   putTransferHead,
@@ -230,7 +230,8 @@ describe("messages", () => {
 
   describe("with several data sections", () => {
     const body = hex("005375a00161 005375a000 005375b0000000026263")
-    const message = messageOf(body)
+    const joined = (given: AmqpMessage) => given.withProperties(withJoinAnnotation(given.properties), "x", "k")
+    const message = joined(messageOf(body))
     const recordOf = (append: (builder: RecordBatchBuilder) => void) => {
       const builder = new RecordBatchBuilder()
       append(builder)
@@ -243,6 +244,20 @@ describe("messages", () => {
     it("reach 0.9.1 joined", () => {
       expect([String(as091(message).body), readProperties(as091(message).properties).type]).toEqual(["abc", undefined])
     })
+
+    it("reach 0.9.1 encoded unless they were published to be joined", () => {
+      const converted = as091(messageOf(body))
+      expect([converted.body, readProperties(converted.properties).type]).toEqual([body, "amqp-1.0"])
+    })
+
+    it.each(["", "005370c0020141", "005371c10100", "005370c0020141 005371c10100 005373c00301a100"])(
+      "stay joined after a change of headers, and 1.0 sees no difference, behind the sections '%s'",
+      (sections) => {
+        const published = messageOf(Buffer.concat([hex(sections), body]))
+        expect(delivered(joined(published))).toEqual(delivered(published))
+        expect(String(as091(withHeaders(joined(published), new Map([["a", undefined]]))).body)).toBe("abc")
+      }
+    )
 
     it("keep their sections unless an interceptor changes the body", () => {
       const withBody = (text: string) =>
@@ -261,7 +276,7 @@ describe("messages", () => {
       const native = { name: "emq-native", value: hex("01 01 00000004 00537045 00000000") }
       const headers = encodeHeaders([stored().headers()[0], native])
       const read = streamMessageAt(recordOf((builder) => builder.appendRange(0, "k", body, 0, body.length, headers)))
-      expect([read?.body, read && String(as091(read).body)]).toEqual([body, "abc"])
+      expect([read?.body, read && as091(read).body]).toEqual([body, body])
     })
   })
 

@@ -24,6 +24,7 @@ export interface OpenCall {
   readonly schema: FileSchema | undefined
   readonly reservedNames: ReadonlyArray<string>
   readonly keepsBaseTypes: boolean
+  readonly keepsBaseForms?: boolean | undefined
 }
 
 export interface WriteCall {

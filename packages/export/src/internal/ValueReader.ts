@@ -42,7 +42,8 @@ export class ValueReader {
 
   constructor(
     private readonly schema: FileSchema,
-    private readonly keepsBaseTypes: boolean
+    private readonly keepsBaseTypes: boolean,
+    private readonly keepsBaseForms = false
   ) {
     const own = parseSchema(schema.columns)
     this.shape = own.shape(schema.message)
@@ -89,6 +90,7 @@ export class ValueReader {
         message,
         isExact: true,
         hasLogicalValues: this.hasLogicalValues,
+        keepsBaseForms: this.keepsBaseForms,
         onSkipped: () => void (hasSkipped = true)
       })
       const resolution = this.resolutions.get(writer) ?? new Resolution(this.shape, writer.shape(message), this.keepsBaseTypes)

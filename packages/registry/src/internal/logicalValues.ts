@@ -7,7 +7,8 @@ import type { Conversion } from "../logical/Conversion.js"
 import { Decimal } from "../logical/Decimal.js"
 import { LogicalValue, meaningOf } from "../logical/LogicalValue.js"
 import { timeMeaningOf } from "../logical/TimeCount.js"
-import { TextTime, TimeValue } from "../logical/TimeValue.js"
+import { BaseTime, TextTime, TimeValue } from "../logical/TimeValue.js"
+import type { DecodeOptions } from "../ParsedSchema.js"
 import { isFields, Steps } from "./values.js"
 
 /** Converts the logical values of one payload, in bounded work: a decimal of three bytes can have hundreds of digits. */
@@ -16,7 +17,7 @@ export class LogicalReader {
 
   constructor(
     payloadBytes: number,
-    private readonly hasTextTimestamps = false
+    private readonly forms: Pick<DecodeOptions, "hasTextTimestamps" | "keepsBaseForms"> = {}
   ) {
     this.steps = new Steps(payloadStepsMax(payloadBytes), "the payload holds too many values for its size")
   }
@@ -24,9 +25,15 @@ export class LogicalReader {
   /** An integer or a message without a meaning stays as it is. Bytes do not, because they could pass for text or for another number. */
   read(name: string, conversion: Conversion, base: unknown): unknown {
     const read = conversion.read(base)
-    const value = this.hasTextTimestamps && read instanceof TimeValue ? new TextTime(read.kind, read.units, read.scale) : read
+    if (this.forms.keepsBaseForms === true && name.startsWith("google.") && !(read instanceof TimeValue)) return base
+    const value = read instanceof TimeValue ? this.inItsForm(read, base) : read
     this.steps.take(4 + (value instanceof Decimal ? value.text.length >> 3 : 0))
     return value === undefined && !(base instanceof Uint8Array) ? base : new LogicalValue(name, value, base)
+  }
+
+  private inItsForm(time: TimeValue, base: unknown): TimeValue {
+    if (this.forms.hasTextTimestamps === true) return new TextTime(time.kind, time.units, time.scale)
+    return this.forms.keepsBaseForms === true ? new BaseTime(time, base) : time
   }
 }
 

@@ -118,7 +118,7 @@ export class TimeValue {
   }
 
   /** A `timestamp-millis` is a number, unless it was decoded with `hasTextTimestamps`. Any other count is text, because it would be misread. */
-  get json(): string | number | bigint {
+  get json(): unknown {
     return this.kind === "timestamp" && this.scale === 3 ? narrowed(this.units) : this.text
   }
 
@@ -131,5 +131,19 @@ export class TimeValue {
 export class TextTime extends TimeValue {
   override get json(): string {
     return this.text
+  }
+}
+
+/** A time whose JSON form is the integer or the message of its payload. See `DecodeOptions.keepsBaseForms`. */
+export class BaseTime extends TimeValue {
+  constructor(
+    { kind, scale, units }: TimeValue,
+    private readonly base: unknown
+  ) {
+    super(kind, units, scale)
+  }
+
+  override get json(): unknown {
+    return this.base
   }
 }

@@ -4,7 +4,7 @@
  * Invariants
  * - A record that the sink has classified is never sent again. The others are sent in their order.
  * - A refused record is settled only after its dead letter is stored, and no later request is sent before that.
- * - No request of the connector starts on this node before a pause that the target has asked for is over.
+ * - No request of the connector starts on this node before a pause that the target has asked for is over, unless the sink `pausesOnePartition`.
  */
 import * as Effect from "effect/Effect"
 import { BadRecordSearch } from "../core/BadRecordSearch.js"
@@ -67,7 +67,7 @@ export class Delivery<A> {
         if (outage === undefined) continue
         if (outage instanceof PositionLost || !(hasAdvanced || outage === this.blamed)) return yield* Effect.fail(outage)
         this.job.noteOutage(outage)
-        yield* Effect.sleep(pauseMs(0))
+        yield* Effect.sleep(Math.max(pauseMs(0), this.leadingCount < this.records.length ? outage.pauseMs : 0))
       }
     })
   }
@@ -100,7 +100,7 @@ export class Delivery<A> {
       const objection = yield* Effect.merge(this.job.watched(this.options.send(offered, this.outcomes)))
       const open = offered.filter((record) => !this.classified.has(record))
       this.search.passed(offered.length - open.length, objection === undefined && this.refusals.size > 0)
-      if (objection instanceof Outage) this.job.pauseTarget(objection.pauseMs)
+      if (objection instanceof Outage && this.options.pausesOnePartition?.() !== true) this.job.pauseTarget(objection.pauseMs)
       if (objection instanceof Refusal) this.narrow(open, objection)
       else if (objection instanceof ErrorResponse) this.countError(open, objection)
       yield* this.settleRefused()

@@ -149,6 +149,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
             ...use,
             isExact: true,
             hasLogicalValues: hasBaseTypes !== true,
+            keepsBaseForms: !hasChange(metadata.image(), "logical-types"),
             hasTextTimestamps: parts.currentSettings()["connectors.timestampsAsText"]
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),

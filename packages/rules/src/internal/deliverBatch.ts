@@ -24,6 +24,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     attemptsMax: sink.attemptsMax,
     classifiedTogether: sink.classifiedTogether,
     sendsSingly: sink.sendsSingly,
+    pausesOnePartition: sink.pausesOnePartition,
     inTurn: sink.inTurn,
     send: (some, outcomes) => sink.send({ ...batch, records: some }, outcomes),
     around: (request) => Effect.zipRight(reader.admitted, finishFirst(request, reader.isLost)),

@@ -44,7 +44,7 @@ export class AvroSchema implements ParsedSchema {
     const reader = new AvroReader(
       payload,
       start,
-      options?.hasLogicalValues === true ? new LogicalReader(payload.length, options.hasTextTimestamps) : undefined
+      options?.hasLogicalValues === true ? new LogicalReader(payload.length, options) : undefined
     )
     return isFramed && this.root.kind === "bytes" ? reader.rest(this.root) : reader.whole(this.root)
   }

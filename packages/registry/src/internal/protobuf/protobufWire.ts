@@ -176,7 +176,7 @@ export const decodeMessage = (
   bytes: Uint8Array,
   hasIndexes: boolean,
   wanted: DescMessage | undefined,
-  { hasLogicalValues, onSkipped }: DecodeOptions = {}
+  { hasLogicalValues, onSkipped, ...forms }: DecodeOptions = {}
 ): Fields => {
   try {
     const reader = new (wire().BinaryReader)(bytes)
@@ -188,7 +188,7 @@ export const decodeMessage = (
       throw new PayloadError(`the payload is a ${type.typeName}, not a ${wanted.typeName}`)
     const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
     const message = new Decoder(steps, onSkipped).message(type, bytes.subarray(reader.pos), 0)
-    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length))
+    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, forms))
     return message
   } catch (error) {
     throw asPayloadError(error)

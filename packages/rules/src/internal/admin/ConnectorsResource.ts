@@ -6,6 +6,7 @@ import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } f
 import { callerMay } from "@effectmq/admin/CallerRights"
 import * as TopicShards from "@effectmq/admin/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -123,7 +124,8 @@ const putConnector = Effect.gen(function* () {
   if (before === undefined && options.deadLetterTopic === undefined) yield* refuseIfTaken(tenantId, deadLetterTopic)
   if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
   if (options.type === "kafka" && options.intoTopic !== undefined) {
-    yield* createTopic(tenantId, options.intoTopic, { settings: copyMarksOf(name) })
+    const followsSource = hasChange((yield* Metadata).image(), "copied-topic-layout")
+    yield* createTopic(tenantId, options.intoTopic, followsSource ? { settings: copyMarksOf(name) } : {})
   }
   if (hasOwnTopic(name, options)) {
     if (!hadOwnTopic) yield* refuseIfTaken(tenantId, ownTopicOf(name))

@@ -11,6 +11,7 @@
  */
 import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { decodedSizeOf } from "@effectmq/topics/TopicReader"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
@@ -168,6 +169,7 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           tenant: job.tenant,
           topic,
           keepsBaseTypes: keepsBaseTypes === true,
+          keepsBaseForms: !hasChange(metadata.image(), "logical-types"),
           // Readers put a folder's value in the place of a column of the same name.
           reservedNames: partitionBy === "hour" ? ["date", "hour"] : ["date"],
           ...(schema !== undefined && { subject: schema })

@@ -4,7 +4,6 @@
  * Invariant: a message is acknowledged at its source only when the destination has confirmed it, or its dead letter is stored.
  */
 import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import * as Effect from "effect/Effect"
@@ -14,6 +13,7 @@ import { consumeQueue } from "../consumeQueue.js"
 import { Delivery, type DeliveryOptions } from "../Delivery.js"
 import type { Job } from "../Job.js"
 import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
+import { inTurnsAfter } from "./inTurnsAfter.js"
 import { Link } from "./Link.js"
 import { type Parcel, parcelOfRecord, propertyByHeader } from "./parcelOfRecord.js"
 import { type Send, toLocal, toRemote } from "./shovelTargets.js"
@@ -159,7 +159,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
         attemptsMax,
         // AMQP cannot make a publish depend on the one before it. A consumer can make room between the two, so that only the first is nacked.
         sendsSingly: () => options.prefetch === undefined && job.host.currentSettings()["connectors.shovelsKeepOrder"],
-        inTurn: inTurns(requestsMax),
+        inTurn: inTurnsAfter(job, "shovel-requests", requestsMax),
         send: ({ records }, outcomes) => attempt(() => send(records, (record) => parcelOfRecord(record, isKeyed), outcomes))
       },
       feed:

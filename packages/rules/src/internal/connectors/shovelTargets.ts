@@ -28,6 +28,7 @@ const nacked = new Backpressure(
 const nackedByEmptyQueue = new Backpressure(
   "the other broker nacked a message although its queue is empty: it may reject this message, for example by a schema"
 )
+const noChannel = new Backpressure("all channels that the other broker allows are in use")
 const alwaysNacked = new Refusal("the other broker nacked it repeatedly, while its queue accepted later messages")
 
 const addressOf = ({ exchange, queue, routingKey }: ShovelEnd, parcel: Parcel) =>
@@ -37,6 +38,12 @@ const addressOf = ({ exchange, queue, routingKey }: ShovelEnd, parcel: Parcel) =
 
 /** amqplib tells a nack from a closed channel only by its text. */
 const isNack = (error: unknown): boolean => error instanceof Error && error.message === "message nacked"
+
+/** The other requests of the connection can continue, so this error must not close it. */
+const unlessOutOfChannels = (error: unknown): undefined => {
+  if (error instanceof Error && error.message === "No channels left to allocate") return undefined
+  throw error
+}
 
 /** A nack has no reason, but EffectMQ refuses such a message every time. */
 const isLooping = ({ headers }: AmqpProperties): boolean => isOutOfReturns(String(Reflect.get(headers ?? {}, chainHeader)))
@@ -110,7 +117,8 @@ export const toRemote = (url: string, to: ShovelEnd, countsAttempts: boolean) =>
     const counted = (outage: Backpressure) => (countsAttempts ? new ErrorResponse(outage.message, 0, undefined, false) : outage)
     return (items, parcelOf, outcomes) =>
       link.use(async ({ broken, idleChannels, model }) => {
-        const channel = idleChannels.pop() ?? (await model.createConfirmChannel())
+        const channel = idleChannels.pop() ?? (await model.createConfirmChannel().catch(unlessOutOfChannels))
+        if (channel === undefined) return noChannel
         let closing: Objection
         let isReturned = false
         channel.removeAllListeners("error").on("error", (error) => (closing = objectionOfClose(error)))

@@ -2,11 +2,9 @@
  * Sends records in HTTP requests, singly or in batches, one request after the other within a partition. Redirects are not followed.
  */
 import { hasChange } from "@effectmq/metadata/core/compatibility"
-import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
-import * as Effect from "effect/Effect"
 import { type BatchFormat, type BulkAction, bulkLine, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
 import { Frame } from "../../core/Frame.js"
 import { StoredInput } from "../../core/Inputs.js"
@@ -29,6 +27,7 @@ import {
 import type { Job } from "../Job.js"
 import { bulkFilter, bulkOutage, bulkOutcomes, OnlyCreate } from "./bulkOutcomes.js"
 import { httpObjection, quoterOf } from "./httpObjection.js"
+import { inTurnsAfter } from "./inTurnsAfter.js"
 import { recordId } from "./recordId.js"
 import { tombstoneHandling } from "./tombstoneHandling.js"
 
@@ -68,10 +67,9 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const urlTemplate = new Template(options.url)
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const quoted = quoterOf(options)
-  const limited = inTurns(requestsMax)
-  const inTurn: InTurn = (request) =>
-    Effect.suspend(() => (hasChange(job.host.metadata.image(), "webhook-requests") ? limited(request) : request))
-  const limits = { attemptsMax, inTurn, namesRecords: true }
+  const inTurn = inTurnsAfter(job, "webhook-requests", requestsMax)
+  const hasEarlierPauses = () => !hasChange(job.host.metadata.image(), "webhook-pauses")
+  const limits = { attemptsMax, inTurn, pausesOnePartition: hasEarlierPauses, namesRecords: true }
   const handling = tombstoneHandling(options, job.environment)
   const isDeletion = ({ value }: LogRecord) => value === undefined && handling() === "delete"
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
@@ -125,7 +123,7 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
       const answer = await readBody(response.body, bytesMax).catch(() => Buffer.alloc(0))
       if (response.ok || (body === undefined && alreadyDeleted.has(response.status))) return answer
       const outage = response.status === 400 ? outageOf?.(answer) : undefined
-      return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
+      return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted, hasEarlierPauses())
     } finally {
       clearTimeout(timer)
       stopped.removeEventListener("abort", stop)

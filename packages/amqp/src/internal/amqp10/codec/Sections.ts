@@ -7,6 +7,9 @@
  *
  * Most bodies are one data section or one string or binary value. Then the mark is that section's descriptor and format code, and the
  * message's body is the bare payload, as other protocols read it. Without a mark the body is the body sections, encoded, if there are any.
+ *
+ * If other protocols are to read several data sections joined, the broker replaces the delivery annotations with `joinAnnotation`. No receiver
+ * gets delivery annotations, and release 0.7.0 ignores them.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -65,6 +68,23 @@ export const readMark = (reader: ByteReader, code: number): number => {
   return mark
 }
 
+/** A whole section of delivery annotations. These bytes are stored, so they must not change. */
+const joinAnnotation = Buffer.from("\x00\x53\x71\xc1\x17\x02\xa3\x13x-opt-effectmq-join\x41", "latin1")
+
+/** Adds `joinAnnotation` to scanned sections. All other sections keep their bytes. */
+export const withJoinAnnotation = (sections: Buffer): Buffer => {
+  const reader = new ByteReader(sections)
+  const endOf = (code: number): number => {
+    if (sections[reader.position + 2] === code) {
+      readDescriptor(reader)
+      skipValue(reader)
+    }
+    return reader.position
+  }
+  const header = sections.subarray(0, endOf(codes.header))
+  return Buffer.concat([header, joinAnnotation, sections.subarray(endOf(codes.deliveryAnnotations))])
+}
+
 const copiesKey = Buffer.from("x-cc").readUInt32BE()
 
 const hasCopiesKey = (bytes: Buffer, start: number, end: number): boolean => {
@@ -88,6 +108,7 @@ export class ScannedMessage {
   ttlMs = -1
   /** Its annotations may have `x-cc`. */
   mayHaveCopies = false
+  hasSeveralDataSections = false
   userId: Value = nil
   to: Value = nil
   subject: Value = nil
@@ -131,6 +152,7 @@ export class ScannedMessage {
     }
     const format = bytes[bodyAt + 3] as number
     const markBytes = bodyCount === 1 && isMark(bytes.readUInt32BE(bodyAt)) ? 4 : 0
+    this.hasSeveralDataSections = bodyCount > 1 && bytes[bodyAt + 2] === codes.data
     this.bytes = bytes
     this.sectionsStart = start
     this.sectionsEnd = bodyAt + markBytes
@@ -206,6 +228,8 @@ export interface Sections {
   readonly application: Pairs
   readonly footer: Pairs
   readonly mark: number
+  /** Other protocols read the body's data sections joined. */
+  readonly isJoined?: boolean
 }
 
 export const noSections: Sections = { header: [], annotations: [], properties: [], application: [], footer: [], mark: 0 }
@@ -215,6 +239,7 @@ export const readSections = (bytes: Buffer): Sections => {
   const reader = new ByteReader(bytes)
   const sections = { ...noSections }
   while (reader.remaining > 0) {
+    const at = reader.position
     const code = readDescriptor(reader)
     if (isBodyCode(code)) return { ...sections, mark: readMark(reader, code) }
     const { type, value } = readValue(reader)
@@ -223,6 +248,7 @@ export const readSections = (bytes: Buffer): Sections => {
     else if (type === "map" && code === codes.messageAnnotations) sections.annotations = value
     else if (type === "map" && code === codes.applicationProperties) sections.application = value
     else if (type === "map" && code === codes.footer) sections.footer = value
+    else if (joinAnnotation.compare(bytes, at, reader.position) === 0) sections.isJoined = true
   }
   return sections
 }
@@ -233,9 +259,10 @@ const trimmed = (fields: ReadonlyArray<Value>): Value => {
   return list(Array.from({ length: count }, (_, at) => fields[at] ?? nil))
 }
 
-export const writeSections = ({ annotations, application, footer, header, mark, properties }: Sections): Buffer => {
+export const writeSections = ({ annotations, application, footer, header, isJoined, mark, properties }: Sections): Buffer => {
   const writer = new ByteWriter()
   writeValue(writer, described(codes.header, trimmed(header)))
+  if (isJoined === true) writer.bytes(joinAnnotation)
   if (annotations.length > 0) writeValue(writer, described(codes.messageAnnotations, map(annotations)))
   if (properties.length > 0) writeValue(writer, described(codes.properties, trimmed(properties)))
   if (application.length > 0) writeValue(writer, described(codes.applicationProperties, map(application)))

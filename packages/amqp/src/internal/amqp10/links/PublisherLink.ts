@@ -12,7 +12,7 @@ import { divert } from "../../passMessage.js"
 import { type Address, parseAddress } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { type Composite, composite } from "../codec/Composite.js"
-import { ScannedMessage } from "../codec/Sections.js"
+import { ScannedMessage, withJoinAnnotation } from "../codec/Sections.js"
 import { pairsOf, symbol, textOf } from "../codec/Value.js"
 import { checkLimit, limits } from "../limits.js"
 import { isShortText } from "../message/FieldValues.js"
@@ -99,6 +99,8 @@ export class PublisherLink extends IncomingLink implements Publisher {
     const { client, peer } = this.session
     const { counters, pipeline } = peer.context
     let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
+    if (scanned.hasSeveralDataSections && peer.context.options.joinsDataSections === true)
+      message = message.withProperties(withJoinAnnotation(message.properties), message.exchange, message.routingKey)
     const exchange = this.checkedExchange()
     const { mayHaveCopies } = scanned
     if (mayHaveCopies)

@@ -8,16 +8,19 @@ import { framedMessage } from "../../../AmqpMessage.js"
 import { readProperties, writeProperties } from "../../../codec/ContentHeader.js"
 import type { AmqpFormat } from "../../AmqpFormat.js"
 import { splitDataSections } from "../codec/DataSections.js"
-import { dataMark, isEncodedBody, isTextMark, readSections, writeSections } from "../codec/Sections.js"
+import { dataMark, isEncodedBody, isTextMark, readSections, type Sections, writeSections } from "../codec/Sections.js"
 import { nil } from "../codec/Value.js"
 import { propertiesOfSections } from "./propertiesOfSections.js"
 import { withChanges, withHeaderFields } from "./sectionsOfProperties.js"
+
+const joinedBodyOf = ({ isJoined, mark }: Sections, body: Buffer): Buffer | undefined =>
+  isJoined === true && mark === 0 ? splitDataSections(body)?.joined : undefined
 
 export const amqp10Format: AmqpFormat = {
   to091: (message) => {
     const { body, exchange, expirationMs, persistent, priority, publishedAtMs, routingKey } = message
     const sections = readSections(message.properties)
-    const bare = sections.mark !== 0 || body.length === 0 ? body : splitDataSections(body)?.joined
+    const bare = sections.mark !== 0 || body.length === 0 ? body : joinedBodyOf(sections, body)
     const properties = writeProperties(propertiesOfSections(bare === undefined ? sections : { ...sections, mark: dataMark }))
     return framedMessage(exchange, routingKey, properties, bare ?? body, { persistent, priority, expirationMs, publishedAtMs })
   },
@@ -37,7 +40,7 @@ export const amqp10Format: AmqpFormat = {
     const packed = (bodyMark: number, stored: Buffer) =>
       packedMessage(exchange, routingKey, writeSections({ ...sections, mark: bodyMark }), [stored], facts)
     // The interceptor has seen several data sections as their joined bytes. They stay apart unless it has changed those bytes.
-    const joined = mark === 0 ? splitDataSections(message.body)?.joined : undefined
+    const joined = joinedBodyOf(sections, message.body)
     if (joined !== undefined) return joined.equals(body) ? packed(mark, message.body) : packed(dataMark, body)
     const fits = mark === 0 ? body.length === 0 || isEncodedBody(body, 0, body.length) : !isTextMark(mark) || isUtf8(body)
     return packed(fits ? mark : dataMark, body)
