@@ -204,7 +204,7 @@ it("copied topics and decoded values keep their form until level 6", async () =>
   const admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
   await api("PUT", "topics/original", { partitions: 7, cleanup: "compact" })
   await (await producerAt(broker.kafkaPort)).send({ topic: "original", messages: [{ key: "k", value: "v" }] })
-  const schema = 'syntax = "proto3"; import "google/protobuf/wrappers.proto"; message M { google.protobuf.Int32Value n = 1; }'
+  const schema = "syntax = 'proto3'; import 'google/protobuf/wrappers.proto'; message M { google.protobuf.Int32Value n = 1; }"
   await api("POST", "schemas/counts/versions", { type: "PROTOBUF", schema })
   const formsIn = async (name: string) => {
     const url = `kafka://127.0.0.1:${broker.kafkaPort}`
