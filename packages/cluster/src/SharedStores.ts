@@ -80,11 +80,6 @@ export class SharedStores implements Sharing {
     return image !== undefined && hasChange(image, "shared-objects") && isEveryNodeAtLeast(image, sharedObjectsSince)
   }
 
-  limitsBacklog(): boolean {
-    const image = this.started?.image()
-    return image !== undefined && hasChange(image, "merge-backlog")
-  }
-
   readonly layer = Layer.scopedDiscard(
     Effect.gen(this, function* () {
       this.started = yield* Metadata

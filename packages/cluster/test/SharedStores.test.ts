@@ -20,13 +20,13 @@ it("allows shared objects only once the metadata show that every node can take t
   expect(stores.knowsSharedObjects()).toBe(true)
 })
 
-it.each(["knowsSharedObjects", "limitsBacklog"] as const)("%s in a new cluster, and from level 6 on", async (member) => {
+it("allows shared objects in a new cluster, and in an upgraded one only from compatibility level 6 on", async () => {
   const stores = new SharedStores(1)
   const isAllowedAt = (level: number) =>
     Effect.map(Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level })]), () =>
-      stores[member]()
+      stores.knowsSharedObjects()
     )
-  const answers = Effect.all([Effect.sync(() => stores[member]()), ...[2, 5, 6].map(isAllowedAt)])
+  const answers = Effect.all([Effect.sync(() => stores.knowsSharedObjects()), ...[2, 5, 6].map(isAllowedAt)])
   const layer = Layer.provideMerge(stores.layer, MetadataStore.layerMemory())
   expect(await Effect.runPromise(Effect.provide(answers, layer))).toEqual([true, false, false, true])
 })

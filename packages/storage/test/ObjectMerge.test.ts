@@ -192,18 +192,6 @@ simulated("slows and then refuses writers while merges fail, and recovers", asyn
   await expectValues(node, "a", 10)
 })
 
-simulated("only reports the backlog until the cluster limits it", async () => {
-  let isLimited = false
-  const sharing = { nodeId: 1, mayTake: () => Effect.void, limitsBacklog: () => isLimited }
-  const { node, shards } = await started(["a"], { unmergedBytesMax: 5000, cacheBytes: 1, sharing })
-  objects.treat = ({ key, verb }) => (verb === "get" && logObjects.test(key) ? "throttled" : undefined)
-  await write(node, shards, 12, 1000)
-  expect(node.engine.mergeBacklog?.().load).toBeGreaterThan(2)
-  expect(shards[0].isCongested?.()).toBe(false)
-  isLimited = true
-  await expect(write(node, shards, 1)).rejects.toMatchObject({ reason: "full" })
-})
-
 simulated("merges around a damaged log object", async () => {
   const { node, shards } = await started(["a"], { cacheBytes: 1 })
   await write(node, shards, 2)

@@ -141,11 +141,6 @@ const changesByName = {
     description:
       "A topic that is created for a Kafka connector gets the partitions and the cleanup policy of the remote topic, instead of the defaults. Existing topics do not change."
   },
-  "merge-backlog": {
-    level: 6,
-    description:
-      "Writers to topics in S3 and HDFS are slowed when 2 GiB wait to be merged, and are refused at 4 GiB. The backlog used to have no limit."
-  },
   "joined-data-sections": {
     level: 6,
     description:

@@ -114,7 +114,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       () => mergeLoadHigh,
       () => sources.mergeBacklog?.()?.load ?? 0,
       (load) =>
-        `${Math.round((sources.mergeBacklog?.()?.bytes ?? 0) / 1024 / 1024)} MiB in the object store are not merged yet, ${percent(load, 1)} % of the limit at which writers are slowed from compatibility level 6 on`
+        `${Math.round((sources.mergeBacklog?.()?.bytes ?? 0) / 1024 / 1024)} MiB in the object store are not merged yet, ${percent(load, 1)} % of the limit at which writers are slowed`
     ),
     {
       name: "storage-tier-away",

@@ -1,8 +1,10 @@
 /** The defaults that depend on the compatibility level, where the metadata play no part. */
 import { resolve } from "@effectmq/schemas/config/Settings"
+import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { expect, it } from "vitest"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
+import { inMemory } from "../src/internal/protocolPresets.js"
 import { changesOf } from "../src/Reload.js"
 
 const resolved = (...flags: ReadonlyArray<string>) => Either.getOrThrow(resolve({ flags }))
@@ -21,4 +23,9 @@ it("a reload reports a newest default that is configured, because it may replace
     changed: ["amqp.queues.nackCountsAsFailure"],
     needRestart: ["kafka.processPortStep"]
   })
+})
+
+it("the preset in memory joins the data sections of AMQP 1.0", async () => {
+  const { live } = await Effect.runPromise(Effect.provide(ServerSettings.ServerSettings, inMemory()))
+  expect(live.current["amqp.joinDataSections"]).toBe(true)
 })

@@ -29,6 +29,7 @@ import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { until } from "../../support/Until.js"
+import { Wire } from "../amqp10/Wire.js"
 
 /** Bindings and delayed messages remember their user only on a broker that is not open. */
 const everybody = (isOpen: boolean) =>
@@ -97,13 +98,23 @@ const start = async ({ isOpen = true } = {}) => {
   await channel.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "topic" } })
   const definitions = await runtime.runPromise(Definitions)
   const metadata = await runtime.runPromise(Metadata)
-  return { bound, channel, counts, definitions, failDisk, lines, metadata, open, pass, rule, send, space, topics }
+  const port = listeners[0]?.port as number
+  return { bound, channel, counts, definitions, failDisk, lines, metadata, open, pass, port, rule, send, space, topics }
 }
 
 const minuteMs = 60_000
 const delayed = { headers: { "x-delay": minuteMs } }
 const holding = (maxLength: number, overflow = "reject-publish") => ({ maxLength, arguments: { "x-overflow": overflow } })
 const byMqtt = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 1, false, undefined, 0, 0, "device", undefined)
+
+it("a server without options joins the data sections of AMQP 1.0", async () => {
+  const { channel, port } = await start()
+  await channel.assertQueue("parts")
+  const wire = await Wire.open(port)
+  expect(await wire.publish(await wire.sender("/queues/parts"), Buffer.from("005375a00161005375a00162", "hex"))).toBe("accepted")
+  await wire.close()
+  expect(await channel.get("parts")).toMatchObject({ content: Buffer.from("ab") })
+})
 
 it("a publisher to amq.topic waits while the tenant's log is behind, and others do not", async () => {
   const { open, send, space, topics } = await start()

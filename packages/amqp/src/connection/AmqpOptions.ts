@@ -52,6 +52,7 @@ export const defaultAmqpOptions: AmqpOptions = {
   heartbeatSeconds: rabbitProfile.heartbeatSeconds,
   messageSizeMax: rabbitProfile.messageBytesMax,
   nackCounts: rabbitProfile.countsEveryReturn,
+  joinsDataSections: true,
   transactionBytesMax: 128 * 1024 * 1024,
   anonymous: false,
   defaultTenant: "default"

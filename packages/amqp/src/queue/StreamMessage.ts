@@ -24,6 +24,7 @@ import type { StreamWriter } from "@effectmq/queues/MessageFormats"
 import { packedMessage } from "@effectmq/queues/QueueMessage"
 import type { HeaderFields } from "../internal/AmqpFormat.js"
 import { encodeDataSections, splitDataSections } from "../internal/amqp10/codec/DataSections.js"
+import { withJoinAnnotation } from "../internal/amqp10/codec/Sections.js"
 import { as091, withHeaders } from "../internal/Formats.js"
 
 export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
@@ -58,7 +59,9 @@ const nativeOf = (record: RecordCursor, exchange: string, key: string, offset: H
     const format = reader.uint8()
     const hasValue = reader.uint8()
     const value = record.value ?? noBytes
-    const properties = reader.bytes(reader.uint32())
+    const sections = reader.bytes(reader.uint32())
+    // Records that were joined before there was an annotation do not have it.
+    const properties = hasValue === hasJoinedValue ? withJoinAnnotation(sections) : sections
     const before = reader.bytes(reader.uint32())
     const body =
       hasValue === hasJoinedValue

@@ -272,6 +272,15 @@ describe("messages", () => {
       expect(streamMessageAt(record)?.body).toEqual(body)
     })
 
+    it("keep their sections if a stream has stored them joined without the annotation", () => {
+      const last = stored().headers().at(-1)?.value as Buffer
+      const heads = last.subarray(6 + last.readUInt32BE(2))
+      const native = { name: "emq-native", value: Buffer.concat([hex("01 02 00000004 00537045"), heads]) }
+      const headers = encodeHeaders([stored().headers()[0], native])
+      const read = streamMessageAt(recordOf((builder) => builder.appendRange(0, "k", Buffer.from("abc"), 0, 3, headers)))
+      expect([read?.body, read && String(as091(read).body)]).toEqual([body, "abc"])
+    })
+
     it("are read from a stream of release 0.7.0", () => {
       const native = { name: "emq-native", value: hex("01 01 00000004 00537045 00000000") }
       const headers = encodeHeaders([stored().headers()[0], native])

@@ -119,7 +119,14 @@ export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServi
     Layer.merge(ShardEngines.layer({ memory: live.map(memoryOptions) }), MetadataStore.layerMemory())
   ).pipe(
     Layer.provideMerge(
-      base({ "storage.engine": "memory", "mqtt.log.engine": "memory", "kafka.topic.engine": "memory", ...settings })
+      base({
+        "storage.engine": "memory",
+        "mqtt.log.engine": "memory",
+        "kafka.topic.engine": "memory",
+        // The node is always new, but its settings do not follow the compatibility level.
+        "amqp.joinDataSections": true,
+        ...settings
+      })
     )
   )
 

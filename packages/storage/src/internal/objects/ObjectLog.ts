@@ -41,8 +41,6 @@ export interface Sharing {
    * merges write only segments. Existing shared objects are read and cleaned in either case.
    */
   knowsSharedObjects?(): boolean
-  /** Whether a large backlog of merges slows and refuses writers. Without this member, it does not. */
-  limitsBacklog?(): boolean
 }
 
 export interface ObjectLogHooks {
@@ -160,7 +158,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     if (this.isClosed) return closedError()
     const { gatheredBytesMax } = this.options()
     if (sizeBytes === 0) return shard.renewalFault
-    if (this.enforcedLoad(shard) >= 2)
+    if (this.backlogLoad(shard) >= 2)
       return definiteError({ reason: "full", message: `${this.unmergedBytes} bytes in the object store wait to be merged` })
     if (this.waitingBytes(shard) + sizeBytes <= gatheredBytesMax) return undefined
     const cause = shard.renewalFault ?? this.trouble
@@ -178,13 +176,8 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     return this.backlog.load(unmergedBytesMax) + (shard?.isStalled === false ? 0 : this.heldBacklog.load(unmergedBytesMax))
   }
 
-  private enforcedLoad(shard: ObjectShard): number {
-    const { sharing } = this.hooks
-    return sharing === undefined || sharing.limitsBacklog?.() === true ? this.backlogLoad(shard) : 0
-  }
-
   isCongested(shard: ObjectShard): boolean {
-    return this.isHalfFull(this.waitingBytes(shard)) || this.enforcedLoad(shard) >= 1
+    return this.isHalfFull(this.waitingBytes(shard)) || this.backlogLoad(shard) >= 1
   }
 
   /** The bytes that count against the limit of the shard's writers. */
