@@ -64,6 +64,7 @@ export class Cluster {
     }
     const env = { BENCH_PROBE_DIR: cluster.folder, BENCH_SLOW: String(slow), BENCH_ORIGIN_MS: String(Date.now()) }
     if (watchesStalls) env.BENCH_STALLS = "1"
+    const traceFlags = watchesStalls ? [`--trace-event-file-pattern=${join(cluster.folder, `trace-\${pid}-\${rotation}`)}`] : []
     const startNode = async ({ id, rpc, kafka, amqp }) => {
       const own = { "node.id": id, "cluster.rpc.port": rpc, "kafka.tcp.port": kafka, "amqp.tcp.port": amqp }
       const broker = await startEffectmq({
@@ -72,7 +73,7 @@ export class Cluster {
         processes: processes ? size : 1,
         isPinned: false,
         program,
-        nodeFlags: ["--expose-gc", "--require", probe, ...nodeFlags],
+        nodeFlags: ["--expose-gc", "--require", probe, ...traceFlags, ...nodeFlags],
         env,
         ...options
       })

@@ -5,7 +5,6 @@
  */
 const { openSync, readFileSync, readSync, renameSync, writeFileSync } = require("node:fs")
 const { join } = require("node:path")
-const { constants: collectionKinds } = require("node:perf_hooks")
 
 const folder = process.env.BENCH_PROBE_DIR
 const slow = Number(process.env.BENCH_SLOW)
@@ -42,15 +41,12 @@ const nowUs = () => Number(process.hrtime.bigint() / 1000n)
 
 /**
  * A turn is measured as the main thread's processor time between two ticks of a timer, so other load on the machine does not add to it.
- * The share of that interval which the garbage collector took is left out.
+ * V8 meanwhile writes the steps of its garbage collector to a file, so that the benchmark can subtract them.
  */
 const turns = {
-  /** The intervals that took long, and the collections, in microseconds of the monotonic clock. */
+  /** The intervals that took long, in microseconds of the monotonic clock. */
   long: [],
-  collections: [],
-  /** The times from the start of a full collection to its end. Node does not report the marking steps in between, so they count as turns. */
-  markings: [],
-  longestMs: 0,
+  longestShortMs: 0,
   usedMs: 0,
   tickedAtUs: nowUs(),
   timer: undefined,
@@ -58,27 +54,23 @@ const turns = {
     const usedMs = usedNanoseconds() / 1e6
     const turn = { ms: usedMs - turns.usedMs, fromUs: turns.tickedAtUs, toUs: nowUs(), atSeconds: process.uptime() }
     if (turn.ms > 30) turns.long.push(turn)
-    else turns.longestMs = Math.max(turns.longestMs, turn.ms)
+    else turns.longestShortMs = Math.max(turns.longestShortMs, turn.ms)
     turns.usedMs = usedMs
     turns.tickedAtUs = turn.toUs
   },
-  withoutCollections({ fromUs, ms, toUs }) {
-    const within = turns.collections.filter(({ atUs }) => atUs >= fromUs && atUs < toUs)
-    return ms * Math.max(0, 1 - within.reduce((sum, { us }) => sum + us, 0) / (toUs - fromUs))
-  },
   /** Begins a new measurement, and returns the result of the last one. */
   restart(tickMs) {
-    for (const turn of turns.long) {
-      turn.ownMs = turns.withoutCollections(turn)
-      turn.isMarking = turns.markings.some(({ fromUs, toUs }) => fromUs < turn.toUs && turn.fromUs < toUs)
-    }
-    const longestMs = turns.long.reduce((most, { ownMs }) => Math.max(most, ownMs), turns.longestMs)
-    Object.assign(turns, { longestMs: 0, ended: turns.long, long: [], paused: turns.collections, collections: [] })
+    turns.tick()
+    const { long, longestShortMs } = turns
+    // Node writes out its buffer of trace events whenever the categories change.
+    turns.tracing.disable()
+    turns.tracing.enable()
+    Object.assign(turns, { longestShortMs: 0, ended: long, long: [], usedMs: usedNanoseconds() / 1e6, tickedAtUs: nowUs() })
     clearInterval(turns.timer)
     clearImmediate(turns.immediate)
     if (tickMs > 10) turns.follow()
     else turns.timer = setInterval(turns.tick, tickMs).unref()
-    return longestMs
+    return { long, longestShortMs }
   },
   /** A rare timer would report many short turns as one. An unreferenced immediate runs in every turn, and does not wake the process. */
   follow() {
@@ -86,18 +78,8 @@ const turns = {
     turns.immediate = setImmediate(turns.follow).unref()
   },
   start() {
-    const originUs = nowUs() - performance.now() * 1000
-    ;new (require("node:perf_hooks").PerformanceObserver)((list) => {
-      for (const { detail, duration, startTime } of list.getEntries()) {
-        const [atUs, { kind }, marking] = [originUs + startTime * 1000, detail, turns.markings.at(-1)]
-        turns.collections.push({ atUs, us: duration * 1000, kind })
-        if (kind === collectionKinds.NODE_PERFORMANCE_GC_INCREMENTAL && marking?.toUs !== Infinity)
-          turns.markings.push({ fromUs: atUs, toUs: Infinity })
-        if (kind === collectionKinds.NODE_PERFORMANCE_GC_MAJOR && marking?.toUs === Infinity) marking.toUs = atUs
-      }
-    }).observe({ entryTypes: ["gc"] })
-    // Node's own start comes before its event loop.
-    turns.usedMs = usedNanoseconds() / 1e6
+    turns.tracing = require("node:trace_events").createTracing({ categories: ["v8"] })
+    // The first result is dropped, because Node's own start comes before its event loop.
     turns.restart(10)
   }
 }
@@ -126,20 +108,7 @@ const requests = {
     globalThis.gc()
     answer(process.memoryUsage())
   },
-  // Node reports collections a turn or two later.
-  longestTurn: (tickMs) => {
-    turns.tick()
-    setTimeout(() => setImmediate(() => answer(turns.restart(tickMs))), 1)
-  },
-  /** Of the last measurement: each long turn, with the time since the start of the process. */
-  longTurns: () => answer(turns.ended),
-  /** Answers the pauses of the garbage collector in the last measurement. */
-  pauses: () =>
-    answer({
-      longestMs: turns.paused.reduce((most, { us }) => Math.max(most, us), 0) / 1000,
-      totalMs: turns.paused.reduce((sum, { us }) => sum + us, 0) / 1000,
-      fullCount: turns.paused.filter(({ kind }) => kind === collectionKinds.NODE_PERFORMANCE_GC_MAJOR).length
-    }),
+  turns: (tickMs) => answer(turns.restart(tickMs)),
   fullCollections: () => {
     if (fullCollections === undefined) countFullCollections()
     answer(fullCollections)

@@ -6,6 +6,8 @@ import { join } from "node:path"
 import { keys } from "@effectmq/schemas/config/Keys"
 import { sleep } from "../processes.mjs"
 import { Cluster } from "../scale/Cluster.mjs"
+import { sum } from "../scale/tasks.mjs"
+import { CollectorTrace } from "./CollectorTrace.mjs"
 
 const stallMsMax = 100
 const mebibyte = 2 ** 20
@@ -18,11 +20,33 @@ const usualTimeouts = Object.fromEntries(
 const liveBytesOf = ({ arrayBuffers, heapUsed }) => heapUsed + arrayBuffers
 const each = (values, digits = 0) => values.map((value) => value.toFixed(digits)).join(" / ")
 
-/** The text is empty if the garbage collector has hardly paused any node. */
-const pausesText = (pauses) => {
-  const of = (name) => each(pauses.map((one) => one[name]))
-  if (pauses.every(({ totalMs }) => totalMs < stallMsMax)) return ""
-  return `pauses of ${of("totalMs")} ms, longest ${of("longestMs")}, full collections ${of("fullCount")}`
+const largest = (values) => values.reduce((most, value) => Math.max(most, value), 0)
+
+/** `steps` has the collector's steps of each node. The text is empty if the collector has hardly paused any node. */
+const pausesText = (steps) => {
+  const pauses = steps.map((ofNode) => ofNode.map(({ ms }) => ms))
+  if (pauses.every((ofNode) => sum(ofNode) < stallMsMax)) return ""
+  const fullCounts = steps.map((ofNode) => ofNode.filter(({ isFull }) => isFull).length)
+  return `pauses of ${each(pauses.map(sum))} ms, longest ${each(pauses.map(largest))}, full collections ${each(fullCounts)}`
+}
+
+/** Names the longest turn of each node without the collector's processor time, and the turns that miss the goal. */
+const turnsText = (turns, steps) => {
+  const long = turns.map(({ long }, node) =>
+    long.map((turn) => {
+      const within = steps[node].filter(({ atUs }) => atUs >= turn.fromUs && atUs < turn.toUs)
+      return { ...turn, ownMs: turn.ms - sum(within.map(({ usedMs }) => usedMs)) }
+    })
+  )
+  const longest = turns.map(({ longestShortMs }, node) => largest([longestShortMs, ...long[node].map(({ ownMs }) => ownMs)]))
+  const wholeMs = largest(long.flat().map(({ ms }) => ms))
+  const missed = long.flat().filter(({ ownMs }) => ownMs > stallMsMax)
+  const first = missed.slice(0, 20).map(({ atSeconds, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s`)
+  return (
+    each(longest) +
+    (wholeMs > Math.max(stallMsMax, ...longest) ? ` (${wholeMs.toFixed()} with collections)` : "") +
+    (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "")
+  )
 }
 
 /** Repeats `attempt` until it no longer throws, and returns its result. */
@@ -64,7 +88,7 @@ export class Run {
   }
 
   constructor(cluster, say, seconds) {
-    Object.assign(this, { cluster, say, seconds })
+    Object.assign(this, { cluster, say, seconds, trace: new CollectorTrace(cluster.folder) })
   }
 
   /** The nodes that run now. */
@@ -94,28 +118,20 @@ export class Run {
   async step(name, work, tickMs = 10) {
     const { cluster } = this
     const usedMs = () => new Map(cluster.counters().map(({ cpu }, at) => [cluster.pids[at], cpu / 1000]))
+    const takeSteps = () => cluster.pids.map((pid) => this.trace.takeSteps(pid))
     const profiles = process.env.BENCH_STEP_PROFILES
     if (profiles !== undefined) await cluster.probe("startProfile")
-    await cluster.probe("longestTurn", tickMs)
+    await cluster.probe("turns", tickMs)
+    takeSteps()
     const [before, fromMs] = [usedMs(), performance.now()]
     const result = await work()
     const seconds = (performance.now() - fromMs) / 1000
     const used = Array.from(usedMs(), ([pid, ms]) => ms - (before.get(pid) ?? 0))
-    const turns = await cluster.probe("longestTurn", 10)
+    const turns = await cluster.probe("turns", 10)
     if (profiles !== undefined) await cluster.probe("stopProfile", join(profiles, name.replace(/\W+/g, "-")))
-    const long = (await cluster.probe("longTurns")).flat()
-    const missed = long.filter(({ ownMs }) => ownMs > stallMsMax)
-    const first = missed
-      .slice(0, 20)
-      .map(({ atSeconds, isMarking, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s${isMarking ? " (marking)" : ""}`)
-    const wholeMs = long.reduce((most, { ms }) => Math.max(most, ms), 0)
-    const verdict =
-      (wholeMs > Math.max(stallMsMax, ...turns) ? ` (${wholeMs.toFixed()} with collections)` : "") +
-      (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "")
-    const notes = [typeof result === "string" ? result : "", pausesText(await cluster.probe("pauses"))]
-    this.say(
-      `| ${name} | ${each([seconds], 1)} | ${each(used)} | ${each(turns)}${verdict} | ${notes.filter(Boolean).join("; ")} |`
-    )
+    const steps = takeSteps()
+    const notes = [typeof result === "string" ? result : "", pausesText(steps)].filter(Boolean)
+    this.say(`| ${name} | ${each([seconds], 1)} | ${each(used)} | ${turnsText(turns, steps)} | ${notes.join("; ")} |`)
   }
 
   /** No timer looks for stalls here, because it would otherwise be most of the load. */

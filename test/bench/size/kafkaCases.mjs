@@ -8,18 +8,6 @@ import { pooled, range } from "../scale/tasks.mjs"
 import { batchOf, KafkaClient } from "./KafkaClient.mjs"
 import { retried, slices } from "./Run.mjs"
 
-/** Waits for work in the background, such as a checkpoint, and measures its turns. */
-const settle = (run) =>
-  run.step("background work ends", async () => {
-    const usedMs = () => run.cluster.counters().map(({ cpu }) => cpu / 1000)
-    for (let looks = 0; looks < 60; looks++) {
-      const before = usedMs()
-      await sleep(1000)
-      if (usedMs().every((ms, at) => ms - before[at] < 100)) return
-    }
-    return "still busy"
-  })
-
 const partitions = async (run, count) => {
   const kafka = new KafkaClient(run)
   const names = slices(Math.ceil(count / 10), 100).map((slice) => slice.map((at) => `topic-${at}`))
@@ -30,9 +18,8 @@ const partitions = async (run, count) => {
     pooled(Math.ceil(all.length / 500), 1, (at) => kafka.produce(all.slice(at * 500, at * 500 + 500), records))
   await run.step("first write to each", writeToEach)
   await run.step("second write to each", writeToEach)
-  await settle(run)
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   await run.step("metadata of all", () => kafka.partitions())
   await run.step("metadata of one topic, 200 times", () => pooled(200, 1, () => kafka.partitions(["topic-0"])))
   await run.step("end offsets of all", () => kafka.offsets(all))
@@ -42,8 +29,7 @@ const partitions = async (run, count) => {
   await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))
   await run.step("committed offsets of all", async () => assert.equal(await kafka.committedCount("group"), all.length))
   await run.read("/metrics", "/topics", "/topics/topic-0/partitions", "/groups", "/groups/group", "/backlog", "/status")
-  await settle(run)
-  await run.idle("idle, with a group on all")
+  await run.settleAndIdle("idle, with a group on all")
   const check = async (names) => assert((await kafka.offsets(await kafka.partitions(names))).every(({ offset }) => offset === 10))
   let killedMs = performance.now()
   await run.crash(async () => {
@@ -85,7 +71,7 @@ const groups = async (run, count) => {
   const commit = (at) => kafka.commit(`group-${at}`, all, 0)
   await run.step("each commits 12 partitions", () => pooled(count, 50, (at) => retried(() => commit(at), 30)))
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   await run.step("ListGroups", () => kafka.call("ListGroups"))
   await run.step("DescribeGroups of all", () => kafka.call("DescribeGroups", { groups: range(count).map((at) => `group-${at}`) }))
   await run.read("/metrics", "/groups?limit=50", "/groups", "/backlog")
@@ -106,7 +92,7 @@ const producers = async (run, count) => {
     })
   })
   await run.memory("filled", count)
-  await run.idle()
+  await run.settleAndIdle()
   const records = batchOf(range(300), 45)
   await run.step("100 MB from another producer", () => pooled(6000, 5, () => kafka.produce(only, records)))
   await run.crash(async () => {
