@@ -54,14 +54,17 @@ class FirstNames<A> {
 
   add(name: string, item: A): void {
     this.kept.push({ name, item })
-    if (this.kept.length >= 2 * this.countMax) this.inOrder()
   }
 
-  inOrder(): ReadonlyArray<Named<A>> {
-    this.kept.sort(byName)
+  get isCrowded(): boolean {
+    return this.kept.length >= 2 * this.countMax
+  }
+
+  /** Sorts the names, and drops those that can no longer be among the first. */
+  *cut(): Generator<undefined, void> {
+    this.kept = this.kept.length <= turnMax ? this.kept.sort(byName) : yield* sortInSteps(this.kept, byName)
     if (this.kept.length > this.countMax) this.kept.length = this.countMax
     if (this.kept.length === this.countMax) this.last = this.kept.at(-1)?.name
-    return this.kept
   }
 }
 
@@ -74,18 +77,18 @@ export const pageOf = <A>(
 ): Effect.Effect<Page<A>> =>
   Effect.gen(function* () {
     const matches = finds(contains)
-    // Sorting a long page again and again would take long turns, so all names are kept and then sorted in steps.
-    const isLong = limit > turnMax
-    const first = new FirstNames<A>(isLong ? Number.POSITIVE_INFINITY : limit + 1)
+    const first = new FirstNames<A>(limit + 1)
+    const cut = inSteps(() => first.cut())
     let looked = 0
     for (const item of items) {
       if (++looked % turnMax === 0) yield* nextTurn
       const name = nameOf(item)
       if ((after !== undefined && name <= after) || !first.takes(name)) continue
       if (matches(name) && isWanted(item)) first.add(name, item)
+      if (first.isCrowded) yield* cut
     }
-    const found = isLong ? yield* inSteps(() => sortInSteps(first.kept, byName)) : first.inOrder()
-    return { items: found.slice(0, limit).map(({ item }) => item), more: found.length > limit }
+    yield* cut
+    return { items: first.kept.slice(0, limit).map(({ item }) => item), more: first.kept.length > limit }
   })
 
 /** A list that is whole, in the order in which it comes, where no page of it is asked for. */

@@ -23,6 +23,14 @@ it.live("pages follow each other in the order of names, and hold every name once
   })
 )
 
+it.live("a long page has the first names after the given one", () =>
+  Effect.gen(function* () {
+    const after = "device-1"
+    const expected = names.filter((name) => name > after).sort()
+    expect(yield* page({ after, limit: 5000 })).toEqual({ items: expected.slice(0, 5000), more: true })
+  })
+)
+
 it.live("without a limit all that match come, and others have their turn meanwhile", () =>
   Effect.gen(function* () {
     let turns = 0

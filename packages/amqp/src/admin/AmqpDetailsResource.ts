@@ -119,8 +119,10 @@ const wishedPage = Effect.gen(function* () {
 
 const listQueues = Effect.gen(function* () {
   const { host, wished } = yield* wishedPage
-  const { items } = yield* pageOf(host.topology.queuesByName.values(), ({ definition }) => definition.name, wished)
-  return yield* okList(items, yield* queueDetailsIn(host))
+  const { queuesByName } = host.topology
+  const { items } = yield* pageOf(queuesByName, ([name]) => name, wished)
+  const detailsOf = yield* queueDetailsIn(host)
+  return yield* okList(items, ([, hosted]) => detailsOf(hosted))
 })
 
 /** The rates are those of the sums, so a deleted queue lowers them for a few seconds. */

@@ -18,7 +18,9 @@ export type Answer<A> = Effect.Effect<A, AdminError, HttpServerRequest>
 /** By method and path below `/api`. What is not a response is sent as JSON, a list by the rules of `listResponse`. */
 export type ViewRoutes = Readonly<Record<string, (request: ViewRequest) => Answer<object>>>
 
-const pageSize = 1000
+const firstPageSize = 1000
+/** Each page looks at all names, so a long list is read in the largest pages that the admin API allows. */
+const laterPageSize = 10_000
 const hostsAtOnce = 8
 
 export const escaped = encodeURIComponent
@@ -62,6 +64,7 @@ export class Host {
     return Effect.gen(this, function* () {
       const all: Array<B> = []
       for (let after = ""; ; ) {
+        const pageSize = after === "" ? firstPageSize : laterPageSize
         const page = yield* this.get<ReadonlyArray<A>>(`${path}?limit=${pageSize}${after}`)
         yield* inSteps(function* () {
           for (const item of page) yield all.push(convert(item))
