@@ -7,8 +7,8 @@ import { copyLent } from "../LentBatch.js"
 import type { ReadOptions, ReadResult } from "../Shard.js"
 import type { RetainedRun } from "./Retention.js"
 
-/** With a key filter, how many bytes one call looks through before it gives the event loop back. */
-const filterBytesMax = 1024 * 1024
+/** A read with a key filter looks through this many bytes. They can hold thousands of keys, and the filter takes microseconds for each. */
+const filterBytesMax = 256 * 1024
 
 export type KeyFilter = (key: Uint8Array) => boolean
 
