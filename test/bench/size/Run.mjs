@@ -10,6 +10,8 @@ import { sum } from "../scale/tasks.mjs"
 import { CollectorTrace } from "./CollectorTrace.mjs"
 
 const stallMsMax = 100
+/** A node that uses this share of a core is still at work. */
+const busyShare = 0.15
 const mebibyte = 2 ** 20
 
 /** The benchmark `scale` raises these. A failover must take as long as it does for users. */
@@ -69,6 +71,10 @@ export const slices = (count, length) =>
 export class Run {
   /** Clients, which are closed when the case ends. */
   closers = []
+  /** By the name of a step, the processor time of all nodes. Waits and idle times are left out. */
+  usedMsByStep = new Map()
+  /** By the name of a measurement, the live memory of all nodes. */
+  liveBytesByName = new Map()
   #emptyBytes = []
 
   static async start({ launch, nodeCount, say, seconds, settings }) {
@@ -114,8 +120,13 @@ export class Run {
     await retried(async () => assert((await this.api("GET", "/cluster")).groups.every(({ state }) => state === "online")))
   }
 
-  /** A text that `work` returns is the result. `tickMs` is the resolution of the longest turn. */
-  async step(name, work, tickMs = 10) {
+  /** A text that `work` returns is the result. */
+  async step(name, work) {
+    this.usedMsByStep.set(name, sum(await this.#measure(name, work, 10)))
+  }
+
+  /** Prints a row, and returns the processor time of each node. `tickMs` is the resolution of the longest turn. */
+  async #measure(name, work, tickMs) {
     const { cluster } = this
     const usedMs = () => new Map(cluster.counters().map(({ cpu }, at) => [cluster.pids[at], cpu / 1000]))
     const takeSteps = () => cluster.pids.map((pid) => this.trace.takeSteps(pid))
@@ -132,34 +143,37 @@ export class Run {
     const steps = takeSteps()
     const notes = [typeof result === "string" ? result : "", pausesText(steps)].filter(Boolean)
     this.say(`| ${name} | ${each([seconds], 1)} | ${each(used)} | ${turnsText(turns, steps)} | ${notes.join("; ")} |`)
+    return used
   }
 
   /** No timer looks for stalls here, because it would otherwise be most of the load. */
   idle(name = "idle") {
-    return this.step(name, () => sleep(this.seconds * 1000), 250)
+    return this.#measure(name, () => sleep(this.seconds * 1000), 250)
   }
 
   /** Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. */
   async settleAndIdle(name) {
     const usedMs = () => this.cluster.counters().map(({ cpu }) => cpu / 1000)
-    const isQuietDuring = async (wait) => {
+    const isQuiet = async () => {
       const [before, fromMs] = [usedMs(), performance.now()]
-      await wait()
-      return usedMs().every((ms, at) => ms - before[at] < 0.15 * (performance.now() - fromMs))
+      await sleep(500)
+      return usedMs().every((ms, at) => ms - before[at] < busyShare * (performance.now() - fromMs))
+    }
+    const untilQuiet = async () => {
+      for (let looks = 0; looks < 60; looks++) if (await isQuiet()) return
+      return "still busy"
     }
     // Such work may also begin during the measurement. Every attempt is printed.
     for (let attempts = 0; attempts < 3; attempts++) {
-      await this.step("background work ends", async () => {
-        for (let looks = 0; looks < 60; looks++) if (await isQuietDuring(() => sleep(500))) return
-        return "still busy"
-      })
-      if (await isQuietDuring(() => this.idle(name))) return
+      await this.#measure("background work ends", untilQuiet, 10)
+      if ((await this.idle(name)).every((ms) => ms < busyShare * 1000 * this.seconds)) return
     }
   }
 
   /** The heap and the buffers after a collection, and their growth for each of so many objects. */
   async memory(name, count) {
     const live = (await this.cluster.probe("memory")).map(liveBytesOf)
+    this.liveBytesByName.set(name, sum(live))
     const perObject = live.map((bytes, at) => (bytes - this.#emptyBytes[at]) / count)
     this.say(`| memory, ${name} | | | | ${each(live.map((bytes) => bytes / mebibyte))} MiB, ${each(perObject)} bytes each |`)
   }

@@ -3,6 +3,7 @@
  */
 import { mkdirSync } from "node:fs"
 import { amqpCases } from "./amqpCases.mjs"
+import { growthText } from "./growth.mjs"
 import { kafkaCases } from "./kafkaCases.mjs"
 import { mqttCases } from "./mqttCases.mjs"
 import { Run } from "./Run.mjs"
@@ -10,17 +11,38 @@ import { Run } from "./Run.mjs"
 /** Each case has its full `size`, the name of the `objects` that it counts, and `run(run, count)`. `launch` names another program than the command line. */
 const cases = { ...kafkaCases, ...amqpCases, ...mqttCases }
 
+/** Returns the finished run, or undefined if it has failed. */
+const runCase = async (name, scale, options) => {
+  const { launch, objects, run: load, size } = cases[name]
+  const { nodeCount, say } = options
+  const count = Math.ceil(size * scale)
+  say(`\n### ${name}: ${count.toLocaleString("en")} ${objects} on ${nodeCount} ${nodeCount === 1 ? "node" : "nodes"}\n`)
+  const run = await Run.start({ launch, ...options })
+  try {
+    await load(run, count)
+    return run
+  } catch (error) {
+    say(`\nFAILED: ${error.stack}`)
+    for (const [at, node] of run.cluster.nodes.entries()) say(`The log of node ${at + 1} ends with:\n${node.log().slice(-2000)}`)
+  } finally {
+    await run.stop()
+  }
+}
+
 export const benchSize = async ({ chosen = Object.keys(cases), flags, list, machine, say, seconds }) => {
   if (list) {
     for (const [name, { objects, size }] of Object.entries(cases)) say(`${name}: ${size.toLocaleString("en")} ${objects}`)
     return 0
   }
-  const scale = Number(flags.scale ?? 0.1)
+  const scales = (flags.scale ?? "0.1").split(",").map(Number)
   const nodeCounts = (flags.sizes ?? "1").split(",").map(Number)
   const given = (flags.set ?? []).map((text) => /^([^=]+)=(.*)$/.exec(text)?.slice(1))
-  const isValid = scale > 0 && nodeCounts.every((count) => Number.isInteger(count) && count > 0) && !given.includes(undefined)
+  const isValid =
+    scales.every((scale) => scale > 0) &&
+    nodeCounts.every((count) => Number.isInteger(count) && count > 0) &&
+    !given.includes(undefined)
   if (!isValid || !chosen.every((name) => Object.hasOwn(cases, name))) {
-    say(`usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1] [--sizes 1,3] [--set key=value]`)
+    say(`usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1,1] [--sizes 1,3] [--set key=value]`)
     return 2
   }
   // The nodes are killed, so Node's own flag would write no profile. Each step gets one instead.
@@ -32,21 +54,12 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
   say(machine)
   let failures = 0
   for (const name of chosen) {
-    const { launch, objects, run: load, size } = cases[name]
-    const count = Math.ceil(size * scale)
     for (const nodeCount of nodeCounts) {
-      say(`\n### ${name}: ${count.toLocaleString("en")} ${objects} on ${nodeCount} ${nodeCount === 1 ? "node" : "nodes"}\n`)
-      const run = await Run.start({ launch, nodeCount, settings: Object.fromEntries(given), say, seconds })
-      try {
-        await load(run, count)
-      } catch (error) {
-        failures++
-        say(`\nFAILED: ${error.stack}`)
-        for (const [at, node] of run.cluster.nodes.entries())
-          say(`The log of node ${at + 1} ends with:\n${node.log().slice(-2000)}`)
-      } finally {
-        await run.stop()
-      }
+      const runs = []
+      for (const scale of scales)
+        runs.push(await runCase(name, scale, { nodeCount, settings: Object.fromEntries(given), say, seconds }))
+      if (runs.includes(undefined)) failures++
+      else if (runs.length > 1) say(`\nFrom scale ${scales[0]} to ${scales.at(-1)}, ${growthText(runs[0], runs.at(-1))}`)
     }
   }
   return failures === 0 ? 0 : 1
