@@ -1,3 +1,4 @@
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
@@ -41,7 +42,7 @@ it("the will of a lost node's client passes the pipeline, within the rights of i
     lost.set(message.publisher, { message, delaySeconds: 0, user })
   }
   for (const word of lost.whole(1)) standIn.learn(2, JSON.parse(JSON.stringify(word)).changes, true)
-  standIn.publish(2, false)
+  finishAtOnce(standIn.publish(2, false))
   expect(published).toEqual(["of alice will/alice"])
 })
 
@@ -65,7 +66,7 @@ it("a will that could not be stored is left to the client's group when that retu
     lost.set(clientId, { message, delaySeconds: 0, user: undefined })
   }
   for (const word of lost.whole(1)) standIn.learn(2, JSON.parse(JSON.stringify(word)).changes, true)
-  standIn.publish(2, false)
+  finishAtOnce(standIn.publish(2, false))
   expect([...standIn.handBack(2)]).toEqual([{ is: "willsHandled", tenant: "default", clientIds: ["stored"] }])
   standIn.handedBack(2)
   answerLate()

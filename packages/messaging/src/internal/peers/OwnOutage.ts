@@ -10,7 +10,7 @@ const sameOutageMs = 3_000
 export class OwnOutage {
   private endedAtMs = Number.NEGATIVE_INFINITY
   private areAllWillsHandled = false
-  private readonly handledByTenant = new Map<string, Set<string>>()
+  private handledByTenant = new Map<string, Set<string>>()
 
   constructor(
     private readonly time: Time,
@@ -36,19 +36,22 @@ export class OwnOutage {
     if (this.areAllWillsHandled || this.handledByTenant.size > 0) this.endClients()
   }
 
-  isWillHandled(tenant: string, clientId: string): boolean {
-    return this.areAllWillsHandled || this.handledByTenant.get(tenant)?.has(clientId) === true
+  /** Returns a test for the wills that other groups have handled. It stays valid after `clear`. */
+  handledWills(): (tenant: string, clientId: string) => boolean {
+    const { areAllWillsHandled, handledByTenant } = this
+    return (tenant, clientId) => areAllWillsHandled || handledByTenant.get(tenant)?.has(clientId) === true
   }
 
   /** The group accepts messages again, and no will of the outage is held any more. */
   clear(): void {
     this.areAllWillsHandled = false
-    this.handledByTenant.clear()
+    if (this.handledByTenant.size > 0) this.handledByTenant = new Map()
   }
 
   private endClients(): void {
+    const isHandled = this.handledWills()
     for (const peers of this.tenants()) {
-      peers.onFenced(this.endedAtMs, (clientId) => this.isWillHandled(peers.space.tenant, clientId))
+      peers.onFenced(this.endedAtMs, (clientId) => isHandled(peers.space.tenant, clientId))
     }
   }
 }

@@ -5,6 +5,7 @@
  * - `whenTold` calls back once every online group has confirmed the earlier changes of routes, or has had its time.
  * - Publishers of QoS 1 and 2 wait until this group has the routes of every online group, or those have had their time.
  */
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { keeperAmong, type Peer } from "../../BrokerNodes.js"
 import { Barrier } from "../../core/Barrier.js"
 import { RouteBatches } from "../../core/RouteBatches.js"
@@ -55,6 +56,10 @@ interface Waiter {
 const tellMsMax = 10_000
 const joinMsMax = 10_000
 const restoreMsMax = 30_000
+
+function* oneAfterAnother(jobs: Iterable<Iterable<void>>): Generator<void> {
+  for (const job of jobs) yield* job
+}
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
@@ -164,10 +169,11 @@ export class PeerGroups implements TenantHost, RouterMember {
     }
     if (isOwnOffline !== this.isOwnOffline) this.missingUntilMs = this.uptimeMs() + joinMsMax
     this.isOwnOffline = isOwnOffline
-    for (const group of lost) {
-      group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
-      for (const { wills } of this.tenants()) wills.publish(group.groupId, isLowest, isMixed)
-    }
+    for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
+    const jobs = lost.flatMap(({ groupId }) =>
+      Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest, isMixed))
+    )
+    runInSteps(oneAfterAnother(jobs))
     this.placeWills(known, isMixed !== wasMixed)
     this.confirmed()
     this.look()
@@ -441,6 +447,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   /** The message's time saves reading the clock, but is not enough to hold it: it may come from a clock that was ahead. */
   isHolding({ publishedAtMs, qos }: Message, isWill: boolean): boolean {
+    if (this.gate.isBetweenSteps) return true
     return publishedAtMs > this.gate.openUntilMs && this.mayBeBehind && (qos > 0 || isWill || this.joining.length > 0)
   }
 

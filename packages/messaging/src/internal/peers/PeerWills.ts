@@ -41,6 +41,18 @@ interface Due {
   readonly publish: () => void
 }
 
+type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean }
+
+/** The wills of an offline group that `publish` has not reached yet. */
+interface Backlog {
+  readonly groupId: number
+  readonly isLowest: boolean
+  readonly isMixed: boolean
+  readonly wills: Map<string, LearnedWill>
+  /** The group is back, and publishes the rest itself. */
+  isHandedBack: boolean
+}
+
 /** Timers take no longer ones. */
 const delayMsMax = 2 ** 31 - 1
 
@@ -55,8 +67,9 @@ export class PeerWills {
   private readonly own = new LargeMap<string, { readonly will: KeptWill; keeper: number }>()
   /** By client id, the group that had the will before its change. */
   private readonly changed = new Map<string, number>()
-  private readonly willsByGroup = new Map<number, Map<string, KeptWill & { readonly isOnlyCopy: boolean }>>()
-  private readonly dueByClientId = new Map<string, Due>()
+  private readonly willsByGroup = new Map<number, Map<string, LearnedWill>>()
+  private readonly backlogs = new Set<Backlog>()
+  private readonly dueByClientId = new LargeMap<string, Due>()
   /** The clients whose only copy this group has published or cancelled, until their group knows that. */
   private readonly handledByGroup = new Map<number, Set<string>>()
 
@@ -130,30 +143,48 @@ export class PeerWills {
     this.willsByGroup.delete(groupId)
   }
 
-  /** The group has gone offline. `isMixed`: it may run release 0.6.0, which is told only that all of its wills were published. */
-  publish(groupId: number, isLowest: boolean, isMixed = true): void {
-    const { space } = this
-    const wills = this.willsByGroup.get(groupId) ?? []
+  /**
+   * The group has gone offline. Returns the job that publishes its wills, one for each step.
+   * `isMixed`: it may run release 0.6.0, which is told only that all of its wills were published.
+   */
+  publish(groupId: number, isLowest: boolean, isMixed = true): Generator<void> {
+    const backlog = { groupId, isLowest, isMixed, wills: this.willsByGroup.get(groupId) ?? new Map(), isHandedBack: false }
     this.willsByGroup.delete(groupId)
-    for (const [clientId, { message, delaySeconds, user, external, isOnlyCopy }] of wills) {
-      if (!isOnlyCopy && !isLowest) continue
-      const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
-      const publish = () => {
-        this.dueByClientId.delete(clientId)
-        // If the group returns before the will is stored, this set is discarded, and says nothing about a later outage.
-        const handled = this.handledOf(onlyCopyOf)
-        this.publishOne(renewed(message, space.time.nowMs()), user, external, () => handled?.add(clientId))
-      }
-      if (delaySeconds === 0) publish()
-      else {
-        const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
-        this.dueByClientId.set(clientId, { onlyCopyOf, stop, publish })
-      }
+    this.backlogs.add(backlog)
+    return this.workOff(backlog)
+  }
+
+  private *workOff(backlog: Backlog): Generator<void> {
+    for (const clientId of backlog.wills.keys()) yield this.begin(backlog, clientId)
+    this.backlogs.delete(backlog)
+  }
+
+  /** Publishes a will of the backlog, or starts its delay. */
+  private begin({ groupId, isHandedBack, isLowest, isMixed, wills }: Backlog, clientId: string): void {
+    const { space } = this
+    const will = wills.get(clientId)
+    if (will === undefined) return
+    wills.delete(clientId)
+    const { message, delaySeconds, user, external, isOnlyCopy } = will
+    if (!isOnlyCopy && !isLowest) return
+    const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
+    if (onlyCopyOf !== undefined && isHandedBack) return
+    const publish = () => {
+      this.dueByClientId.delete(clientId)
+      // If the group returns before the will is stored, this set is discarded, and says nothing about a later outage.
+      const handled = this.handledOf(onlyCopyOf)
+      this.publishOne(renewed(message, space.time.nowMs()), user, external, () => handled?.add(clientId))
+    }
+    if (delaySeconds === 0) publish()
+    else {
+      const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
+      this.dueByClientId.set(clientId, { onlyCopyOf, stop, publish })
     }
   }
 
-  /** The group is back. It takes over the wills whose delay has not passed, and learns which ones are done. */
+  /** The group is back. It takes over the wills that are not published yet, and learns which ones are done. */
   *handBack(groupId: number): Generator<PeerMessage> {
+    for (const backlog of this.backlogs) if (backlog.groupId === groupId) backlog.isHandedBack = true
     for (const [clientId, { onlyCopyOf, stop }] of this.dueByClientId) {
       if (onlyCopyOf !== groupId) continue
       stop()
@@ -172,6 +203,8 @@ export class PeerWills {
 
   /** A client has connected somewhere. Its delayed will is cancelled, or published at once if the client starts a new session. */
   clientCame(clientId: string, startsNew: boolean): void {
+    // A late will would overwrite what the client publishes now.
+    for (const backlog of this.backlogs) this.begin(backlog, clientId)
     const due = this.dueByClientId.get(clientId)
     if (due === undefined) return
     due.stop()

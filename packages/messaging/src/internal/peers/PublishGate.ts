@@ -4,6 +4,7 @@
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
@@ -36,6 +37,13 @@ export class PublishGate implements OwnershipWaiter {
   openUntilMs = 0
   private held: Array<Held> = []
   private heldBytes = 0
+  /** A release continues in a later turn. New messages must be held meanwhile, so that they overtake none. */
+  isBetweenSteps = false
+  /** The messages that come before `held`, oldest last. */
+  private releasing: Array<Held> = []
+  private isWillHandled: ReturnType<OwnOutage["handledWills"]> = () => false
+  /** The next step releases as many additional messages as have arrived since the last one, so that a release ends under any load. */
+  private arrivedCount = 0
 
   constructor(
     private readonly parts: GateParts,
@@ -44,7 +52,7 @@ export class PublishGate implements OwnershipWaiter {
   ) {}
 
   get heldCount(): number {
-    return this.held.length
+    return this.held.length + this.releasing.length
   }
 
   wake(): void {
@@ -67,28 +75,49 @@ export class PublishGate implements OwnershipWaiter {
     }
     const kept = message.compact()
     this.heldBytes += kept.sizeBytes
+    if (this.isBetweenSteps) this.arrivedCount++
     this.held.push({ space, message: kept, acknowledger, token })
   }
 
-  /** Publishes the held messages, apart from wills that another group has published, and messages that would overtake a retry. */
+  /** Publishes the held messages in steps, apart from wills that another group has published, and messages that would overtake a retry. */
   release(): void {
-    const { held, outage } = this
-    this.held = []
-    this.heldBytes = 0
-    let hasAskedForRetry = false
-    for (const { space, message, acknowledger, token } of held) {
-      const isHandled =
-        acknowledger?.isWill === true &&
-        acknowledger.isOfOtherGroup !== true &&
-        outage.isWillHandled(space.tenant, message.publisher)
-      if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
-      else if (acknowledger?.wouldOvertake?.(token) === true) {
-        this.askForRetry(acknowledger, token)
-        hasAskedForRetry = true
-      } else space.publish(message, acknowledger, token)
+    if (!this.isBetweenSteps) this.releaseSome(new Steps())
+  }
+
+  private releaseSome(steps: Steps): void {
+    for (let next = this.takeOldest(); next !== undefined; next = this.takeOldest()) {
+      this.pass(next)
+      if (this.arrivedCount > 0) this.arrivedCount--
+      else if (steps.isDue()) return this.pause(steps)
     }
-    outage.clear()
-    if (hasAskedForRetry) this.release()
+  }
+
+  private pause(steps: Steps): void {
+    this.isBetweenSteps = true
+    steps.resume(() => {
+      this.isBetweenSteps = false
+      if (this.parts.time.nowMs() <= this.openUntilMs) this.releaseSome(steps)
+    })
+  }
+
+  private takeOldest(): Held | undefined {
+    if (this.releasing.length === 0) {
+      this.releasing = this.held.reverse()
+      this.held = []
+      // A will that is held after this belongs to a later connection than the outage.
+      this.isWillHandled = this.outage.handledWills()
+      this.outage.clear()
+    }
+    return this.releasing.pop()
+  }
+
+  private pass({ space, message, acknowledger, token }: Held): void {
+    this.heldBytes -= message.sizeBytes
+    const isHandled =
+      acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && this.isWillHandled(space.tenant, message.publisher)
+    if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
+    else if (acknowledger?.wouldOvertake?.(token) === true) this.askForRetry(acknowledger, token)
+    else space.publish(message, acknowledger, token)
   }
 
   /** This ends the publisher's connection. The gate is closed meanwhile, so that its will is held behind its other messages. */

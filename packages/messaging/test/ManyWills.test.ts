@@ -1,0 +1,106 @@
+/** The wills of a group that fails over are published in steps. */
+import { soleOwnership } from "@effectmq/cluster/Ownership"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
+import { PublishGate } from "../src/internal/peers/PublishGate.js"
+import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
+import { Message } from "../src/Message.js"
+import { eventually, PeerCluster } from "./support/PeerCluster.js"
+import { World } from "./support/World.js"
+
+const clientIds = Array.from({ length: 300 }, (_, at) => `c${at}`)
+const messageOf = (clientId: string) => new Message("t", Buffer.from("x"), 0, 1, 0, false, undefined, 1, 0, clientId, undefined)
+
+/** Each look at the clock takes a millisecond, so a step has a fixed number of items. */
+const countSteps = () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+}
+
+/** Lets the event loop turn until the count has reached the total. Returns the most that one turn has added. */
+const mostInOneTurn = async (count: () => number, total: number) => {
+  let most = count()
+  for (let turns = 0; count() < total && turns < total; turns++) {
+    const before = count()
+    await new Promise(setImmediate)
+    most = Math.max(most, count() - before)
+  }
+  await new Promise(setImmediate)
+  expect(count()).toBe(total)
+  return most
+}
+
+const afterLossOfGroup = async () => {
+  const cluster = await PeerCluster.start(1, 2)
+  onTestFinished(() => cluster.remove())
+  const keeper = cluster.space(2)
+  const { wills } = keeper.peers as TenantPeers
+  keeper.delayed.mayPublish = () => true
+  for (const clientId of clientIds) cluster.space(1).peers?.setWill(clientId, { message: messageOf(clientId), delaySeconds: 0 })
+  await eventually(() => expect(wills["willsByGroup"].get(1)?.size).toBe(clientIds.length))
+  const published: Array<string> = []
+  keeper.publish = ({ publisher }) => published.push(publisher)
+  countSteps()
+  cluster.say(1, 1)
+  return { published, wills }
+}
+
+it("the keeper publishes each will once, and that of a returning client first", async () => {
+  const { published, wills } = await afterLossOfGroup()
+  wills.clientCame("c299", false)
+  expect(published.at(-1)).toBe("c299")
+  expect(await mostInOneTurn(() => published.length, clientIds.length)).toBeLessThan(50)
+  expect(new Set(published).size).toBe(clientIds.length)
+})
+
+it("the keeper leaves the remaining wills to a group that returns", async () => {
+  const { published, wills } = await afterLossOfGroup()
+  const reported = [...wills.handBack(1)].flatMap((word) => (word.is === "willsHandled" ? word.clientIds : []))
+  await eventually(() => expect(wills["backlogs"].size).toBe(0))
+  expect(published).toEqual(reported)
+  expect(reported.length).toBeLessThan(50)
+})
+
+const withHeldWills = () => {
+  const { space, time } = World.make()
+  const outage = new OwnOutage(time, () => [])
+  const gate = new PublishGate({ time, ownership: soleOwnership }, outage, () => {})
+  const published: Array<string> = []
+  space.publish = ({ publisher }) => published.push(publisher)
+  const hold = (clientId: string) => gate.hold(space, messageOf(clientId), { isWill: true, acknowledged() {} }, 0)
+  for (const clientId of clientIds) hold(clientId)
+  outage.willsHandled(space.tenant, ["c299"])
+  countSteps()
+  gate.renew(true)
+  gate.release()
+  return { gate, hold, published }
+}
+
+it("the returning group releases its held wills in order, without those that the keeper has published", async () => {
+  const { gate, hold, published } = withHeldWills()
+  expect(gate.isBetweenSteps).toBe(true)
+  hold("later")
+  expect(await mostInOneTurn(() => published.length, clientIds.length)).toBeLessThan(50)
+  expect([published, gate.isBetweenSteps]).toEqual([[...clientIds.slice(0, -1), "later"], false])
+})
+
+it("a release waits while the gate is closed again", async () => {
+  const { gate, published } = withHeldWills()
+  const before = gate.heldCount
+  gate.renew(false)
+  await new Promise(setImmediate)
+  expect(gate.heldCount).toBe(before)
+  gate.renew(true)
+  gate.release()
+  await eventually(() => expect(published).toEqual(clientIds.slice(0, -1)))
+})
+
+it("a release ends although more messages arrive in each turn than a step has", async () => {
+  const { gate, hold } = withHeldWills()
+  for (let turns = 0; gate.isBetweenSteps && turns < clientIds.length; turns++) {
+    for (let at = 0; at < 50; at++) hold("busy")
+    await new Promise(setImmediate)
+  }
+  expect(gate.heldCount).toBe(0)
+})
