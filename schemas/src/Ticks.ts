@@ -167,7 +167,7 @@ export class Steps {
 }
 
 /** Runs a job that yields between its items. A short job has ended when this returns, and a long one continues in later turns. */
-export const runInSteps = (job: Iterator<unknown>, steps = new Steps()): void => {
+export const runInSteps = (job: Iterator<unknown>, steps: Pick<Steps, "isDue" | "resume"> = new Steps()): void => {
   while (job.next().done !== true) if (steps.isDue()) return steps.resume(() => runInSteps(job, steps))
 }
 

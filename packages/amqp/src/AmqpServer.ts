@@ -6,6 +6,7 @@
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
+import { ConnectionChanges } from "./internal/ConnectionChanges.js"
 import { NodeHosts } from "./internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -55,7 +56,6 @@ import type { Amqp10Context } from "./internal/amqp10/Peer.js"
 import { topologyEvents } from "./internal/events/topologyEvents.js"
 import type { ServedConnection } from "./internal/ServedConnection.js"
 import { replyTakerOf } from "./connection/replies.js"
-import type { VirtualHost } from "./exchanges/VirtualHost.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
@@ -154,12 +154,9 @@ const make = (given: AmqpServerOptions) =>
       admission
     }
     const repliesByName: ConnectionContext["repliesByName"] = new Map()
-    const leave = (left: ReadonlySet<VirtualHost>): void => {
-      for (const connection of connections)
-        if (connection.opened !== undefined && left.has(connection.opened.host)) connection.onShutdown()
-    }
+    const changes = new ConnectionChanges(connections)
     const hosts = yield* NodeHosts.make(common, {
-      leave,
+      leave: changes.leave,
       followAlarm: (listener) => {
         listener(block.reasonForNodes)
         return block.onChange(() => listener(block.reasonForNodes))
@@ -191,6 +188,7 @@ const make = (given: AmqpServerOptions) =>
       isOpen: () => authenticator.open(),
       options: options.current,
       counters,
+      changes,
       events,
       clusterName: () => definitions.clusterName?.(),
       pipeline,
@@ -231,7 +229,7 @@ const make = (given: AmqpServerOptions) =>
     }
     const stopRights = onChange(({ tenant }) => {
       reviewBindings(tenant)
-      for (const connection of connections) connection.reviewRights()
+      changes.rightsChanged()
     })
     const stopTracing = context.packets?.onChange((clientId) => {
       for (const connection of connections) if (connection.clientId === clientId) connection.followPacketTrace()

@@ -73,6 +73,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   onData(chunk: Buffer): void {
+    if (this.context.login.admits?.(this.session) === false) return
     try {
       this.frames.read(chunk, this.onFrame)
     } catch (error) {

@@ -17,6 +17,7 @@ import {
   loginPorts,
   Login as SharedLogin
 } from "@effectmq/security/Login"
+import { ConnectionSweep } from "@effectmq/network/ConnectionSweep"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -40,6 +41,8 @@ export interface LoginService {
   admit(session: Session, principal: Principal): Effect.Effect<void, LoginRefused>
   /** Remembers a refusal for the admin API. */
   refused(session: Session, why: { readonly message: string; readonly tenant?: string }): Effect.Effect<void>
+  /** Returns false, and closes the connection, if its client has lost its login. Silent clients are disconnected in steps. */
+  admits?(session: Session): boolean
   /** Its connection is gone. */
   left(session: Session): void
   /** Those of a tenant that are in. */
@@ -76,15 +79,17 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
     const isSuperuser = ({ superuser, tenant, user }: Principal): boolean =>
       superuser && (user === undefined || userOf(metadata.image(), tenant, user)?.superuser !== false)
 
-    const stopFollowing = login.onChange(({ clientId, tenant, user }) => {
-      for (const [session, { subject }] of admitted) {
-        const { principal } = subject
-        if (tenant !== undefined && tenant !== principal.tenant) continue
-        if (user !== undefined && user !== principal.user) continue
-        if (clientId !== undefined && clientId !== subject.clientId) continue
-        if (login.lossOf(subject) !== undefined) session.connection.close("closed-by-broker")
+    const revoked = new WeakSet<Session>()
+    const review = new ConnectionSweep(
+      () => admitted.keys(),
+      (session) => {
+        const subject = admitted.get(session)?.subject
+        if (subject === undefined || login.lossOf(subject) === undefined) return
+        revoked.add(session)
+        session.connection.close("closed-by-broker")
       }
-    })
+    )
+    const stopFollowing = login.onChange(() => review.start())
     yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
 
     const clients = function* (tenant: string): Iterable<ConnectedClient> {
@@ -179,6 +184,10 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
       refused,
       clients,
       clientCount: () => admitted.size,
+      admits: (session) => {
+        review.catchUp(session)
+        return !revoked.has(session)
+      },
       left: (session) => {
         admitted.get(session)?.close()
         admitted.delete(session)

@@ -24,6 +24,7 @@ import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
+import { Outages } from "./internal/Outages.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
 import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
@@ -35,6 +36,7 @@ export class SessionRegistry {
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
   readonly active = new LargeSet<Session>()
   private readonly timers = new TimerHeap()
+  private readonly outages = new Outages(this.active, (session) => this.cancelWill(session))
   private lastIncarnation = 0
   /** When the restored sessions began to run. */
   private begunAtMs = 0
@@ -255,25 +257,12 @@ export class SessionRegistry {
     return session && clearQueue(session)
   }
 
-  /**
-   * The cluster went on without this node. Clients that were connected before and have no stored session missed messages: they are
-   * disconnected, and so is who has a will that another node has published.
-   */
+  /** The cluster went on without this node: see `Outages`. */
   endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)): void {
     const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
-    for (const session of this.active) {
-      if (session.connectedAtMs > beforeMs) continue
-      const isPublished = session.will !== undefined && isWillPublished(session.clientId)
-      if (isPublished) {
-        this.dropWill(session)
-        session.willDueMs = 0
-        if (session.durable) this.context.journal.headerChanged(session)
-      }
-      if (session.client === undefined) this.arm(session)
-      else if (!session.durable || isPublished) {
-        session.client.end(ReasonCode.implementationSpecificError, "this node was cut off from its cluster")
-      }
-    }
+    // The group must not save its sessions and leave before the published wills are cancelled.
+    this.publishing++
+    this.outages.add({ endedAtMs: beforeMs, isWillPublished }, () => this.published())
   }
 
   /** A client of another node has the filter to itself, and subscribed at the same time. */
@@ -396,6 +385,13 @@ export class SessionRegistry {
     session.willOrigin = undefined
   }
 
+  private cancelWill(session: Session): void {
+    this.dropWill(session)
+    session.willDueMs = 0
+    if (session.durable) this.context.journal.headerChanged(session)
+    if (session.client === undefined && !session.ended) this.arm(session)
+  }
+
   private takeOver(session: Session, startsNew: boolean): void {
     const client = session.client as SessionOutput
     const { will } = session
@@ -440,12 +436,9 @@ export class SessionRegistry {
     const { will, willOrigin, clientId } = session
     session.willDueMs = 0
     if (will === undefined) return
+    if (this.outages.isWillPublished(session)) return this.cancelWill(session)
     // It was let in with the client, which may have lost that right since.
-    if (this.context.mayPublish?.(session, will) === false) {
-      this.dropWill(session)
-      if (session.durable) this.context.journal.headerChanged(session)
-      return
-    }
+    if (this.context.mayPublish?.(session, will) === false) return this.cancelWill(session)
     session.will = undefined
     session.willOrigin = undefined
     this.tellWill(session)

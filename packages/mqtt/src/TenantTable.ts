@@ -10,6 +10,7 @@ import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberId from "effect/FiberId"
@@ -68,6 +69,7 @@ export class TenantTable {
   /** Of the clients of all tenants. */
   private readonly waiting = { bytes: 0 }
   private isClosed = false
+  private readonly allDisconnected = Effect.unsafeMakeLatch(true)
   /** Called when a session of any tenant begins or ends. */
   onSession: ((tenant: string, clientId: string, exists: boolean) => void) | undefined = undefined
   private readonly dropping = new Set<Session>()
@@ -155,10 +157,26 @@ export class TenantTable {
     for (const tenant of this.tenantsByName.values()) tenant.configure(options)
   }
 
-  /** Its shard group leaves this node: clients connect again, and find it where it is then. */
+  /**
+   * Its shard group leaves this node: clients connect again, and find it where it is then. They are disconnected in steps, but no further
+   * packet is served: a client that sends one is disconnected at once.
+   */
   close(): void {
     this.isClosed = true
-    for (const { registry } of this.tenantsByName.values()) for (const { client } of registry.active) client?.onShutdown?.()
+    this.allDisconnected.unsafeClose()
+    runInSteps(this.disconnectAll())
+  }
+
+  /** Waits until `close` has disconnected all clients. */
+  readonly disconnected: Effect.Effect<void> = this.allDisconnected.await
+
+  private *disconnectAll(): Generator<void> {
+    try {
+      for (const { registry } of this.tenantsByName.values())
+        for (const { client } of registry.active) yield client?.onShutdown?.()
+    } finally {
+      this.allDisconnected.unsafeOpen()
+    }
   }
 
   /** Lets deadlines come that have. */

@@ -184,7 +184,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   /** No room for more deliveries: the client reads too slowly. */
   isFull(): boolean {
-    return this.output.saturated || this.isClosing
+    return this.output.saturated || this.isClosing || this.context.changes?.hasLostHost(this) === true
   }
 
   /** A capability that the client says it has. */

@@ -1,6 +1,7 @@
 /**
  * What a connection needs of the server around it; small enough to be made by hand in a test.
  */
+import type { ConnectionChanges } from "../internal/ConnectionChanges.js"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import type { AuditService } from "@effectmq/security/Audit"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
@@ -150,6 +151,7 @@ export interface ConnectionContext {
   /** As they are now; a connection keeps those it began with. */
   readonly options: AmqpOptions
   readonly counters: AmqpCounters
+  readonly changes?: Pick<ConnectionChanges, "catchUp" | "hasLostHost"> | undefined
   readonly pipeline?: Pipeline | undefined
   readonly packets?: PacketWatches | undefined
   readonly events?: EventSink | undefined

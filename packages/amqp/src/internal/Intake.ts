@@ -27,6 +27,8 @@ interface IntakeOwner {
   readonly isClosed: boolean
   receivedAtMs: number
   followAlarm(): void
+  reviewRights(): void
+  onShutdown(): void
 }
 
 export class Intake {
@@ -44,7 +46,8 @@ export class Intake {
   /** Without a chunk it goes on with what has waited. */
   take(chunk?: Buffer): void {
     const { owner, splitter } = this
-    const { counters, pressure } = owner.context
+    const { changes, counters, pressure } = owner.context
+    changes?.catchUp(owner)
     const { published, publishedBytes } = counters
     const load = owner.opened?.host.topicsLoad
     const givenBefore = load?.givenCount

@@ -81,8 +81,11 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
     )
     group.onLeave(() => {
       leaveWhere(() => true)
-      spanning?.stop()
+      if (group.isLost()) return spanning?.stop()
+      // The connections need the links to other groups to give their unacknowledged messages back.
+      spread.leave(new Set(Array.from(hosts.mirrors(), ([, mirror]) => mirror)), () => spanning?.stop())
     })
+    yield* Effect.addFinalizer(() => Effect.async<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
     yield* openOwn
     return hosts
   })

@@ -10,7 +10,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as MemoryNetwork from "@effectmq/network/MemoryNetwork"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { AuditTrail, type TrailEntry } from "@effectmq/security/AuditTrail"
-import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenticator"
+import { AuthenticationFailed, Authenticator, type AuthenticatorService } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import { fixed, TenantQuotas, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
@@ -33,6 +33,8 @@ export interface WorldOptions {
   readonly permissions?: (user: string | undefined) => Permissions
   /** Password by user; without it everybody may come in and do everything. */
   readonly users?: Readonly<Record<string, string>>
+  /** Lets a test end logins. */
+  readonly logins?: Pick<AuthenticatorService, "holds" | "onChange">
   readonly limits?: Partial<ConnectionLimits.ConnectionLimitsOptions>
   readonly quotas?: TenantQuotasService
   /** Beside `memory`. */
@@ -49,14 +51,15 @@ export interface WorldOptions {
 
 const allowAll: Permissions = { publish: () => true, subscribe: () => true }
 
-const authenticator = ({ users }: WorldOptions) =>
+const authenticator = ({ logins, users }: WorldOptions) =>
   Layer.succeed(Authenticator, {
     authenticate: ({ password, tenant, username }) =>
       users === undefined || (username !== undefined && users[username] === Buffer.from(password ?? "").toString())
         ? Effect.succeed({ tenant, user: username, superuser: username === "admin" })
         : Effect.fail(new AuthenticationFailed({ reason: "bad-credentials", message: "wrong user name or password" })),
     exchange: () => Effect.fail(new AuthenticationFailed({ reason: "bad-method", message: "passwords only" })),
-    open: () => users === undefined
+    open: () => users === undefined,
+    ...logins
   })
 
 const auditTrail = ({ onAudit }: WorldOptions) =>

@@ -73,6 +73,12 @@ export class ClientConnection extends ConnectionMachine {
     }
   }
 
+  /** A shard group that has left serves no packet, although it disconnects its clients in steps. */
+  protected override isConnected(): boolean {
+    if (this.state === "connected" && this.admission?.tenant.isClosed?.() === true) this.onShutdown()
+    return super.isConnected()
+  }
+
   reviewRights(): Iterable<void> {
     return reviewRights(this)
   }

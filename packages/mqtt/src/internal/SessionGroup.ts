@@ -71,6 +71,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     yield* Effect.addFinalizer(() =>
       group.isLost() || !active.isServing ? Effect.void : Effect.zipRight(tenants.willsPublished, tenants.saveAll)
     )
+    yield* Effect.addFinalizer(() => tenants.disconnected)
     yield* group.afterActivation(
       Effect.gen(function* () {
         if (context.options !== options) tenants.configure(context.options)

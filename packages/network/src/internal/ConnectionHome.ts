@@ -18,6 +18,7 @@ import type { MemoryBudget } from "../MemoryBudget.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
+import { endInSteps } from "./endInSteps.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, open, StreamConnection } from "./StreamConnection.js"
 import type { TickFlush } from "./TickFlush.js"
@@ -48,6 +49,11 @@ const expire = (connection: StreamConnection): void => {
   else connection.handler.onIdle()
 }
 
+const dismiss = (connection: StreamConnection): void => {
+  if (connection.state === open) connection.handler.onShutdown()
+  connection.close("drain")
+}
+
 export class ConnectionHome {
   readonly transport: TransportKind
   readonly highWaterMarkBytes: number
@@ -68,6 +74,10 @@ export class ConnectionHome {
   private readonly accepted: Counter
   private readonly closedByReason = new Map<CloseReason, Counter>()
   private whenEmpty: (() => void) | undefined = undefined
+  private emptyTimer: ReturnType<typeof setTimeout> | undefined = undefined
+  private newestId = 0
+  /** Connections up to this id are dismissed, although `dismissAll` may not have reached them yet. */
+  private dismissedId = 0
 
   constructor(
     readonly kind: AnyTransportKind,
@@ -102,6 +112,7 @@ export class ConnectionHome {
   accept(carrier: Carrier, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
     this.connections.add(connection)
+    this.newestId = connection.id
     this.deadlines.watch(connection)
     this.accepted.value += 1
     connection.handler = this.acceptor(connection)
@@ -132,22 +143,38 @@ export class ConnectionHome {
     return isAnswering || (pauseBits & waitsInLine) !== 0 ? answerTimeoutMs : this.connectTimeoutMs
   }
 
-  /** Tells every handler that the node stops, and no more comes in. */
+  /** Tells every handler that the node stops, in steps, and no more comes in. The time of `whenEmptyOrAfter` counts from the last step. */
   beginShutdown(): void {
     this.shuttingDown = true
-    for (const connection of [...this.connections]) if (connection.state === open) connection.handler.onShutdown()
+    const later = (step: () => void) => {
+      this.emptyTimer?.refresh()
+      this.flush.later(step)
+    }
+    endInSteps(this.connections, (connection) => connection.state === open && connection.handler.onShutdown(), later)
   }
 
-  /** Has every handler say goodbye as at a shutdown, and closes the connections without waiting for the peers' answers. */
+  /**
+   * Has every handler say goodbye as at a shutdown, and closes the connections without waiting for the peers' answers. That happens in
+   * steps, but no handler gets further input.
+   */
   dismissAll(): void {
-    for (const connection of [...this.connections]) {
-      if (connection.state === open) connection.handler.onShutdown()
-      connection.close("drain")
-    }
+    this.dismissedId = this.newestId
+    this.endAll((connection) => this.closeIfDismissed(connection))
+  }
+
+  /** Returns whether the connection was dismissed. */
+  closeIfDismissed(connection: StreamConnection): boolean {
+    if (connection.id > this.dismissedId) return false
+    dismiss(connection)
+    return true
   }
 
   destroyAll(): void {
-    for (const connection of [...this.connections]) connection.destroy("drain")
+    this.endAll((connection) => connection.destroy("drain"))
+  }
+
+  private endAll(end: (connection: StreamConnection) => void): void {
+    endInSteps(this.connections, end, (step) => this.flush.later(step))
   }
 
   /** Calls back once: when there are no connections, perhaps at once, or after the time, where one is given. */
@@ -156,10 +183,11 @@ export class ConnectionHome {
       done()
       return
     }
-    const timer = timeoutMs === undefined ? undefined : setTimeout(() => this.whenEmpty?.(), timeoutMs)
+    this.emptyTimer = timeoutMs === undefined ? undefined : setTimeout(() => this.whenEmpty?.(), timeoutMs)
     this.whenEmpty = () => {
       this.whenEmpty = undefined
-      clearTimeout(timer)
+      clearTimeout(this.emptyTimer)
+      this.emptyTimer = undefined
       done()
     }
   }

@@ -14,6 +14,7 @@ import {
 import type { NodeLinkHandler, NodeTarget, NodeTransportService } from "../NodeTransport.js"
 import { closeReasonOf } from "./closeReasonOf.js"
 import { DialedLink, type RunFork } from "./DialedLink.js"
+import { endInSteps } from "./endInSteps.js"
 import { RelayOutput } from "./RelayOutput.js"
 
 /** One bit of `Connection.pause`, above those of protocols. */
@@ -137,6 +138,6 @@ export class RelayCaller implements NodeLinkHandler {
   }
 
   onClose(): void {
-    for (const passed of [...this.passedByNumber.values()]) passed.ended("peer-reset", true)
+    endInSteps(this.passedByNumber.values(), (passed) => passed.ended("peer-reset", true), setImmediate)
   }
 }

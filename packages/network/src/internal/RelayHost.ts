@@ -7,6 +7,7 @@ import { creditFrame, readRelayFrame, RelayKind, RelayOpening, relayWindowBytes,
 import type { NodeLink, NodeLinkHandler } from "../NodeTransport.js"
 import type { Carrier } from "./Carrier.js"
 import { closeReasonOf } from "./closeReasonOf.js"
+import { endInSteps } from "./endInSteps.js"
 import { RelayOutput } from "./RelayOutput.js"
 import { open, type StreamConnection } from "./StreamConnection.js"
 
@@ -148,9 +149,10 @@ export class RelayHost implements NodeLinkHandler {
   }
 
   onClose(): void {
-    for (const hosted of [...this.hostedByNumber.values()]) {
+    const end = (hosted: HostedConnection) => {
       hosted.connection?.onFailed("peer-reset")
       hosted.finish()
     }
+    endInSteps(this.hostedByNumber.values(), end, this.later)
   }
 }

@@ -101,7 +101,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   }
 
   get isFull(): boolean {
-    return this.output.saturated || this.unsettledCount >= limits.unsettledMax
+    return this.output.saturated || this.unsettledCount >= limits.unsettledMax || this.context.changes?.hasLostHost(this) === true
   }
 
   onData(chunk: Buffer): void {

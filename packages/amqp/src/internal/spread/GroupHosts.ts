@@ -28,8 +28,8 @@ export interface SpreadPorts {
   readonly locator: () => string
   /** Gives a direct reply to a client of this node. */
   readonly reply: (host: VirtualHost, message: AmqpMessage) => void
-  /** Ends the connections of these virtual hosts. */
-  readonly leave: (hosts: ReadonlySet<VirtualHost>) => void
+  /** Ends the connections of these virtual hosts, in steps. `done` also waits for those of earlier calls. */
+  readonly leave: (hosts: ReadonlySet<VirtualHost>, done?: () => void) => void
   /** Tells why this node's alarms block publishers, at once and after each change. Returns how to stop that. */
   readonly followAlarm: (listener: (reason: string | undefined) => void) => () => void
 }

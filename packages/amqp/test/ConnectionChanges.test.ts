@@ -1,0 +1,63 @@
+import { expect, it, onTestFinished, vi } from "vitest"
+import { ConnectionChanges } from "../src/internal/ConnectionChanges.js"
+
+/** Each look at the clock takes a millisecond, so a step has a fixed number of items. */
+const countSteps = () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+}
+
+/** Lets the event loop turn until the count has reached the total. Returns the most that one turn has added. */
+const mostInOneTurn = async (count: () => number, total: number) => {
+  let most = count()
+  for (let turns = 0; count() < total && turns < total; turns++) {
+    const before = count()
+    await new Promise(setImmediate)
+    most = Math.max(most, count() - before)
+  }
+  await new Promise(setImmediate)
+  expect(count()).toBe(total)
+  return most
+}
+
+class Client {
+  reviews = 0
+  constructor(public opened: { readonly host: object } | undefined) {}
+  reviewRights(): void {
+    this.reviews++
+  }
+  onShutdown(): void {
+    this.opened = undefined
+  }
+}
+
+const withClients = () => {
+  const host = {}
+  const [stranger, last] = [new Client({ host: {} }), new Client({ host })]
+  const clients = [...Array.from({ length: 198 }, () => new Client({ host })), stranger, last]
+  countSteps()
+  return { changes: new ConnectionChanges(clients), clients, host, last, stranger }
+}
+
+it("a virtual host that leaves stops serving at once, and its connections end in steps", async () => {
+  const { changes, clients, host, last, stranger } = withClients()
+  const endedCount = () => clients.filter(({ opened }) => opened === undefined).length
+  const endedAtLast = new Promise((resolve) => changes.leave(new Set([host]), () => resolve(endedCount())))
+  expect([changes.hasLostHost(last), changes.hasLostHost(stranger)]).toEqual([true, false])
+  changes.catchUp(last)
+  expect(last.opened).toBeUndefined()
+  expect(await mostInOneTurn(endedCount, 199)).toBeLessThan(50)
+  expect([await endedAtLast, changes.hasLostHost(new Client({ host }))]).toEqual([199, false])
+})
+
+it("rights are reviewed in steps, before a connection's next frame, and once for many changes", async () => {
+  const { changes, clients, last } = withClients()
+  const reviewCount = () => clients.reduce((sum, { reviews }) => sum + reviews, 0)
+  changes.rightsChanged()
+  const reviewedTwice = reviewCount()
+  for (let count = 0; count < 100; count++) changes.rightsChanged()
+  changes.catchUp(last)
+  expect(last.reviews).toBe(1)
+  expect(await mostInOneTurn(reviewCount, clients.length + reviewedTwice)).toBeLessThan(50)
+})

@@ -1,0 +1,58 @@
+/** All clients of a shard group are disconnected in steps. */
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const total = 200
+
+/** Each look at the clock takes a millisecond, so a step has a fixed number of items. */
+const countSteps = () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+}
+
+/** Lets the event loop turn until the count has reached the total. Returns the most that one turn has added. */
+const mostInOneTurn = async (count: () => number, total: number) => {
+  let most = count()
+  for (let turns = 0; count() < total && turns < total; turns++) {
+    const before = count()
+    await new Promise(setImmediate)
+    most = Math.max(most, count() - before)
+  }
+  await new Promise(setImmediate)
+  expect(count()).toBe(total)
+  return most
+}
+
+const withClients = async () => {
+  const world = await MqttWorld.make()
+  const connect = (clientId: string) => world.connect(clientId, { will: { topic: "wills", payload: Buffer.from(clientId) } })
+  const clients = Array.from({ length: total - 1 }, (_, at) => connect(`device-${at}`))
+  const last = connect("last")
+  countSteps()
+  return { last, world, closedCount: () => [...clients, last].filter(({ closed }) => closed).length }
+}
+
+it("a group that leaves serves no further packet, and disconnects its clients in steps", async () => {
+  const { closedCount, last, world } = await withClients()
+  world.tenants.close()
+  const willsAtEnd = Effect.runPromise(Effect.map(world.tenants.disconnected, () => world.tenant.registry.willsPublished))
+  expect(last.closed).toBe(false)
+  expect(last.publish("a", "x", { qos: 1, messageId: 1 })).toMatchObject([{ cmd: "disconnect", reasonCode: 0x8b }])
+  expect(await mostInOneTurn(closedCount, total)).toBeLessThan(50)
+  expect(await willsAtEnd).toBe(total)
+})
+
+it("after an outage, clients are disconnected in steps, and no will is published a second time meanwhile", async () => {
+  const { closedCount, last, world } = await withClients()
+  const { registry } = world.tenant
+  const done = vi.fn()
+  registry.endMissed(world.time.nowMs(), (clientId) => clientId !== "device-100")
+  registry.whenWillsPublished(done)
+  expect([last.closed, done.mock.calls.length]).toEqual([false, 0])
+  last.machine.onIdle()
+  expect(await mostInOneTurn(closedCount, total)).toBeLessThan(50)
+  await expect.poll(() => done.mock.calls.length).toBe(1)
+  expect(registry.willsPublished).toBe(1)
+})
