@@ -9,7 +9,7 @@
  * | deleting a retained message | all nodes, since any of them may hold it |
  * | reading retained messages, on a node without a shard group | another node |
  * | shard groups | their owners |
- * | what has a home, such as a virtual host | the node that has it; a large import is done here, through the metadata |
+ * | what has a home, such as a virtual host | the node that has it |
  * | a protocol's resource, records and routing, on a node without protocols | a broker, which goes by this table |
  *
  * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
@@ -43,6 +43,7 @@ import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
 import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
 import { type Answered, textOf } from "./internal/longAnswers.js"
+import { takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
@@ -58,8 +59,13 @@ const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribe
 
 /** A node that keeps giving signs of life may take so long for a list that only it has. */
 const readMsMax = 120_000
-/** A larger import is not passed on. It must fit into a frame between nodes. */
-const forwardedImportBytesMax = 8 * 1024 * 1024
+/** A larger import is not passed on, and its route refuses it. */
+const forwardedImportBytesMax = 64 * 1024 * 1024
+const importTooLarge = new AdminError({
+  status: 413,
+  error: "BodyTooLarge",
+  message: `the body has more than ${forwardedImportBytesMax} bytes, or could not be read`
+})
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 const progressMsMax = 2_000
@@ -264,8 +270,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       const [resource = "", ...rest] = pathname.split("/").slice(3)
       const homes = homesByResource.get(resource)
       const isImport = pathname === homes?.importPath
-      const bytes = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)
-      if (isImport && bytes > forwardedImportBytesMax) return yield* app
+      if (isImport && Number(request.headers["content-length"] ?? 0) > forwardedImportBytesMax) return yield* app
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
@@ -289,13 +294,15 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       }
       const bytesMax = Option.some(FileSystem.Size(isImport ? forwardedImportBytesMax : bodyBytesMax))
       const body = yield* Effect.mapError(HttpIncomingMessage.withMaxBodySize(request.text, bytesMax), () =>
-        unavailable("the body could not be read")
+        isImport ? importTooLarge : unavailable("the body could not be read")
       )
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
       if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {
         const answer = yield* ask(home.target, asked, isImport ? importMsMax : request.method === "GET" ? readMsMax : answerMsMax)
+        // During a rolling upgrade, a large import is done here, through the metadata.
+        if (answer === takesNoParts) return yield* app
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the ${homes?.noun}, does not answer`))
       }

@@ -33,3 +33,21 @@ it("refuses to hold more than its limit, and still passes short answers", async 
   for (let count = 0; count < heldAnswersMax; count++) await statusOf(long)
   expect([await statusOf(long), await statusOf({ status: 200, body: "[]" })]).toEqual([503, 200])
 })
+
+it("refuses quick and slow answers beyond its limit of bytes, but takes one of any size", async () => {
+  const small = new HeldAnswers(1, partBytes)
+  const statuses = await Effect.gen(function* () {
+    const ready = yield* Deferred.make<Answered>()
+    const slow = yield* small.firstReply(yield* Effect.fork(ready))
+    const [first, second] = [yield* small.firstReply(Fiber.succeed(long)), yield* small.firstReply(Fiber.succeed(long))]
+    yield* Deferred.succeed(ready, long)
+    const statusOf = (reply: typeof first) =>
+      Effect.map(
+        wholeAnswer(reply, (wanted) => small.part(wanted)),
+        (answer) => answer?.status
+      )
+    const before = yield* Effect.forEach([slow, second, first], statusOf)
+    return [...before, yield* Effect.flatMap(small.firstReply(Fiber.succeed(long)), statusOf)]
+  }).pipe(Effect.runPromise)
+  expect([statuses, small.size]).toEqual([[503, 503, 200, 200], 0])
+})

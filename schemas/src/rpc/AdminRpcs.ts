@@ -21,7 +21,9 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     /** To be answered for the whole cluster. */
     isForwarded: Schema.optional(Schema.Boolean),
     /** The asking node can fetch a large or slow answer with `AdminAnswerPart`. */
-    takesParts: Schema.optional(Schema.Boolean)
+    takesParts: Schema.optional(Schema.Boolean),
+    /** `body` continues the body with this id at the position `from`. Only the last part is a request to carry out. */
+    bodyPart: Schema.optional(Schema.Struct({ id: Schema.String, from: Schema.NonNegativeInt, isLast: Schema.Boolean }))
   },
   success: Schema.Struct({
     status: Schema.Int,

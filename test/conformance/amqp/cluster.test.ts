@@ -154,8 +154,9 @@ describe("AMQP in a cluster", () => {
   })
 
   describe("through another node than its home", () => {
-    it.each([2, 9])("imports a file of %i MB", async (size) => {
-      const file = { explanation: "x".repeat(size * 1e6), queues: [{ vhost: "/", name: `large-${size}`, durable: true }] }
+    it.each([2, 17])("has the home import a file of %i MB", async (size) => {
+      // Only the home can declare a transient queue.
+      const file = { explanation: "x".repeat(size * 1e6), queues: [{ vhost: "/", name: `large-${size}`, durable: false }] }
       const { body } = await cluster.call(places.other, "POST", "amqp/definitions", file)
       expect(body).toEqual({ imported: { queues: 1 }, skipped: [] })
     })

@@ -30,27 +30,38 @@ export const asOneReply = (answer: Answered): FirstReply => ({ ...answer, body: 
 
 export const partBytes = 1024 * 1024
 export const heldAnswersMax = 64
+/** One answer may be larger if no other is ready, so that every list can be read. */
+const heldBytesMax = 256 * 1024 * 1024
 /** An answer is dropped if no part of it is fetched for so long. */
 const heldMsMax = 30_000
 
-const overloaded: FirstReply = {
+export const overloaded: FirstReply = {
   status: 503,
   body: JSON.stringify({
     error: "NodeUnavailable",
-    message: "too many long answers are under way between nodes: try again later"
+    message: "too many long requests and answers are under way between nodes: try again later"
   })
 }
 
+type Encoded = Answered & { readonly body: Uint8Array }
+
+const encoded = ({ body, ...rest }: Answered): Encoded => ({ ...rest, body: typeof body === "string" ? Buffer.from(body) : body })
+
 interface Held {
-  readonly answer: Fiber.Fiber<Answered>
+  readonly answer: Fiber.Fiber<Encoded>
   readonly expiry: NodeJS.Timeout
-  bytes?: Uint8Array
 }
 
 export class HeldAnswers {
   private readonly heldById = new Map<string, Held>()
 
-  constructor(private readonly pollMs = 3000) {}
+  /** The size of an answer is 0 until it is ready. */
+  private readonly bytesById = new Map<string, number>()
+
+  constructor(
+    private readonly pollMs = 3000,
+    private readonly bytesMax = heldBytesMax
+  ) {}
 
   get size(): number {
     return this.heldById.size
@@ -61,7 +72,9 @@ export class HeldAnswers {
       if (ready !== undefined && ready.body.length <= partBytes) return asOneReply(ready)
       if (this.heldById.size >= heldAnswersMax) return overloaded
       const heldAs = randomUUID()
-      this.heldById.set(heldAs, { answer, expiry: setTimeout(() => this.drop(heldAs), heldMsMax).unref() })
+      this.bytesById.set(heldAs, 0)
+      const admitted = Effect.runFork(Effect.map(Fiber.join(answer), (whole) => this.admit(heldAs, encoded(whole))))
+      this.heldById.set(heldAs, { answer: admitted, expiry: setTimeout(() => this.drop(heldAs), heldMsMax).unref() })
       return { status: 202, body: "", heldAs }
     })
   }
@@ -73,8 +86,7 @@ export class HeldAnswers {
       held.expiry.refresh()
       return Effect.map(this.polled(held.answer), (ready) => {
         if (ready === undefined) return "pending"
-        const { body, stale, status } = ready
-        const whole = (held.bytes ??= typeof body === "string" ? Buffer.from(body) : body)
+        const { body: whole, stale, status } = ready
         if (from + partBytes >= whole.length) this.drop(heldAs)
         return { status, stale, sizeBytes: whole.length, bytes: whole.subarray(from, from + partBytes) }
       })
@@ -85,13 +97,22 @@ export class HeldAnswers {
     for (const heldAs of this.heldById.keys()) this.drop(heldAs)
   }
 
-  private polled(answer: Fiber.Fiber<Answered>): Effect.Effect<Answered | undefined> {
+  /** Returns the answer to hold, which is a refusal if there is no room. A slow answer's size is known only now. */
+  private admit(heldAs: string, answer: Encoded): Encoded {
+    const heldBytes = [...this.bytesById.values()].reduce((sum, bytes) => sum + bytes, 0)
+    if (heldBytes > 0 && heldBytes + answer.body.length > this.bytesMax) return encoded(overloaded)
+    if (this.bytesById.has(heldAs)) this.bytesById.set(heldAs, answer.body.length)
+    return answer
+  }
+
+  private polled<A>(answer: Fiber.Fiber<A>): Effect.Effect<A | undefined> {
     return Effect.map(Timeouts.timeoutOption(Fiber.join(answer), this.pollMs), Option.getOrUndefined)
   }
 
   private drop(heldAs: string): void {
     clearTimeout(this.heldById.get(heldAs)?.expiry)
     this.heldById.delete(heldAs)
+    this.bytesById.delete(heldAs)
   }
 }
 

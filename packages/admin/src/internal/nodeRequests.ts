@@ -13,6 +13,7 @@ import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
 import { type Answered, asOneReply, HeldAnswers, wholeAnswer } from "./longAnswers.js"
+import { GatheredBodies, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
 
 export type Asked = Omit<typeof AdminRequest.payloadSchema.Type, "caller"> & { readonly caller?: AdminCallerService }
 
@@ -39,10 +40,12 @@ export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effec
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const held = new HeldAnswers()
     yield* Effect.addFinalizer(() => Effect.sync(() => held.clear()))
+    const bodies = new GatheredBodies()
+    yield* Effect.addFinalizer(() => Effect.sync(() => bodies.clear()))
     const handlers = AdminRpcs.toLayer({
       AdminRequest: (asked) =>
         Effect.suspend(() => {
-          const answering = run(answer(fromSent(asked as Asked)))
+          const answering = run(bodies.receive(fromSent(asked as Asked), answer))
           return asked.takesParts === true ? held.firstReply(answering) : Effect.map(Fiber.join(answering), asOneReply)
         }),
       AdminAnswerPart: (wanted) => held.part(wanted)
@@ -64,9 +67,11 @@ export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effec
     }
     return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {
       const sent = toSent(asked)
-      if (nodes.isLegacy?.(target.nodeId) === true) return askLegacy(target, sent)
+      const isLong = sent.body.length > wholeBodyBytesMax || Buffer.byteLength(sent.body) > wholeBodyBytesMax
+      if (nodes.isLegacy?.(target.nodeId) === true) return isLong ? Effect.succeed(takesNoParts) : askLegacy(target, sent)
+      const change = (one: Asked): Effect.Effect<Answered, unknown> => peers.at(target).AdminRequest(one)
       const answered: Effect.Effect<Answered | undefined, unknown> =
-        asked.method === "GET" ? read(target, sent) : peers.at(target).AdminRequest(sent)
+        asked.method === "GET" ? read(target, sent) : isLong ? sendInParts(sent, change) : change(sent)
       return Effect.orElseSucceed(answered, () => undefined)
     }
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))

@@ -1,0 +1,38 @@
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { partBytes } from "../src/internal/longAnswers.js"
+import { GatheredBodies, sendInParts, takesNoParts } from "../src/internal/longBodies.js"
+
+const request = { method: "POST", url: "/import", body: `x${"😀".repeat(partBytes)}` }
+
+const sendTo = (bodies: GatheredBodies, sent = request) => {
+  const lengths: Array<number> = []
+  const { status } = Effect.runSync(
+    sendInParts(sent, (part) => {
+      lengths.push(part.body.length)
+      return bodies.receive({ ...part, body: Buffer.from(part.body).toString() }, ({ body, url }) =>
+        Effect.succeed({ status: body === sent.body && url === sent.url ? 200 : 400, body: "" })
+      )
+    })
+  )
+  return { lengths, status }
+}
+
+it("a long body arrives whole, in parts that split no character", () => {
+  expect(sendTo(new GatheredBodies())).toEqual({ lengths: [partBytes + 1, partBytes], status: 200 })
+})
+
+it("a body beyond the limit of bytes is refused and forgotten", () => {
+  const bodies = new GatheredBodies(3 * partBytes)
+  expect([sendTo(bodies).status, sendTo(bodies, { ...request, body: "x".repeat(3 * partBytes) }).status]).toEqual([503, 200])
+})
+
+it("a part whose predecessors have expired is refused", () => {
+  const last = { ...request, bodyPart: { id: "expired", from: 5, isLast: true } }
+  expect(Effect.runSync(new GatheredBodies().receive(last, () => Effect.die("carried out"))).status).toBe(503)
+})
+
+it("an earlier release never gets the request itself", () => {
+  const answer = sendInParts(request, ({ url }) => Effect.succeed({ status: url === request.url ? 200 : 404, body: "" }))
+  expect(Effect.runSync(answer)).toBe(takesNoParts)
+})
