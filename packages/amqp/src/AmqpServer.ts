@@ -49,6 +49,7 @@ import { tenantOfHost } from "./VirtualHostName.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { Amqp10Connection } from "./internal/amqp10/Amqp10Connection.js"
 import { type RelayedPeer, relayedProtocol } from "./internal/amqp10/Opening.js"
@@ -236,9 +237,7 @@ const make = (given: AmqpServerOptions) =>
     })
     const stopAlarms = alarms.onChange(() => block.alarmsChanged())
     block.alarmsChanged()
-    block.onChange(() => {
-      for (const connection of connections) connection.followAlarm()
-    })
+    block.onChange(() => changes.alarmChanged())
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopOptions()
@@ -247,12 +246,11 @@ const make = (given: AmqpServerOptions) =>
         stopAlarms()
       })
     )
-    yield* Effect.sync(() => {
-      const now = nowMs()
+    yield* Effect.suspend(() => {
       block.update()
-      for (const connection of connections) connection.tick(now)
       for (const tenant of tenantsToReview) reviewBindings(tenant)
       tenantsToReview.clear()
+      return visitInSteps(connections, (connection) => connection.tick(nowMs()))
     }).pipe(Effect.zipRight(Effect.sleep(tickMs)), Effect.forever, Effect.forkScoped)
 
     yield* relay?.accept("amqp", (output, word) => new AmqpConnection(output, context, connections, word as RelayedClient)) ??

@@ -23,9 +23,17 @@ const mostInOneTurn = async (count: () => number, total: number) => {
 
 class Client {
   reviews = 0
+  alarms = 0
+  readonly reviewsAtResume: Array<number> = []
   constructor(public opened: { readonly host: object } | undefined) {}
   reviewRights(): void {
     this.reviews++
+  }
+  followAlarm(): void {
+    this.alarms++
+  }
+  resumeStalled(): void {
+    this.reviewsAtResume.push(this.reviews)
   }
   onShutdown(): void {
     this.opened = undefined
@@ -44,7 +52,7 @@ it("a virtual host that leaves stops serving at once, and its connections end in
   const { changes, clients, host, last, stranger } = withClients()
   const endedCount = () => clients.filter(({ opened }) => opened === undefined).length
   const endedAtLast = new Promise((resolve) => changes.leave(new Set([host]), () => resolve(endedCount())))
-  expect([changes.hasLostHost(last), changes.hasLostHost(stranger)]).toEqual([true, false])
+  expect([changes.holdsDeliveries(last), changes.holdsDeliveries(stranger)]).toEqual([true, false])
   changes.catchUp(last)
   expect(last.opened).toBeUndefined()
   expect(await mostInOneTurn(endedCount, 199)).toBeLessThan(50)
@@ -60,4 +68,21 @@ it("rights are reviewed in steps, before a connection's next frame, and once for
   changes.catchUp(last)
   expect(last.reviews).toBe(1)
   expect(await mostInOneTurn(reviewCount, clients.length + reviewedTwice)).toBeLessThan(50)
+})
+
+it("a delivery waits for the review of the connection's rights, but not for its step", async () => {
+  const { changes, clients, last, stranger } = withClients()
+  changes.rightsChanged()
+  expect([changes.holdsDeliveries(last), changes.holdsDeliveries(last), last.reviews]).toEqual([true, true, 0])
+  await Promise.resolve()
+  expect([last.reviewsAtResume, changes.holdsDeliveries(last), stranger.reviews]).toEqual([[1], false, 0])
+  await mostInOneTurn(() => clients.filter(({ reviews }) => reviews === 1).length, clients.length)
+})
+
+it("an alarm reaches the connections in steps, and each before its next frame", async () => {
+  const { changes, clients, last } = withClients()
+  changes.alarmChanged()
+  changes.catchUp(last)
+  expect(last.alarms).toBe(1)
+  expect(await mostInOneTurn(() => clients.filter(({ alarms }) => alarms === 1).length, clients.length)).toBeLessThan(50)
 })

@@ -73,7 +73,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   onData(chunk: Buffer): void {
-    if (this.context.login.admits?.(this.session) === false) return
+    if (this.closeIfRevoked()) return
     try {
       this.frames.read(chunk, this.onFrame)
     } catch (error) {
@@ -117,6 +117,13 @@ export class KafkaConnection implements ConnectionHandler {
     else this.connection.close(reason)
   }
 
+  /** Clients that lose their login are disconnected in steps. Until then, no request of theirs begins or is answered. */
+  private closeIfRevoked(): boolean {
+    if (this.context.login.admits?.(this.session) !== false) return false
+    this.close("closed-by-broker")
+    return true
+  }
+
   private release(): void {
     this.waiting = []
     this.stopLogin?.()
@@ -151,7 +158,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.isAdvancing = true
     try {
       while (this.waiting.length > 0 && this.stopLogin === undefined && (this.session.isClosed || !this.connection.saturated)) {
-        if (this.hasYielded) break
+        if (this.hasYielded || this.closeIfRevoked()) break
         if (this.session.budget.charge(requestUnits)) {
           this.hasYielded = true
           this.session.budget.yield(this.onTurn)
@@ -259,7 +266,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private write(table: ApiTable, version: number, correlationId: number, answer: unknown): void {
-    if (this.session.isClosed) return
+    if (this.session.isClosed || this.closeIfRevoked()) return
     const { connection, context } = this
     const { writer } = context
     writer.reset(64 * 1024)

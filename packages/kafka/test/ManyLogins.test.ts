@@ -2,7 +2,13 @@ import type { RightsChange } from "@effectmq/security/Rights"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { KafkaWorld, until } from "./support/KafkaWorld.js"
 
-it("clients that lose their login are disconnected in steps, and get no further answer", async () => {
+const topicNamed = (name: string) => ({
+  topics: [{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
+  timeoutMs: 1000,
+  validateOnly: false
+})
+
+const withClients = async () => {
   const listeners = new Set<(change: RightsChange) => void>()
   let isDeleted = false
   const onChange = (listener: (change: RightsChange) => void) => {
@@ -20,9 +26,26 @@ it("clients that lose their login are disconnected in steps, and get no further 
   let nowMs = 0
   const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
   onTestFinished(() => clock.mockRestore())
+  const revoke = () => {
+    isDeleted = true
+    for (const listener of listeners) listener({ tenant: "default" })
+  }
+  return { closedCount, last, others, revoke }
+}
 
-  isDeleted = true
-  for (const listener of listeners) listener({ tenant: "default" })
+it("a request that was begun before the loss of the login gets no answer", async () => {
+  const { closedCount, last, revoke } = await withClients()
+  for (let count = 0; count < 2; count++) last.send("CreateTopics", 2, topicNamed(`t${count}`))
+  closedCount()
+  expect(last.socket.take().length).toBe(0)
+  revoke()
+  await until(() => closedCount() >= 0 && last.socket.closed())
+  expect(last.socket.take().length).toBe(0)
+})
+
+it("clients that lose their login are disconnected in steps, and get no further answer", async () => {
+  const { closedCount, last, others, revoke } = await withClients()
+  revoke()
   last.send("ApiVersions", 0, {})
   const counts = [0, closedCount()]
   expect([last.socket.closed(), last.socket.take().length]).toEqual([true, 0])

@@ -85,12 +85,12 @@ it("the returning group releases its held wills in order, without those that the
   expect([published, gate.isBetweenSteps]).toEqual([[...clientIds.slice(0, -1), "later"], false])
 })
 
-it("a release waits while the gate is closed again", async () => {
+it("a release waits while the gate is closed again, and no new message may overtake it", async () => {
   const { gate, published } = withHeldWills()
   const before = gate.heldCount
   gate.renew(false)
   await new Promise(setImmediate)
-  expect(gate.heldCount).toBe(before)
+  expect([gate.heldCount, gate.isBetweenSteps]).toEqual([before, true])
   gate.renew(true)
   gate.release()
   await eventually(() => expect(published).toEqual(clientIds.slice(0, -1)))

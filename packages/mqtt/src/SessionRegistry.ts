@@ -36,7 +36,7 @@ export class SessionRegistry {
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
   readonly active = new LargeSet<Session>()
   private readonly timers = new TimerHeap()
-  private readonly outages = new Outages(this.active, (session) => this.cancelWill(session))
+  readonly outages = new Outages(this.active, (session) => this.cancelWill(session))
   private lastIncarnation = 0
   /** When the restored sessions began to run. */
   private begunAtMs = 0

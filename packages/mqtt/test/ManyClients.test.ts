@@ -56,3 +56,17 @@ it("after an outage, clients are disconnected in steps, and no will is published
   await expect.poll(() => done.mock.calls.length).toBe(1)
   expect(registry.willsPublished).toBe(1)
 })
+
+it("after an outage, a client that waits for its step gets no newer message and publishes none", async () => {
+  const { closedCount, last, world } = await withClients()
+  last.subscribe("news", { qos: 1 })
+  const kept = world.connect("kept", { clean: false, properties: { sessionExpiryInterval: 60 } })
+  kept.subscribe("news")
+  world.tenant.registry.endMissed(world.time.nowMs(), (clientId) => clientId !== "kept")
+  kept.send({ cmd: "publish", topic: "news", payload: "after the gap", qos: 0, retain: false, dup: false })
+  expect(last.closed).toBe(false)
+  expect(last.publish("news", "after the will")).toMatchObject([{ cmd: "disconnect", reasonCode: 0x83 }])
+  await mostInOneTurn(closedCount, total)
+  world.settle()
+  expect([kept.closed, kept.take().map((packet) => String(packet["payload"]))]).toEqual([false, ["after the gap"]])
+})

@@ -21,10 +21,15 @@ export class ConnectionSweep<C extends object> {
     if (!isRunning) runInSteps(this.passes())
   }
 
+  /** Returns whether a sweep still has to visit the connection. */
+  isDue(connection: C): boolean {
+    return this.visited !== undefined && !this.visited.has(connection)
+  }
+
   /** Visits the connection now if a sweep still has to. */
   catchUp(connection: C): void {
-    if (this.visited === undefined || this.visited.has(connection)) return
-    this.visited.add(connection)
+    if (!this.isDue(connection)) return
+    this.visited?.add(connection)
     this.visit(connection)
   }
 

@@ -56,6 +56,15 @@ it("dismissed clients get no further input handled, and later ones stay", () => 
   expect([toldCounts, newcomer.state]).toEqual([[endedPerTurn + 1, 2 * endedPerTurn + 1, total], open])
 })
 
+it("a dismissed connection is closed before its handler continues with earlier input", () => {
+  const { accept, home } = makeHome()
+  const last = Array.from({ length: total }, accept).at(-1)
+  home.dismissAll()
+  const wasOpen = [last?.state === open]
+  last?.runHandler(() => void wasOpen.push(last.state === open))
+  expect(wasOpen).toEqual([true, false])
+})
+
 it("the relayed connections of a lost node end in steps", () => {
   const { countsByTurn, home, later, peers } = makeHome()
   const link = { peerNodeId: 2, peerAddress: "", saturated: false, send() {}, close() {} }

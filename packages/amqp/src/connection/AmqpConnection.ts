@@ -147,11 +147,15 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     return next
   }
 
-  /** Whoever was served longest ago comes first: the first may fill the output again. */
   onDrain(): void {
+    this.resumeStalled()
+    this.intake.resume(waitsFor.drain)
+  }
+
+  /** Whoever was served longest ago comes first: the first may fill the output again. */
+  resumeStalled(): void {
     const waiting = [...this.channelsById.values()].filter(({ stalled }) => stalled.size > 0)
     for (const channel of waiting.sort((left, right) => left.servedAt - right.servedAt)) channel.resumeConsumers()
-    this.intake.resume(waitsFor.drain)
   }
 
   onEvicted(): void {
@@ -184,7 +188,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   /** No room for more deliveries: the client reads too slowly. */
   isFull(): boolean {
-    return this.output.saturated || this.isClosing || this.context.changes?.hasLostHost(this) === true
+    return this.output.saturated || this.isClosing || this.context.changes?.holdsDeliveries(this) === true
   }
 
   /** A capability that the client says it has. */

@@ -151,7 +151,7 @@ export interface ConnectionContext {
   /** As they are now; a connection keeps those it began with. */
   readonly options: AmqpOptions
   readonly counters: AmqpCounters
-  readonly changes?: Pick<ConnectionChanges, "catchUp" | "hasLostHost"> | undefined
+  readonly changes?: Pick<ConnectionChanges, "catchUp" | "holdsDeliveries"> | undefined
   readonly pipeline?: Pipeline | undefined
   readonly packets?: PacketWatches | undefined
   readonly events?: EventSink | undefined

@@ -1,12 +1,14 @@
 /**
- * Brings two kinds of changes to a server's connections in steps: virtual hosts that leave the node, and changed rights. A connection
- * catches up before it handles a frame, and gets no delivery from a virtual host that has left.
+ * Brings changes to a server's connections in steps: virtual hosts that leave the node, changed rights, and alarms. A connection catches
+ * up before it handles a frame. It gets no delivery from a virtual host that has left, and none before its rights are reviewed.
  */
 import { ConnectionSweep } from "@effectmq/network/ConnectionSweep"
 
 interface ChangedConnection {
   readonly opened: { readonly host: object } | undefined
   reviewRights(): void
+  followAlarm(): void
+  resumeStalled(): void
   onShutdown(): void
 }
 
@@ -14,11 +16,15 @@ export class ConnectionChanges {
   private readonly leftHosts = new Set<object>()
   private readonly departures: ConnectionSweep<ChangedConnection>
   private readonly rights: ConnectionSweep<ChangedConnection>
+  private readonly alarms: ConnectionSweep<ChangedConnection>
+  /** A delivery to these connections waits for the review of their rights. */
+  private readonly awaited = new Set<ChangedConnection>()
 
   constructor(connections: Iterable<ChangedConnection>) {
     const all = () => connections
     this.departures = new ConnectionSweep(all, (connection) => this.hasLostHost(connection) && connection.onShutdown())
     this.rights = new ConnectionSweep(all, (connection) => connection.reviewRights())
+    this.alarms = new ConnectionSweep(all, (connection) => connection.followAlarm())
   }
 
   /** Ends the connections of these virtual hosts. `done` also waits for those of earlier calls. */
@@ -35,6 +41,27 @@ export class ConnectionChanges {
     this.rights.start()
   }
 
+  alarmChanged(): void {
+    this.alarms.start()
+  }
+
+  /** The review may end consumers, so it runs after the queue's dispatch, and resumes the remaining consumers then. */
+  holdsDeliveries(connection: ChangedConnection): boolean {
+    if (!this.rights.isDue(connection)) return this.hasLostHost(connection)
+    if (this.awaited.size === 0) queueMicrotask(() => this.reviewAwaited())
+    this.awaited.add(connection)
+    return true
+  }
+
+  private reviewAwaited(): void {
+    const connections = [...this.awaited]
+    this.awaited.clear()
+    for (const connection of connections) {
+      this.rights.catchUp(connection)
+      connection.resumeStalled()
+    }
+  }
+
   hasLostHost({ opened }: ChangedConnection): boolean {
     return this.leftHosts.size > 0 && opened !== undefined && this.leftHosts.has(opened.host)
   }
@@ -42,5 +69,6 @@ export class ConnectionChanges {
   catchUp(connection: ChangedConnection): void {
     this.departures.catchUp(connection)
     this.rights.catchUp(connection)
+    this.alarms.catchUp(connection)
   }
 }

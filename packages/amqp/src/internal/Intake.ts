@@ -28,6 +28,7 @@ interface IntakeOwner {
   receivedAtMs: number
   followAlarm(): void
   reviewRights(): void
+  resumeStalled(): void
   onShutdown(): void
 }
 

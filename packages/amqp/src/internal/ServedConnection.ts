@@ -14,6 +14,7 @@ export interface ServedConnection extends HostConnection {
   followAlarm(): void
   followPacketTrace(): void
   reviewRights(): void
+  resumeStalled(): void
   endByOperator(reason?: string): void
   onShutdown(): void
 }

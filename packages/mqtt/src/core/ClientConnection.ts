@@ -73,10 +73,22 @@ export class ClientConnection extends ConnectionMachine {
     }
   }
 
-  /** A shard group that has left serves no packet, although it disconnects its clients in steps. */
+  /** Clients are disconnected in steps after an outage and when their shard group has left. No packet is served meanwhile. */
   protected override isConnected(): boolean {
-    if (this.state === "connected" && this.admission?.tenant.isClosed?.() === true) this.onShutdown()
+    const { admission, session } = this
+    if (this.state === "connected" && admission !== undefined) {
+      if (session !== undefined) admission.tenant.registry.outages.catchUp(session)
+      if (admission.tenant.isClosed?.() === true) this.onShutdown()
+    }
     return super.isConnected()
+  }
+
+  /** A client that waits for such a step gets no message either. */
+  override get saturated(): boolean {
+    const { admission, session } = this
+    if (this.connection.saturated) return true
+    if (admission === undefined || session === undefined) return false
+    return admission.tenant.isClosed?.() === true || admission.tenant.registry.outages.mustDisconnect(session)
   }
 
   reviewRights(): Iterable<void> {

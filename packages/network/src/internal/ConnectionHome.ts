@@ -162,11 +162,8 @@ export class ConnectionHome {
     this.endAll((connection) => this.closeIfDismissed(connection))
   }
 
-  /** Returns whether the connection was dismissed. */
-  closeIfDismissed(connection: StreamConnection): boolean {
-    if (connection.id > this.dismissedId) return false
-    dismiss(connection)
-    return true
+  closeIfDismissed(connection: StreamConnection): void {
+    if (connection.id <= this.dismissedId) dismiss(connection)
   }
 
   destroyAll(): void {

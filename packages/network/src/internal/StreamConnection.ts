@@ -273,8 +273,9 @@ export class StreamConnection implements Connection {
 
   /** Gives the handler a chunk, or runs its continuation. */
   runHandler(input: Buffer | (() => void)): void {
+    this.home.closeIfDismissed(this)
     if (typeof input !== "function") {
-      if (this.state !== open || this.home.closeIfDismissed(this)) return
+      if (this.state !== open) return
       if (this.usedBudget?.yields) return this.usedBudget.postpone(this.runHandler.bind(this, input))
     }
     const { flush } = this.home

@@ -101,7 +101,8 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   }
 
   get isFull(): boolean {
-    return this.output.saturated || this.unsettledCount >= limits.unsettledMax || this.context.changes?.hasLostHost(this) === true
+    if (this.output.saturated || this.unsettledCount >= limits.unsettledMax) return true
+    return this.context.changes?.holdsDeliveries(this) === true
   }
 
   onData(chunk: Buffer): void {

@@ -37,8 +37,9 @@ export class PublishGate implements OwnershipWaiter {
   openUntilMs = 0
   private held: Array<Held> = []
   private heldBytes = 0
-  /** A release continues in a later turn. New messages must be held meanwhile, so that they overtake none. */
+  /** A release has paused, or was interrupted because the gate closed. New messages must be held meanwhile, so that they overtake none. */
   isBetweenSteps = false
+  private isStepScheduled = false
   /** The messages that come before `held`, oldest last. */
   private releasing: Array<Held> = []
   private isWillHandled: ReturnType<OwnOutage["handledWills"]> = () => false
@@ -75,16 +76,17 @@ export class PublishGate implements OwnershipWaiter {
     }
     const kept = message.compact()
     this.heldBytes += kept.sizeBytes
-    if (this.isBetweenSteps) this.arrivedCount++
+    if (this.isStepScheduled) this.arrivedCount++
     this.held.push({ space, message: kept, acknowledger, token })
   }
 
   /** Publishes the held messages in steps, apart from wills that another group has published, and messages that would overtake a retry. */
   release(): void {
-    if (!this.isBetweenSteps) this.releaseSome(new Steps())
+    if (!this.isStepScheduled) this.releaseSome(new Steps())
   }
 
   private releaseSome(steps: Steps): void {
+    this.isBetweenSteps = false
     for (let next = this.takeOldest(); next !== undefined; next = this.takeOldest()) {
       this.pass(next)
       if (this.arrivedCount > 0) this.arrivedCount--
@@ -94,8 +96,9 @@ export class PublishGate implements OwnershipWaiter {
 
   private pause(steps: Steps): void {
     this.isBetweenSteps = true
+    this.isStepScheduled = true
     steps.resume(() => {
-      this.isBetweenSteps = false
+      this.isStepScheduled = false
       if (this.parts.time.nowMs() <= this.openUntilMs) this.releaseSome(steps)
     })
   }
