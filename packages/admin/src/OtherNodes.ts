@@ -43,7 +43,7 @@ import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
 import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
 import { type Answered, textOf } from "./internal/longAnswers.js"
-import { takesNoParts } from "./internal/longBodies.js"
+import { mayImport, takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import type { Resources } from "./Protocol.js"
@@ -270,7 +270,10 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       const [resource = "", ...rest] = pathname.split("/").slice(3)
       const homes = homesByResource.get(resource)
       const isImport = pathname === homes?.importPath
-      if (isImport && Number(request.headers["content-length"] ?? 0) > forwardedImportBytesMax) return yield* app
+      const isUpload = isImport && request.method === "POST"
+      const isTooLarge = Number(request.headers["content-length"] ?? 0) > forwardedImportBytesMax
+      // This node's route refuses these without reading the body.
+      if (isUpload && (isTooLarge || !mayImport(yield* AdminCaller))) return yield* app
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
@@ -292,9 +295,9 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const bytesMax = Option.some(FileSystem.Size(isImport ? forwardedImportBytesMax : bodyBytesMax))
+      const bytesMax = Option.some(FileSystem.Size(isUpload ? forwardedImportBytesMax : bodyBytesMax))
       const body = yield* Effect.mapError(HttpIncomingMessage.withMaxBodySize(request.text, bytesMax), () =>
-        isImport ? importTooLarge : unavailable("the body could not be read")
+        isUpload ? importTooLarge : unavailable("the body could not be read")
       )
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.

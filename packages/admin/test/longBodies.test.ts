@@ -1,7 +1,8 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { administrator, nobody } from "../src/AdminCaller.js"
 import { partBytes } from "../src/internal/longAnswers.js"
-import { GatheredBodies, sendInParts, takesNoParts } from "../src/internal/longBodies.js"
+import { GatheredBodies, mayImport, sendInParts, takesNoParts } from "../src/internal/longBodies.js"
 
 const request = { method: "POST", url: "/import", body: `x${"😀".repeat(partBytes)}` }
 
@@ -35,4 +36,9 @@ it("a part whose predecessors have expired is refused", () => {
 it("an earlier release never gets the request itself", () => {
   const answer = sendInParts(request, ({ url }) => Effect.succeed({ status: url === request.url ? 200 : 404, body: "" }))
   expect(Effect.runSync(answer)).toBe(takesNoParts)
+})
+
+it("only the import of an administrator of the cluster is passed on", () => {
+  const others = [nobody, { role: "operator" as const, user: "ann" }, { ...administrator, tenant: "shop" }]
+  expect([administrator, ...others].map(mayImport)).toEqual([true, false, false, false])
 })

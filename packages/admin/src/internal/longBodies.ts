@@ -5,6 +5,7 @@
 import { randomUUID } from "node:crypto"
 import type { AdminRequest } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
+import { type AdminCallerService, mayAs } from "../AdminCaller.js"
 import { type Answered, overloaded, partBytes } from "./longAnswers.js"
 
 type Request = Pick<typeof AdminRequest.payloadSchema.Type, "method" | "url" | "body" | "bodyPart">
@@ -20,6 +21,9 @@ const taken: Answered = { status: 204, body: "" }
 
 /** The result of `sendInParts` if the other node runs an earlier release. The request was not carried out. */
 export const takesNoParts: Answered = { status: 501, body: "" }
+
+/** The home checks the role only after the last part. Other callers must not be able to fill its room for bodies before that. */
+export const mayImport = (caller: AdminCallerService): boolean => mayAs(caller, "administrator") && caller.tenant === undefined
 
 interface Gathered {
   text: string
