@@ -20,3 +20,17 @@ it.each([
   countBacklog({} as never, log as never, {} as never)
   expect(counts).toEqual([{ reached, until: 6 }])
 })
+
+it("reads a long log only after the turn that asked for the count", () => {
+  const [tasks, readSources]: [Array<() => void>, Array<number>] = [[], []]
+  const log = {
+    sourceCount: 2,
+    start: () => 0,
+    dispatched: (source: number) => [1_000_000, 5][source],
+    read: (source: number) => readSources.push(source)
+  }
+  countBacklog({} as never, log as never, { after: (_ms: number, task: () => void) => tasks.push(task) } as never)
+  expect(readSources).toEqual([1])
+  for (const task of tasks) task()
+  expect(readSources).toEqual([1, 0])
+})

@@ -10,6 +10,9 @@ import type { Time } from "../Time.js"
 const pieceBytesMax = 128 * 1024
 /** Between two pieces: clients that are there come first. */
 const restMs = 2
+/** The count of a longer log begins after a wait, so that its first pieces do not add to the turns in which the node opens its listeners. */
+const shortLogOffsetsMax = 10_000
+const beginningMs = 250
 
 export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): void => {
   const count = (entry: LogEntry) => {
@@ -35,5 +38,9 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
       else time.after(restMs, goOn)
     })
   }
-  for (let source = 0; source < log.sourceCount; source++) countFrom(source, log.start(source), log.dispatched(source))
+  for (let source = 0; source < log.sourceCount; source++) {
+    const [from, until] = [log.start(source), log.dispatched(source)]
+    if (until - from <= shortLogOffsetsMax) countFrom(source, from, until)
+    else time.after(beginningMs, () => countFrom(source, from, until))
+  }
 }
