@@ -118,9 +118,12 @@ export function* parseAnswer(bytes: Buffer): Generator<undefined, unknown> {
   for (let start = 1; start < bytes.length; ) {
     const lineEnd = bytes.indexOf(0x0a, start)
     const end = lineEnd < 0 ? bytes.length - 1 : lineEnd
-    items.push(...(parseWithBigInts(`[${bytes.toString("utf8", start, end)}]`) as ReadonlyArray<unknown>))
+    // A job's first few steps never pause, so a step must be an item and not a part.
+    for (const item of parseWithBigInts(`[${bytes.toString("utf8", start, end)}]`) as ReadonlyArray<unknown>) {
+      items.push(item)
+      yield
+    }
     start = end + 2
-    yield
   }
   return items
 }
