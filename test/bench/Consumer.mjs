@@ -58,6 +58,7 @@ export class Consumer {
   arrived() {
     const received = Math.floor(this.bytes / this.size)
     this.group.received += received - this.received
+    this.group.delays?.received(this.received, received)
     this.received = received
     this.group.pump()
   }

@@ -56,6 +56,7 @@ export class Publisher {
 
   pumpChunks() {
     while (!this.client.blocked && this.group.room() >= this.chunkMessages) {
+      this.group.delays?.sent(this.chunkMessages)
       this.client.write(this.chunk)
       this.sent += this.chunkMessages
       this.group.sent += this.chunkMessages
@@ -85,6 +86,8 @@ export class Group {
   publishers = []
   next = 0
   lastReceived = -1
+  /** A `ChunkDelays`, if the case measures latency too. */
+  delays = undefined
 
   constructor(window, copies) {
     this.window = window

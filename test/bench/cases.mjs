@@ -84,6 +84,7 @@ export const cases = {
     subscribers: 50,
     topics: 1,
     groupWindow: 1600,
+    hasDelays: true,
     must: { factor: 10 }
   }),
   shared: throughput({

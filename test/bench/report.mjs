@@ -61,7 +61,7 @@ export const rowOf = (name, one, results) => {
   const cell = (peer) => {
     if (results[peer] === undefined) return ""
     if (of(peer) === undefined) return "did not work"
-    const more = ["p50", "at first", "uncached", "median round trip in ms", "longest"].filter(
+    const more = ["p50", "p99 in ms", "at first", "uncached", "median round trip in ms", "longest"].filter(
       (key) => medianOf(peer, key) !== undefined
     )
     const moreText = more.map((key) => `, ${key} ${number(medianOf(peer, key))}`).join("")

@@ -4,6 +4,7 @@
  * Publisher i sends to topic i modulo `topics`; each topic is one group, except where `shared` puts all in one. What counts is
  * what subscribers received between two moments after a warm-up.
  */
+import { ChunkDelays } from "./ChunkDelays.mjs"
 import { Consumer } from "./Consumer.mjs"
 import { Group, Publisher } from "./Publisher.mjs"
 import * as packets from "./packets.mjs"
@@ -19,6 +20,8 @@ export const throughput = async (options, { openAll, open, openPublisher }) => {
   const size = packets.publish(topicOf(0), payload, qos).length
   const groups = Array.from({ length: shared ? 1 : topics }, () => new Group(groupWindow, shared ? 1 : subscribers / topics))
   const groupOf = (index) => groups[shared ? 0 : index % topics]
+  const delays = options.hasDelays ? new ChunkDelays() : undefined
+  groups[0].delays = delays
 
   const consumers = await openAll(subscribers, async (index) => {
     const client = await open(`${options.run}-s${index}`, { clean: !persistent })
@@ -44,12 +47,14 @@ export const throughput = async (options, { openAll, open, openPublisher }) => {
   const cpuFrom = process.cpuUsage()
   const from = performance.now()
   const receivedFrom = received()
+  delays?.takeP99()
   process.stderr.write("measuring\n")
   await sleep(options.durationMs)
   const seconds = (performance.now() - from) / 1000
   const count = received() - receivedFrom
   const cpu = process.cpuUsage(cpuFrom)
   process.stderr.write("measured\n")
+  const p99 = delays && { "p99 in ms": delays.takeP99() }
 
   clearInterval(stalled)
   for (const group of groups) group.stopped = true
@@ -57,6 +62,7 @@ export const throughput = async (options, { openAll, open, openPublisher }) => {
   for (let i = 0; i < 40 && received() < expected(); i++) await sleep(50)
   return {
     value: count / seconds,
+    ...p99,
     missing: Math.round(expected() - received()),
     closed: closed(),
     generatorCpu: (cpu.user + cpu.system) / 1e6 / seconds

@@ -110,9 +110,15 @@ export const benchBounds = async ({ chosen = Object.keys(cases), flags, list, ma
     if (samples.length > 0) say("\nThe run was interrupted. This table has only the rounds that were finished.")
     report()
   })
+  let failures = 0
   for (const name of chosen) {
-    await runCase(cases[name], samples, { profiles, roots, runs, scale, settings })
+    const beganMs = performance.now()
+    await runCase(cases[name], samples, { profiles, roots, runs, scale, settings }).catch((error) => {
+      failures++
+      say(`\n${name} failed. Its table has only the rounds that were finished.\n${error.stack}`)
+    })
     report()
+    say(`\n${name} took ${Math.round((performance.now() - beganMs) / 1000)} s.`)
   }
-  return 0
+  return failures === 0 ? 0 : 1
 }

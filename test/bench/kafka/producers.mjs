@@ -5,6 +5,7 @@
 import { once } from "node:events"
 import { createConnection } from "node:net"
 import { crc32c } from "@effectmq/bytes/Crc32c"
+import { sleep } from "../processes.mjs"
 import { pooled, range } from "../scale/tasks.mjs"
 import { batchOf, initProducerOf, produceErrorAt, produceOf } from "./frames.mjs"
 
@@ -52,13 +53,17 @@ const dial = async (port) => {
 }
 
 /** The id and the epoch of a new idempotent producer, as they stand in a batch. */
-export const initProducer = async (port) => {
+export const initProducer = async (port, attemptsLeft = 60) => {
   const socket = await dial(port)
   socket.write(initProducerOf())
   const [answer] = await once(socket, "data")
   socket.destroy()
-  if (answer.readInt16BE(12) !== 0) throw new Error(`InitProducerId was answered with error ${answer.readInt16BE(12)}`)
-  return answer.subarray(14, 24)
+  const code = answer.readInt16BE(12)
+  if (code === 0) return answer.subarray(14, 24)
+  if (attemptsLeft === 0) throw new Error(`InitProducerId was answered with error ${code}`)
+  // The coordinator of a new cluster may still be loading.
+  await sleep(500)
+  return initProducer(port, attemptsLeft - 1)
 }
 
 /** Sends its batches in turn. With `producer`, they get sequence numbers. */

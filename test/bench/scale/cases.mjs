@@ -10,14 +10,15 @@ import { pooled, range, until } from "./tasks.mjs"
 const mebibyte = 2 ** 20
 
 /**
- * Records of 1 KiB with keys from an idempotent producer, with acks=all, to 24 partitions with up to three replicas. They are not compressed,
- * because the costs are given per MiB.
+ * Records of 1 KiB with keys from an idempotent producer, with acks=all, to 24 partitions with up to three replicas, or with `--per-node` to 24
+ * for each node. They are not compressed, because the costs are given per MiB.
  */
 const kafka =
   (name, { records, window }) =>
-  async ({ cluster, scaled, measure }) => {
+  async ({ cluster, clientsFactor, scaled, measure }) => {
     const [topic, port] = [`scale-${records}`, cluster.port(0, "kafka")]
-    const leaders = await createTopic(port, { topic, partitions: 24, replicas: Math.min(3, cluster.nodes.length) })
+    const partitions = 24 * clientsFactor
+    const leaders = await createTopic(port, { topic, partitions, replicas: Math.min(3, cluster.nodes.length) })
     const producer = await initProducer(port)
     const producers = leaders.map((leader, partition) => {
       const batches = distinctBatches(window, { records, recordBytes: 1024, isKeyed: true })
@@ -31,7 +32,7 @@ const kafka =
       return (count * producers.length * records) / 1024
     }
     // Each node fills several files of its write-ahead log, so that the writes to segments are counted too.
-    const mebibytes = scaled(192 * Math.max(1, cluster.nodes.length / 3))
+    const mebibytes = scaled(192 * Math.max(1, cluster.nodes.length / 3 / clientsFactor))
     await measure(name, send(mebibytes / 2), send(mebibytes), "MiB")
   }
 

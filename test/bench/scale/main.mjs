@@ -64,7 +64,11 @@ const problemOf = ({ chosen, sizes, scale, slow, assignments, write, processes, 
   return undefined
 }
 
-export const benchScale = async ({ chosen = names, list, write, say, machine, flags }) => {
+/** These cases measure no capacity. With `--per-node`, `fleet` would also need 10,000 open files for each node. */
+const withoutCapacity = ["idle", "fleet", "simulated"]
+
+export const benchScale = async ({ chosen: named, list, write, say, machine, flags }) => {
+  const chosen = named ?? names.filter((name) => !(flags["per-node"] && withoutCapacity.includes(name)))
   if (list) {
     say(names.join("\n"))
     return 0
