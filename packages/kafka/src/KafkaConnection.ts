@@ -291,6 +291,7 @@ export class KafkaConnection implements ConnectionHandler {
     }
     connection.write(writer.buffer.subarray(from, writer.position))
     budget.giveWhenSent(sizeBytes)
+    this.session.giveBackReadsWhenSent()
     if (this.session.endsAfterAnswer) connection.close("closed-by-broker")
   }
 

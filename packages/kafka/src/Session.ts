@@ -68,6 +68,8 @@ export class Session {
   endsAfterAnswer = false
   /** The partitions that are read by incremental fetches. */
   fetches: FetchSet | undefined = undefined
+  /** Each function gives back the memory of batches that the current fetch has read. */
+  readonly borrowedReads: Array<() => void> = []
   /** Its share sessions; each removes itself as it closes. */
   shares: Map<string, { close(): void }> | undefined = undefined
   /** Created when a batch of an idempotent producer is first refused. */
@@ -108,6 +110,15 @@ export class Session {
         this.connection.resume(pausedByStorage)
       })
     look()
+  }
+
+  /** To be called after an answer is written. A fetch overlaps with no other request, so the borrowed reads belong to that answer. */
+  giveBackReadsWhenSent(): void {
+    if (this.borrowedReads.length === 0) return
+    const reads = this.borrowedReads.splice(0)
+    this.budget.afterSent?.(() => {
+      for (const giveBack of reads) giveBack()
+    })
   }
 
   beginFetches(set: FetchSet): void {

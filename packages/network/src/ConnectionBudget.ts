@@ -27,6 +27,11 @@ export interface ConnectionBudget {
   memoryWithin(limit: MemoryBudget): MemoryAccount
   /** Gives back bytes that were taken from `memory` for an answer, as the peer reads it. Call it after writing the answer. */
   giveWhenSent(bytes: number): void
+  /**
+   * Calls `task` once the connection no longer looks at anything that was written to it, so that shared payloads can be reused.
+   * The task is dropped if the connection closes first, or if another task is given first.
+   */
+  afterSent?(task: () => void): void
 }
 
 /** Call it once per connection. A connection that this package did not create may have no budget, and is then not limited. */

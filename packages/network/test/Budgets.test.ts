@@ -145,6 +145,23 @@ describe("the memory budget", () => {
     expect(memory.bytes).toBe(0)
   })
 
+  it("reports when shared payloads are sent, but not if the connection closes first", () => {
+    const { connect } = makeNode()
+    const sent: Array<number> = []
+    const [reading, closing] = [connect(), connect()]
+    for (const connection of [reading, closing]) {
+      connection.writeShared(Buffer.alloc(100_000))
+      connection.writeShared(Buffer.alloc(100_000))
+      connection.budget.afterSent(() => sent.push(connection.id))
+      connection.onSent()
+    }
+    expect(sent).toEqual([])
+    reading.onSent()
+    closing.onClosed()
+    closing.budget.afterSent(() => sent.push(closing.id))
+    expect(sent).toEqual([reading.id])
+  })
+
   it("ends a connection whose unread output has no room", () => {
     const connection = makeNode().connect()
     for (let count = 0; count < 400; count++) connection.write(Buffer.alloc(10_000))

@@ -87,6 +87,8 @@ export interface ReadOptions {
   readonly keyFilter?: ((key: Uint8Array) => boolean) | undefined
   /** The same hint as data, for an index in another process. It is given instead of `keyFilter`. See `KeyPatterns`. */
   readonly keyPatterns?: ReadonlyArray<string> | undefined
+  /** A hint: the caller needs the batches only briefly, and then calls the result's `giveBack`. */
+  readonly borrows?: boolean | undefined
 }
 
 export interface ReadResult {
@@ -94,6 +96,11 @@ export interface ReadResult {
   readonly batches: ReadonlyArray<Uint8Array>
   /** The offset at which the next read continues. */
   readonly nextOffset: number
+  /**
+   * Lets the engine reuse the memory of the batches, which must not be looked at afterwards. Calling it is optional.
+   * A shard that wraps another and keeps the batches must not pass it on.
+   */
+  readonly giveBack?: (() => void) | undefined
 }
 
 /** Keeps one snapshot of state that is derived from a shard's batches, in the same store as the batches. */

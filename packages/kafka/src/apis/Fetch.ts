@@ -269,6 +269,7 @@ const poll = Effect.fnUntraced(function* (
       return { errorCode: ErrorCode.none, sessionId: set.id, responses, throttleTimeMs }
     }
     collected.readByEntry.clear()
+    for (const giveBack of call.session.borrowedReads.splice(0)) giveBack()
     yield* set.hasChanged ? charge(call) : wait(set, leftMs)
   }
 })

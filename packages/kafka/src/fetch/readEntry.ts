@@ -65,11 +65,12 @@ const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
 
 /** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
 const readRecords = (source: Pick<Shard, "read">, offset: number, limit: number, bytesMax: number, call: Call): Reading =>
-  Effect.flatMap(source.read(offset, { bytesMax }), (result: ReadResult) =>
-    result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < limit
-      ? Effect.flatMap(charge(call), () => readRecords(source, result.nextOffset, limit, bytesMax, call))
-      : Effect.succeed(result)
-  )
+  Effect.flatMap(source.read(offset, { bytesMax, borrows: true }), (result: ReadResult) => {
+    if (result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < limit)
+      return Effect.flatMap(charge(call), () => readRecords(source, result.nextOffset, limit, bytesMax, call))
+    if (result.giveBack !== undefined) call.session.borrowedReads.push(result.giveBack)
+    return Effect.succeed(result)
+  })
 
 const before = (limit: number, result: ReadResult): ReadResult =>
   result.nextOffset <= limit

@@ -33,12 +33,14 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   readonly memory: MemoryAccount
   private accounts: ReadonlyArray<MemoryAccount>
   private postponed: Array<() => void> | undefined = undefined
+  private sentTask: (() => void) | undefined = undefined
   private uncheckedUnits = 0
   private turn = -1
   private turnUnits = 0
   private turnBeganMs = 0
   private isSpent = false
   private holdsInput = false
+  private isClosed = false
 
   constructor(
     private readonly connection: BudgetedConnection,
@@ -124,7 +126,17 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
     return true
   }
 
+  afterSent(task: () => void): void {
+    this.sentTask = task
+    this.giveSent()
+  }
+
   giveSent(): void {
+    const { sentTask } = this
+    if (sentTask !== undefined && !this.isClosed && this.connection.bufferedBytes() === 0) {
+      this.sentTask = undefined
+      sentTask()
+    }
     if (this.unsentBytes === 0) return
     const sentBytes = this.unsentBytes - this.connection.bufferedBytes()
     if (sentBytes <= 0) return
@@ -138,6 +150,7 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   }
 
   close(): void {
+    this.isClosed = true
     for (const account of this.accounts) account.close()
   }
 }

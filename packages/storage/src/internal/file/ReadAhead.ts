@@ -8,6 +8,7 @@
  * an estimate until it ends. A result that then does not fit is dropped.
  */
 import type { ReadOptions, ReadResult } from "../../Shard.js"
+import { ReadBuffers } from "./ReadBuffers.js"
 import { RecentReads, sizeOf } from "./RecentReads.js"
 import type { Segment } from "./Segment.js"
 import type { SegmentReader } from "./SegmentReader.js"
@@ -29,6 +30,7 @@ const keyOf = (segment: Segment, offset: number, bytesMax: number): string => `$
 export class ReadAhead {
   readonly #aheadByKey = new Map<string, Ahead>()
   readonly #recent = new RecentReads()
+  readonly #buffers = new ReadBuffers()
   #heldBytes = 0
   #isClosed = false
 
@@ -37,27 +39,38 @@ export class ReadAhead {
   async read(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
     const { bytesMax } = options
     if (bytesMax < readBytesMin || options.keyFilter !== undefined) return this.reader.read(segment, offset, options)
-    const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, bytesMax))
+    const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, options))
     if (result.batches.length > 0 && result.nextOffset < segment.endOffset) {
-      this.#begin(segment, result.nextOffset, bytesMax, Math.max(bytesMax, sizeOf(result)))
+      this.#begin(segment, result.nextOffset, options, Math.max(bytesMax, sizeOf(result)))
     }
     return result
   }
 
-  async #fetch(segment: Segment, offset: number, bytesMax: number): Promise<ReadResult> {
-    const key = keyOf(segment, offset, bytesMax)
-    const result = (await this.#take(key)?.result) ?? (await this.reader.read(segment, offset, { bytesMax }))
-    this.#recent.note(segment, key, result)
-    return result
+  async #fetch(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
+    const key = keyOf(segment, offset, options.bytesMax)
+    const result = (await this.#take(key)?.result) ?? (await this.#readDisk(segment, offset, options))
+    return this.#recent.note(segment, key, result)
   }
 
-  #begin(segment: Segment, offset: number, bytesMax: number, expectedBytes: number): void {
-    const key = keyOf(segment, offset, bytesMax)
+  async #readDisk(segment: Segment, offset: number, { borrows, bytesMax }: ReadOptions): Promise<ReadResult> {
+    if (borrows !== true) return this.reader.read(segment, offset, { bytesMax })
+    let borrowed: Buffer | undefined
+    const allocate = (sizeBytes: number) => (borrowed = this.#buffers.take(sizeBytes)).subarray(0, sizeBytes)
+    const giveBack = () => {
+      if (borrowed !== undefined) this.#buffers.giveBack(borrowed)
+      borrowed = undefined
+    }
+    const { batches, nextOffset } = await this.reader.read(segment, offset, { bytesMax }, allocate)
+    return { batches, nextOffset, giveBack }
+  }
+
+  #begin(segment: Segment, offset: number, options: ReadOptions, expectedBytes: number): void {
+    const key = keyOf(segment, offset, options.bytesMax)
     if (this.#heldBytes + expectedBytes > heldBytesMax || this.#aheadByKey.has(key)) return
     if (this.#recent.get(segment, key) !== undefined) return
     // The answer at hand is sent first.
     const result = new Promise((resolve) => setImmediate(resolve))
-      .then(() => (segment.dropped || this.#isClosed ? undefined : this.reader.read(segment, offset, { bytesMax })))
+      .then(() => (segment.dropped || this.#isClosed ? undefined : this.#readDisk(segment, offset, options)))
       .catch(() => undefined)
     const ahead = { sizeBytes: expectedBytes, result, isOld: false }
     this.#aheadByKey.set(key, ahead)
@@ -80,6 +93,7 @@ export class ReadAhead {
   /** To be called every second or so: forgets what nobody has asked for since the last call. */
   expire(): void {
     this.#recent.expire()
+    this.#buffers.expire()
     for (const [key, ahead] of this.#aheadByKey) {
       if (ahead.isOld) this.#take(key)
       else ahead.isOld = true

@@ -33,19 +33,20 @@ export class RecentReads {
     return read?.segment === segment ? read.result : undefined
   }
 
-  /** Takes note of a read that the disk has served. */
-  note(segment: Segment, key: string, result: ReadResult): void {
+  /** Takes note of a read that the disk has served. Returns the result for its reader, who cannot give back batches that are kept here. */
+  note(segment: Segment, key: string, result: ReadResult): ReadResult {
     // Encrypted batches are decrypted in place, so they belong to one reader.
-    if (result.batches.length === 0 || result.batches.some(isEncryptedBatch)) return
+    if (result.batches.length === 0 || result.batches.some(isEncryptedBatch)) return result
     if (this.#readsByKey.has(key)) this.#sharedSegments.add(segment)
     this.#forget(key)
-    const kept = this.#sharedSegments.has(segment) ? result : undefined
+    const kept = this.#sharedSegments.has(segment) ? { batches: result.batches, nextOffset: result.nextOffset } : undefined
     this.#readsByKey.set(key, { segment, result: kept, isOld: false })
     this.#keptBytes += sizeOf(kept)
     for (const oldest of this.#readsByKey.keys()) {
       if (this.#keptBytes <= keptBytesMax && this.#readsByKey.size <= readsMax) break
       this.#forget(oldest)
     }
+    return kept ?? result
   }
 
   /** Forgets the reads from before the last call. */

@@ -18,7 +18,7 @@ import { batchPasses, type KeyFilter, offsetInBatch } from "../BatchTail.js"
 import { matchingBatches } from "./BatchKeys.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, type ChunkDetails, decodeDetails } from "./SegmentIndex.js"
-import { chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
+import { type Allocate, chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
 
 const pieceBytesMin = 64 * 1024
 const pieceBytesMax = 4 * 1024 * 1024
@@ -48,9 +48,9 @@ export class SegmentReader {
 
   /**
    * Batches of the segment that hold `fromOffset` or later. `nextOffset` is at least the end of what was looked at, and never before
-   * `fromOffset`.
+   * `fromOffset`. Without a key filter, all batches are in the memory that `allocate` returned last.
    */
-  async read(segment: Segment, fromOffset: number, options: ReadOptions): Promise<ReadResult> {
+  async read(segment: Segment, fromOffset: number, options: ReadOptions, allocate?: Allocate): Promise<ReadResult> {
     const table = await this.tables.get(segment)
     let result: ReadResult = { batches: [], nextOffset: fromOffset }
     for (let index = chunkIndexOf(table, fromOffset); index < table.chunks.length; index++) {
@@ -60,7 +60,7 @@ export class SegmentReader {
       const reading =
         options.keyFilter !== undefined && details !== undefined
           ? this.#readMatching(segment, details, from, options.bytesMax, options.keyFilter)
-          : this.#readRun(segment, chunk, details, from, options)
+          : this.#readRun(segment, chunk, details, from, options, allocate)
       const batches = await reading
       if (batches.length > 0) {
         const nextOffset = batchEndOffset(batches[batches.length - 1])
@@ -99,7 +99,8 @@ export class SegmentReader {
     chunk: Chunk,
     details: ChunkDetails | undefined,
     from: number,
-    options: ReadOptions
+    options: ReadOptions,
+    allocate: Allocate | undefined
   ): Promise<Array<Buffer>> {
     const batches: Array<Buffer> = []
     const mark = markIndexOf(chunk, from)
@@ -109,7 +110,7 @@ export class SegmentReader {
     let collectedBytes = 0
     let wantedBytes = readBytesAt(chunk, mark, options.bytesMax)
     while (position < chunk.end) {
-      const bytes = await this.tables.readLog(segment, position, Math.min(wantedBytes, chunk.end - position))
+      const bytes = await this.tables.readLog(segment, position, Math.min(wantedBytes, chunk.end - position), allocate)
       let at = 0
       // The batches before the damage are served, and the next read reports it.
       const damaged = () => (batches.length > 0 ? batches : Promise.reject(this.tables.damage(segment, position + at)))

@@ -19,6 +19,9 @@ import { corrupt } from "./StorageFailure.js"
 const pieceBytes = 1024 * 1024
 const rebuiltChunkBytes = 4 * 1024 * 1024
 
+/** Returns uninitialized memory of exactly this size. */
+export type Allocate = (sizeBytes: number) => Buffer
+
 export interface SegmentTable {
   readonly chunks: Array<Chunk>
 }
@@ -131,8 +134,8 @@ export class SegmentTables {
   /**
    * Reads `count` bytes of a segment's file. Rejects with `corrupt` where the file is shorter: what a segment says it has was synced.
    */
-  async readLog(segment: Segment, position: number, count: number): Promise<Buffer> {
-    const bytes = Buffer.allocUnsafe(count)
+  async readLog(segment: Segment, position: number, count: number, allocate: Allocate = Buffer.allocUnsafe): Promise<Buffer> {
+    const bytes = allocate(count)
     const path = segment.logPath(this.directory)
     const got = await this.handles
       .use(path, "read", (file) => readFully(this.disk, file, bytes, position))
