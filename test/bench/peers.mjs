@@ -132,6 +132,8 @@ export const startEffectmq = async ({
       ? { "mqtt.tls.port": port, "mqtt.tls.certFile": certFile, "mqtt.tls.keyFile": keyFile, "mqtt.tcp.enabled": false }
       : { "mqtt.tcp.port": port }),
     "mqtt.ws.enabled": false,
+    // A certificate would open this listener on its default port, which two brokers cannot share.
+    "mqtt.wss.enabled": false,
     "admin.http.port": adminPort,
     "log.level": "warn",
     ...settings

@@ -11,6 +11,7 @@ import java.util.Random;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
@@ -18,12 +19,14 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.utils.Exit;
@@ -82,6 +85,25 @@ public class Driver {
         var configs = new HashMap<String, String>();
         for (int at = 4; at < args.length; at += 2) configs.put(args[at], args[at + 1]);
         admin.createTopics(List.of(new NewTopic(args[1], Integer.parseInt(args[2]), Short.parseShort(args[3])).configs(configs))).all().get();
+        awaitLeaders(admin, args[1], Integer.parseInt(args[2]));
+      }
+    }
+  }
+
+  /**
+   * Apache Kafka confirms a new topic before its partitions accept records. If it refuses an idempotent producer's first batch and stores the
+   * second, the first is out of sequence and is retried until it times out.
+   */
+  static void awaitLeaders(Admin admin, String topic, int partitions) throws Exception {
+    var ends = new HashMap<TopicPartition, OffsetSpec>();
+    for (int index = 0; index < partitions; index++) ends.put(new TopicPartition(topic, index), OffsetSpec.latest());
+    for (int attempt = 1; ; attempt++) {
+      try {
+        admin.listOffsets(ends).all().get();
+        return;
+      } catch (ExecutionException error) {
+        if (attempt == 100 || !(error.getCause() instanceof RetriableException)) throw error;
+        Thread.sleep(100);
       }
     }
   }
