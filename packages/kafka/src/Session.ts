@@ -116,7 +116,7 @@ export class Session {
   giveBackReadsWhenSent(): void {
     if (this.borrowedReads.length === 0) return
     const reads = this.borrowedReads.splice(0)
-    this.budget.afterSent?.(() => {
+    this.budget.afterSent?.(this.connection, () => {
       for (const giveBack of reads) giveBack()
     })
   }

@@ -17,7 +17,7 @@ const start = async () => {
   const counts = { lent: 0, givenBack: 0 }
   vi.spyOn(shard, "read").mockImplementation((offset, options) =>
     Effect.map(read(offset, options), ({ batches, nextOffset }) => {
-      if (options.borrows !== true) return { batches, nextOffset }
+      if (options.borrowsFrom !== shard.read) return { batches, nextOffset }
       const copies = batches.map((batch) => Buffer.from(batch))
       counts.lent++
       const giveBack = () => {

@@ -29,9 +29,10 @@ export interface ConnectionBudget {
   giveWhenSent(bytes: number): void
   /**
    * Calls `task` once the connection no longer looks at anything that was written to it, so that shared payloads can be reused.
-   * The task is dropped if the connection closes first, or if another task is given first.
+   * The task is dropped if the connection closes first, or if another task is given first. It is also dropped if `writtenTo` only wraps the
+   * connection of this budget, because a wrapper may still hold the payloads.
    */
-  afterSent?(task: () => void): void
+  afterSent?(writtenTo: object, task: () => void): void
 }
 
 /** Call it once per connection. A connection that this package did not create may have no budget, and is then not limited. */

@@ -152,14 +152,22 @@ describe("the memory budget", () => {
     for (const connection of [reading, closing]) {
       connection.writeShared(Buffer.alloc(100_000))
       connection.writeShared(Buffer.alloc(100_000))
-      connection.budget.afterSent(() => sent.push(connection.id))
+      connection.budget.afterSent(connection, () => sent.push(connection.id))
       connection.onSent()
     }
     expect(sent).toEqual([])
     reading.onSent()
     closing.onClosed()
-    closing.budget.afterSent(() => sent.push(closing.id))
+    closing.budget.afterSent(closing, () => sent.push(closing.id))
     expect(sent).toEqual([reading.id])
+  })
+
+  it("does not report payloads as sent that were written to a wrapper of the connection", () => {
+    const connection = makeNode().connect()
+    const sent: Array<string> = []
+    connection.budget.afterSent({ budget: connection.budget }, () => sent.push("wrapper"))
+    connection.budget.afterSent(connection, () => sent.push("connection"))
+    expect(sent).toEqual(["connection"])
   })
 
   it("ends a connection whose unread output has no room", () => {

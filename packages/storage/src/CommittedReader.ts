@@ -14,6 +14,7 @@ import {
   batchRecordCount
 } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
+import { passBorrowing } from "./BorrowedRead.js"
 import type { ReadOptions, ReadResult, Shard } from "./Shard.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 import { TransactionIndex, type TransactionOutcome } from "./TransactionIndex.js"
@@ -98,7 +99,8 @@ export class CommittedReader {
 
   /** As `Shard.read`, but there may be no batches. `nextOffset` is `fromOffset` while a transaction is open there. */
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
-    const reading = this.shard.read(fromOffset, fromOffset === this.blockedOffset ? { bytesMax: 1 } : options)
+    const passed = passBorrowing(options, CommittedReader.prototype.read, this.shard)
+    const reading = this.shard.read(fromOffset, fromOffset === this.blockedOffset ? { bytesMax: 1 } : passed)
     return Effect.flatMap(reading, (result) =>
       result.batches.some(concernsTransaction) ? this.sift(result, fromOffset) : Effect.succeed(result)
     )

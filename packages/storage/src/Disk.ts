@@ -44,7 +44,7 @@ export interface DiskService {
   writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number
   /** The same beside other work. */
   write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number>
-  /** Reads into `target`; returns the bytes read, 0 at the end of the file. */
+  /** Reads into `target`, which the caller may overwrite afterwards; returns the bytes read, 0 at the end of the file. */
   read(file: DiskFile, target: Uint8Array, position: number): Promise<number>
   sync(file: DiskFile): Promise<void>
   rename(from: string, to: string): void

@@ -3,6 +3,7 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import { passBorrowing } from "./BorrowedRead.js"
 import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard, SnapshotSlot } from "./Shard.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
@@ -77,7 +78,7 @@ export class ForwardingShard implements Shard {
   }
 
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
-    return this.shard.read(fromOffset, options)
+    return this.shard.read(fromOffset, passBorrowing(options, ForwardingShard.prototype.read, this.shard))
   }
 
   onCommitted(listener: (committedOffset: number) => void): () => void {

@@ -87,8 +87,11 @@ export interface ReadOptions {
   readonly keyFilter?: ((key: Uint8Array) => boolean) | undefined
   /** The same hint as data, for an index in another process. It is given instead of `keyFilter`. See `KeyPatterns`. */
   readonly keyPatterns?: ReadonlyArray<string> | undefined
-  /** A hint: the caller needs the batches only briefly, and then calls the result's `giveBack`. */
-  readonly borrows?: boolean | undefined
+  /**
+   * A hint: the caller needs the batches only briefly, and then calls the result's `giveBack`. The value is the `read` function that it calls.
+   * A shard that passes its options on unchanged is therefore lent nothing, and may keep the batches.
+   */
+  readonly borrowsFrom?: Shard["read"] | undefined
 }
 
 export interface ReadResult {
@@ -96,10 +99,7 @@ export interface ReadResult {
   readonly batches: ReadonlyArray<Uint8Array>
   /** The offset at which the next read continues. */
   readonly nextOffset: number
-  /**
-   * Lets the engine reuse the memory of the batches, which must not be looked at afterwards. Calling it is optional.
-   * A shard that wraps another and keeps the batches must not pass it on.
-   */
+  /** Lets the engine reuse the memory of the batches, which must not be used afterwards. Calling it is optional. See `borrowsFrom`. */
   readonly giveBack?: (() => void) | undefined
 }
 

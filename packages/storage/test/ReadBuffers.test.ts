@@ -1,14 +1,21 @@
 /** The memory of large reads is used again, but never while a reader may look at it. */
-import type { ReadResult } from "@effectmq/storage/Shard"
+import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { expect, it, onTestFinished } from "vitest"
+import { ReadAhead } from "../src/internal/file/ReadAhead.js"
 import { ReadBuffers } from "../src/internal/file/ReadBuffers.js"
+import type { Segment } from "../src/internal/file/Segment.js"
+import type { SegmentReader } from "../src/internal/file/SegmentReader.js"
 import { append, recordsOf, run, seeded, startBare } from "./Support.js"
 
 const mebibyte = 1024 * 1024
 const valueOf = (topic: string) => topic.repeat(100_000)
 const holds = ({ batches }: ReadResult, topic: string) => recordsOf(batches)[0]?.value === valueOf(topic)
 const memoryOf = ({ batches }: ReadResult) => batches[0].buffer
+
+const borrow = (source: Pick<Shard, "read">) => run(source.read(0, { bytesMax: mebibyte, borrowsFrom: source.read }))
 
 /** Each topic has one large record in a segment. */
 const startWith = async (...topics: ReadonlyArray<string>) => {
@@ -21,8 +28,8 @@ const startWith = async (...topics: ReadonlyArray<string>) => {
   onTestFinished(close)
   for (const topic of topics) await append(await open(topic), [{ key: "k", value: valueOf(topic) }])
   await run(engine.clean)
-  const read = async (topic: string, borrows = true) => run((await open(topic)).read(0, { bytesMax: mebibyte, borrows }))
-  return { disk, read }
+  const read = async (topic: string) => borrow(await open(topic))
+  return { disk, open, read }
 }
 
 it("reuses the memory of a read only after it was given back, and only once", async () => {
@@ -48,8 +55,32 @@ it("does not reuse memory that it keeps for further readers", async () => {
 })
 
 it("lends nothing to a reader that does not ask for it", async () => {
-  const { read } = await startWith("a")
-  expect((await read("a", false)).giveBack).toBeUndefined()
+  const { open } = await startWith("a")
+  expect((await run((await open("a")).read(0, { bytesMax: mebibyte }))).giveBack).toBeUndefined()
+})
+
+it("lends through wrappers that keep no batches, but not through a wrapper that it does not know", async () => {
+  class UsersShard extends ForwardingShard {
+    override read(fromOffset: number, options: ReadOptions) {
+      return super.read(fromOffset, options)
+    }
+  }
+  const { open } = await startWith("a", "b")
+  const forward = (shard: Shard) => new ForwardingShard(shard, shard.id)
+  const [known, unknown] = [await open("a"), await open("b")]
+  expect((await borrow(new CommittedReader(forward(known)))).giveBack).toBeDefined()
+  expect((await borrow(forward(new UsersShard(forward(unknown), unknown.id)))).giveBack).toBeUndefined()
+})
+
+it("lends nothing to a reader that takes what was read ahead for a borrower", async () => {
+  const read = async (_segment: Segment, offset: number): Promise<ReadResult> => ({
+    batches: [Buffer.alloc(100)],
+    nextOffset: offset + 1
+  })
+  const readAhead = new ReadAhead({ read } as unknown as SegmentReader)
+  const segment = { name: "segment", endOffset: 2 } as unknown as Segment
+  expect((await readAhead.read(segment, 0, { bytesMax: mebibyte }, true)).giveBack).toBeDefined()
+  expect((await readAhead.read(segment, 1, { bytesMax: mebibyte })).giveBack).toBeUndefined()
 })
 
 it("finds damage although the reused memory held the sound batch before", async () => {

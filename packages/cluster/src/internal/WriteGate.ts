@@ -2,6 +2,7 @@
  * Stands between one activation of a group and its engines. Once it is closed, nothing that is left of the activation can change a shard.
  */
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import { passBorrowing } from "@effectmq/storage/BorrowedRead"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
 import type { AppendCallback, ReadOptions, Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -30,7 +31,7 @@ class GatedShard extends ForwardingShard {
   }
 
   override read(fromOffset: number, options: ReadOptions): ReturnType<Shard["read"]> {
-    return Effect.map(super.read(fromOffset, options), (result) => {
+    return Effect.map(this.shard.read(fromOffset, passBorrowing(options, GatedShard.prototype.read, this.shard)), (result) => {
       this.gate.onTraffic?.(result.batches.reduce((bytes, batch) => bytes + batch.length, 0))
       return result
     })

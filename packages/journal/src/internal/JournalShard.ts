@@ -4,6 +4,7 @@
 import type { Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
+import { passBorrowing } from "@effectmq/storage/BorrowedRead"
 import { giveBack } from "@effectmq/storage/LentBatch"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
@@ -130,7 +131,7 @@ export class JournalShard implements Shard {
       if (offset < this.start || offset > this.committed) {
         return Effect.fail(new OffsetOutOfRange({ offset, startOffset: this.startOffset(), committedOffset: this.committed }))
       }
-      return Effect.mapBoth(this.copy.read(offset, options), {
+      return Effect.mapBoth(this.copy.read(offset, passBorrowing(options, JournalShard.prototype.read, this.copy)), {
         onSuccess: (result) =>
           result.nextOffset <= this.committed
             ? result

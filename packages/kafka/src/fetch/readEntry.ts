@@ -61,14 +61,18 @@ const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
 
 type Reading = Effect.Effect<ReadResult & Pick<EntryRead, "aborted">, StorageError | OffsetOutOfRange>
 
+/** A borrowed read keeps its whole buffer until the answer is sent, even if a few bytes were copied from it. Further reads are left to the collector. */
+const borrowedReadsMax = 64
+
 const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
 
 /** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
 const readRecords = (source: Pick<Shard, "read">, offset: number, limit: number, bytesMax: number, call: Call): Reading =>
-  Effect.flatMap(source.read(offset, { bytesMax, borrows: true }), (result: ReadResult) => {
+  Effect.flatMap(source.read(offset, { bytesMax, borrowsFrom: source.read }), (result: ReadResult) => {
     if (result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < limit)
       return Effect.flatMap(charge(call), () => readRecords(source, result.nextOffset, limit, bytesMax, call))
-    if (result.giveBack !== undefined) call.session.borrowedReads.push(result.giveBack)
+    const { borrowedReads } = call.session
+    if (result.giveBack !== undefined && borrowedReads.length < borrowedReadsMax) borrowedReads.push(result.giveBack)
     return Effect.succeed(result)
   })
 

@@ -126,7 +126,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
     return true
   }
 
-  afterSent(task: () => void): void {
+  afterSent(writtenTo: object, task: () => void): void {
+    if (writtenTo !== this.connection) return
     this.sentTask = task
     this.giveSent()
   }

@@ -178,7 +178,7 @@ export class FileShard extends BaseShard implements Shard {
         result = this.#readTail(Math.max(offset, this.stored), options)
       } else {
         try {
-          result = await this.host.readAhead.read(segment, offset, options)
+          result = await this.host.readAhead.read(segment, offset, options, options.borrowsFrom === FileShard.prototype.read)
           if (this.options.cipher !== undefined) handOver(result, this)
         } catch (error) {
           if (!segment.dropped) throw error

@@ -25,6 +25,11 @@ interface Ahead {
   isOld: boolean
 }
 
+interface LargeRead {
+  readonly bytesMax: number
+  readonly borrows: boolean
+}
+
 const keyOf = (segment: Segment, offset: number, bytesMax: number): string => `${segment.name} ${offset} ${bytesMax}`
 
 export class ReadAhead {
@@ -36,24 +41,27 @@ export class ReadAhead {
 
   constructor(readonly reader: SegmentReader) {}
 
-  async read(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
+  /** Only a reader that `borrows` gets a result with `giveBack`. */
+  async read(segment: Segment, offset: number, options: ReadOptions, borrows = false): Promise<ReadResult> {
     const { bytesMax } = options
     if (bytesMax < readBytesMin || options.keyFilter !== undefined) return this.reader.read(segment, offset, options)
-    const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, options))
+    const request = { borrows, bytesMax }
+    const result = this.#recent.get(segment, keyOf(segment, offset, bytesMax)) ?? (await this.#fetch(segment, offset, request))
     if (result.batches.length > 0 && result.nextOffset < segment.endOffset) {
-      this.#begin(segment, result.nextOffset, options, Math.max(bytesMax, sizeOf(result)))
+      this.#begin(segment, result.nextOffset, request, Math.max(bytesMax, sizeOf(result)))
     }
-    return result
+    // The batches may have been read ahead for another reader, which borrows.
+    return borrows || result.giveBack === undefined ? result : { batches: result.batches, nextOffset: result.nextOffset }
   }
 
-  async #fetch(segment: Segment, offset: number, options: ReadOptions): Promise<ReadResult> {
+  async #fetch(segment: Segment, offset: number, options: LargeRead): Promise<ReadResult> {
     const key = keyOf(segment, offset, options.bytesMax)
     const result = (await this.#take(key)?.result) ?? (await this.#readDisk(segment, offset, options))
     return this.#recent.note(segment, key, result)
   }
 
-  async #readDisk(segment: Segment, offset: number, { borrows, bytesMax }: ReadOptions): Promise<ReadResult> {
-    if (borrows !== true) return this.reader.read(segment, offset, { bytesMax })
+  async #readDisk(segment: Segment, offset: number, { borrows, bytesMax }: LargeRead): Promise<ReadResult> {
+    if (!borrows) return this.reader.read(segment, offset, { bytesMax })
     let borrowed: Buffer | undefined
     const allocate = (sizeBytes: number) => (borrowed = this.#buffers.take(sizeBytes)).subarray(0, sizeBytes)
     const giveBack = () => {
@@ -64,7 +72,7 @@ export class ReadAhead {
     return { batches, nextOffset, giveBack }
   }
 
-  #begin(segment: Segment, offset: number, options: ReadOptions, expectedBytes: number): void {
+  #begin(segment: Segment, offset: number, options: LargeRead, expectedBytes: number): void {
     const key = keyOf(segment, offset, options.bytesMax)
     if (this.#heldBytes + expectedBytes > heldBytesMax || this.#aheadByKey.has(key)) return
     if (this.#recent.get(segment, key) !== undefined) return

@@ -4,6 +4,7 @@
  * Invariant: while the last records are copied, appends are held back. They have their offsets, and go to whichever engine has the shard
  * then; what that one refuses is refused, with all that follows it.
  */
+import { passBorrowing } from "../../BorrowedRead.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
@@ -80,7 +81,7 @@ export class MovableShard extends ForwardingShard {
     return Effect.suspend(() => {
       const { shard } = this
       return Effect.catchIf(
-        shard.read(fromOffset, options),
+        shard.read(fromOffset, passBorrowing(options, MovableShard.prototype.read, shard)),
         // The engine that it was read from has it no more.
         () => shard !== this.shard,
         () => this.read(fromOffset, options)

@@ -7,6 +7,7 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import { passBorrowing } from "../../BorrowedRead.js"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
@@ -145,7 +146,8 @@ export class SharedShard extends ForwardingShard {
   override read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
     return Effect.suspend((): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> => {
       const { local, tiered } = this
-      if (tiered === nothing) return local.read(fromOffset, options)
+      const localOptions = passBorrowing(options, SharedShard.prototype.read, local)
+      if (tiered === nothing) return local.read(fromOffset, localOptions)
       const [startOffset, committedOffset] = [this.startOffset(), this.committedOffset()]
       if (!Number.isInteger(fromOffset) || fromOffset < startOffset || fromOffset > committedOffset)
         return Effect.fail(new OffsetOutOfRange({ offset: fromOffset, startOffset, committedOffset }))
@@ -153,7 +155,7 @@ export class SharedShard extends ForwardingShard {
       // Retention by size can leave a gap behind the tier, and the local part may go while it is read.
       const from = Math.max(fromOffset, local.startOffset())
       return Effect.catchIf(
-        local.read(from, options),
+        local.read(from, localOptions),
         (error) => error._tag === "OffsetOutOfRange" && from < local.startOffset(),
         () => this.read(fromOffset, options)
       )

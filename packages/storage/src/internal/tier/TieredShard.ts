@@ -7,6 +7,7 @@
  * - What is in both is read locally.
  */
 import * as Effect from "effect/Effect"
+import { passBorrowing } from "../../BorrowedRead.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
 import { OffsetOutOfRange, type StorageError } from "../../StorageError.js"
@@ -127,7 +128,7 @@ export class TieredShard implements Shard {
   }
 
   read(fromOffset: number, given: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
-    const options = withKeyTest(given)
+    const options = passBorrowing(withKeyTest(given), TieredShard.prototype.read, this.local)
     return Effect.suspend(() => {
       if (fromOffset < this.local.startOffset()) {
         return Effect.tryPromise({ try: () => this.readTier(fromOffset, options), catch: toReadError })
@@ -136,7 +137,7 @@ export class TieredShard implements Shard {
       return Effect.catchIf(
         this.local.read(fromOffset, options),
         (error) => error._tag === "OffsetOutOfRange" && fromOffset < this.local.startOffset() && fromOffset >= this.startOffset(),
-        () => this.read(fromOffset, options)
+        () => this.read(fromOffset, given)
       )
     })
   }
