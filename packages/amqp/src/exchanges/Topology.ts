@@ -172,7 +172,7 @@ export class Topology implements Routes {
   removeExchange(name: string): ReadonlyArray<Binding> {
     const exchange = this.exchangesByName.get(name)
     if (exchange === undefined) return []
-    const gone = [...exchange.bindingsByKey.values(), ...this.bindingsTo("exchange", name)]
+    const gone = exchange.bindingsByKey.valueArray().concat(this.bindingsTo("exchange", name))
     for (const binding of gone) this.unbind(binding)
     this.exchangesByName.delete(name)
     exchange.isDeleted = true

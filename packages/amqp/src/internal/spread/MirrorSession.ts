@@ -175,7 +175,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   private *firstMessages(host: HomeHost, later: ReadonlyArray<FromHome>): Generator<FromHome> {
     const { exchangesByName, queuesByName } = host.topology
     const [policies, exchanges, queues] = [[...host.policies], [...exchangesByName.values()], [...queuesByName.values()]]
-    const bindings = exchanges.map(({ bindingsByKey }) => [...bindingsByKey.values()])
+    const bindings = exchanges.map(({ bindingsByKey }) => bindingsByKey.valueArray())
     for (const policy of policies) yield this.messageOf("put", { kind: "policy", policy })
     for (const { declaration } of exchanges) yield this.messageOf("put", { kind: "exchange", exchange: declaration })
     // A deleted queue must not be offered to mirrors again. The mirror ignores the bindings of a queue that it does not have.
