@@ -26,3 +26,17 @@ it("refreshes the metadata early while a partition has no leader", () => {
 it("keeps to the periodic refresh if the source has deleted the topic", () => {
   expect(assign([])).toEqual({ problem: expect.stringContaining("does not have the topic"), needsMetadata: false })
 })
+
+it("does not count a partition as verified before it is open, or if the source's metadata lack its topic", () => {
+  const copied = new Map([["orders", { topic: { name: "orders", topicId: 1, partitions: 1 } }]])
+  const image = () => ({ groupsById: new Map(), nodesById: new Map() })
+  const fetchers = new Fetchers({ copiedTopics: () => copied, host: { metadata: { image } } } as unknown as MirrorContext)
+  const areAllVerified = (...remote: ReadonlyArray<SourceTopic>) => {
+    const topicsByName = new Map(remote.map((one) => [one.name, one]))
+    return fetchers.areAllVerified({ requestedAtMs: 1, clusterId: "old", brokers: [], topicsByName }, [0])
+  }
+  const orders = { name: "orders", topicId: "id", partitions: [{ leader: undefined, leaderEpoch: 1 }] }
+  expect(areAllVerified(orders)).toBe(false)
+  fetchers.copiesByKey.set("1/0", { isVerified: true } as unknown as PartitionCopy)
+  expect([areAllVerified(orders), areAllVerified()]).toEqual([true, false])
+})

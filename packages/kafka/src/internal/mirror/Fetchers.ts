@@ -5,6 +5,7 @@
  * budget of bytes and one rate.
  */
 import { mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
+import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Permissions } from "@effectmq/security/Authorizer"
@@ -157,16 +158,18 @@ export class Fetchers {
     for (const key of this.assignmentsByBroker.keys()) if (!this.fetchingBrokers.has(key)) void this.fetchFrom(key)
   }
 
-  /** Whether every partition of the source that this node copies has the history that was copied. */
-  areAllVerified(source: SourceMetadata): boolean {
+  /** Whether the source has the copied history of every partition in these shard groups, including those that are not open here yet. */
+  areAllVerified(source: SourceMetadata, shardGroupIds: ReadonlyArray<number>): boolean {
     const { context, copiesByKey } = this
+    const image = context.host.metadata.image()
+    const isElsewhere = (topic: Topic, index: number): boolean => {
+      const groupId = sharesPartitions(image) ? servingGroupOf(image, topic, index) : undefined
+      return groupId !== undefined && !shardGroupIds.includes(groupId)
+    }
+    const isDone = (topic: Topic, index: number): boolean =>
+      index >= topic.partitions || isElsewhere(topic, index) || copiesByKey.get(copyKey(topic, index))?.isVerified === true
     return [...context.copiedTopics().values()].every(({ topic }) =>
-      (source.topicsByName.get(topic.name)?.partitions ?? []).every(
-        (_, index) =>
-          index >= topic.partitions ||
-          !context.topics.leads(topic, index) ||
-          copiesByKey.get(copyKey(topic, index))?.isVerified === true
-      )
+      source.topicsByName.get(topic.name)?.partitions.every((_, index) => isDone(topic, index))
     )
   }
 

@@ -61,7 +61,9 @@ export class RunningMirror {
       this.repeat("metadata", tickMs, () => this.refreshMetadata()),
       this.repeat("offsets", offsetsMs, async () => {
         const { fetchers, source } = this
-        return source === undefined ? nothing : copyOffsets(context, source, () => fetchers.areAllVerified(source))
+        return source === undefined
+          ? nothing
+          : copyOffsets(context, source, (groupIds) => fetchers.areAllVerified(source, groupIds))
       }),
       this.repeat("topics", metadataMs, async () => (this.isHome ? this.copyTopics() : nothing)),
       this.repeat("completeness", metadataMs, () => this.storeCompleteness()),

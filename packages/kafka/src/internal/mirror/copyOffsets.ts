@@ -139,7 +139,7 @@ const commit = (context: MirrorContext, groups: Coordinators, groupId: string, o
 export const copyOffsets = async (
   context: MirrorContext,
   source: SourceMetadata,
-  areCopiesVerified: () => boolean
+  areCopiesVerified: (shardGroupIds: ReadonlyArray<number>) => boolean
 ): Promise<Findings> => {
   const { host, identity, topics } = context
   const image = host.metadata.image()
@@ -171,7 +171,7 @@ export const copyOffsets = async (
         commit(context, groups, groupId, some).catch((error) => problems.push(`group ${groupId}: ${messageOf(error)}`))
     )
   )
-  if (requireStable && problems.length === 0 && context.isCopying && areCopiesVerified()) {
+  if (requireStable && problems.length === 0 && context.isCopying && areCopiesVerified(ownIds)) {
     await context.changeMirror((mirror) => {
       if (mirror.offsetSync === undefined || mirror.offsetSync.id !== sync?.id) return undefined
       const shardGroupIds = mirror.offsetSync.shardGroupIds.filter((id) => !ownIds.includes(id))
