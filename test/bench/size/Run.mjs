@@ -193,9 +193,13 @@ export class Run {
     }
   }
 
-  /** Kills the first node and starts it again. `check` throws until the data is served. In a cluster, the survivors must serve it first. */
+  /**
+   * Kills the node that has used the most processor time, which owns the most, and starts it again. `check` throws until the data is served.
+   * In a cluster, the survivors must serve it first.
+   */
   async crash(check) {
-    const [victim] = this.nodes
+    const usedUs = this.cluster.counters().map(({ cpu }) => cpu)
+    const victim = this.nodes[usedUs.indexOf(largest(usedUs))]
     const lastFencingOf = (node) =>
       node
         .log()
