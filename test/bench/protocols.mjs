@@ -12,7 +12,7 @@ import { benchKafka } from "./kafka/main.mjs"
 import { benchMqtt } from "./mqtt.mjs"
 import { peers as mqttPeers } from "./peers.mjs"
 import { replaceRow, replaceSection, table, today } from "./report.mjs"
-import { bestAndWorstOf, compare, extremesOf, figureOf } from "./verdict.mjs"
+import { bestAndWorstOf, compare, extremesOf, figureOf, withoutLevel } from "./verdict.mjs"
 
 const page = new URL("../../docs/benchmarks.md", import.meta.url)
 const readme = new URL("../../README.md", import.meta.url)
@@ -140,7 +140,7 @@ const reportOf = (part, present, resultsByCase) => {
   return {
     table: table(cells),
     summary: `${part.title}, ${against}: ${[extremesOf(rates), ...others].join("; ")}.`,
-    readmeRow: [part.title, part.peers.map((peer) => peers[peer].label).join(", "), ...bestAndWorstOf(rates)],
+    readmeRow: [part.title, part.peers.map((peer) => peers[peer].label).join(", "), ...bestAndWorstOf(rates).map(withoutLevel)],
     hasAllRows: part.rows.every((row) => !Number.isNaN(compared(row).lead))
   }
 }

@@ -35,3 +35,6 @@ export const extremesOf = (comparisons) => {
   const [best, worst] = bestAndWorstOf(comparisons)
   return `at best ${best}, at worst ${worst}`
 }
+
+/** The README gives only the ratio of the medians. */
+export const withoutLevel = (text) => text.replace("level, median ", "")
