@@ -48,3 +48,8 @@ it("writes long answers as plain JSON, which a view reads in parts", async () =>
   const bytes = await Effect.runPromise(encodeInSlices({ absent: undefined, ...file }))
   expect(stringifyWithBigInts(finishAtOnce(parseAnswer(bytes)))).toBe(text)
 })
+
+it("lets its caller pause after each item of a long answer", async () => {
+  const bytes = await Effect.runPromise(listInSlices(queues.slice(0, 1200), (item) => item))
+  expect([...parseAnswer(bytes)]).toHaveLength(1200)
+})

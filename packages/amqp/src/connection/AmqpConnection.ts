@@ -152,7 +152,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.intake.resume(waitsFor.drain)
   }
 
-  /** Whoever was served longest ago comes first: the first may fill the output again. */
+  /** Resumes the channels that have waited longest first, because one channel may fill the output again. */
   resumeStalled(): void {
     const waiting = [...this.channelsById.values()].filter(({ stalled }) => stalled.size > 0)
     for (const channel of waiting.sort((left, right) => left.servedAt - right.servedAt)) channel.resumeConsumers()

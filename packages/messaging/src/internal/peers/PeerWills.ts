@@ -145,7 +145,7 @@ export class PeerWills {
 
   /**
    * The group has gone offline. Returns the job that publishes its wills, one for each step.
-   * `isMixed`: it may run release 0.6.0, which is told only that all of its wills were published.
+   * `isMixed` is true if the group may run release 0.6.0. Such a group learns only that all of its wills were published, and not which ones.
    */
   publish(groupId: number, isLowest: boolean, isMixed = true): Generator<void> {
     const backlog = { groupId, isLowest, isMixed, wills: this.willsByGroup.get(groupId) ?? new Map(), isHandedBack: false }
