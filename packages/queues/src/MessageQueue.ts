@@ -44,7 +44,7 @@ import { Claims } from "./core/Claims.js"
 import { answerRepeat, isFull, lanePriorityOf } from "./internal/admission.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
-import { timeToLiveMs } from "./internal/messageExpiry.js"
+import { expiryOf } from "./internal/messageExpiry.js"
 import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -180,7 +180,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   expiresAtMs(message: QueueMessage, arrivedAtMs: number): number {
-    return arrivedAtMs + timeToLiveMs(this.settings, message)
+    return expiryOf(this.settings, message, arrivedAtMs)
   }
 
   lost(count: number, bytes: number): void {

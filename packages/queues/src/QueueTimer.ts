@@ -34,13 +34,14 @@ export class QueueTimer {
 
   /** Takes each reading of the clock by which the queue stamps or expires messages, and returns it. */
   observe(nowMs: number): number {
+    if (nowMs === this.highestReadingMs) return nowMs
     if (nowMs < this.highestReadingMs - toleranceMs) this.clockSinceMs = this.highestReadingMs = nowMs
     else this.highestReadingMs = Math.max(this.highestReadingMs, nowMs)
     return nowMs
   }
 
   hasExpired(entry: Entry, nowMs: number): boolean {
-    return hasExpired(entry, this.observe(nowMs), this.clockSinceMs)
+    return entry.expiresAtMs !== Number.POSITIVE_INFINITY && hasExpired(entry, this.observe(nowMs), this.clockSinceMs)
   }
 
   atExpiryOf(entry: Entry, nowMs: number): void {

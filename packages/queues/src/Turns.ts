@@ -31,7 +31,8 @@ export class Turns {
   lease: DeliveryLease | undefined
   private waiting: Array<TurnTaker> = []
   private spare: Array<TurnTaker> = []
-  private nowMs = 0
+  /** It starts as undefined, so V8 stores a reference here. The messages of a tick then share one number instead of allocating a copy each. */
+  private nowMs: number | undefined = undefined
   private readonly writers: Array<TickWriter> = []
   private isScheduled = false
   private readonly task = () => this.run()
@@ -44,7 +45,7 @@ export class Turns {
 
   /** The time of this tick: read once. */
   now(): number {
-    return this.waiting.length === 0 ? this.time.nowMs() : this.nowMs
+    return this.waiting.length === 0 ? this.time.nowMs() : (this.nowMs as number)
   }
 
   /** To be called once before each turn. */

@@ -51,6 +51,12 @@ const turnsText = (turns, steps) => {
   )
 }
 
+const lastFencingOf = (node) =>
+  node
+    .log()
+    .split("\n")
+    .findLast((line) => line.includes("has fenced this node"))
+
 /** Repeats `attempt` until it no longer throws, and returns its result. */
 export const retried = async (attempt, secondsMax = 300) => {
   for (const endMs = performance.now() + secondsMax * 1000; ; await sleep(200)) {
@@ -194,17 +200,12 @@ export class Run {
   }
 
   /**
-   * Kills the node that has used the most processor time, which owns the most, and starts it again. `check` throws until the data is served.
-   * In a cluster, the survivors must serve it first.
+   * Kills a node and starts it again. By default that is the node that has used the most processor time, which owns the most.
+   * `check` throws until the data is served. In a cluster, the survivors must serve it first.
    */
-  async crash(check) {
+  async crash(check, nodeId = undefined) {
     const usedUs = this.cluster.counters().map(({ cpu }) => cpu)
-    const victim = this.nodes[usedUs.indexOf(largest(usedUs))]
-    const lastFencingOf = (node) =>
-      node
-        .log()
-        .split("\n")
-        .findLast((line) => line.includes("has fenced this node"))
+    const victim = nodeId === undefined ? this.nodes[usedUs.indexOf(largest(usedUs))] : this.cluster.nodes[nodeId - 1]
     const fencingsBefore = new Map(this.nodes.map((node) => [node, lastFencingOf(node)]))
     if (this.cluster.size > 1) {
       await this.step("failover after kill -9", async () => {

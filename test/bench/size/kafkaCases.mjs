@@ -98,7 +98,7 @@ const producers = async (run, count) => {
   await run.crash(async () => {
     only = await kafka.partitions()
     await kafka.offsets(only)
-  })
+  }, only[0].leaderId)
   await run.step("the oldest and the newest retry", async () => {
     only = await kafka.partitions()
     for (const { offset, producerId } of [sent[0], sent.at(-1)]) assert.equal(await retried(() => send(producerId)), offset)
@@ -125,7 +125,10 @@ const compacted = async (run, count) => {
     })
   )
   await run.memory("compacted", count)
-  await run.crash(async () => assert.equal((await kafka.offsets(await kafka.partitions()))[0].offset, 2 * count))
+  await run.crash(
+    async () => assert.equal((await kafka.offsets(await kafka.partitions()))[0].offset, 2 * count),
+    only[0].leaderId
+  )
 }
 
 export const kafkaCases = {

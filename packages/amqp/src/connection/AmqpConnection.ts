@@ -46,8 +46,8 @@ const ackFrame = Buffer.from([1, 0, 0, 0, 0, 0, 13, 0, 60, 0, 80, 0, 0, 0, 0, 0,
 const noMemory = () => new AmqpError("resourceError", "no memory is left for unfinished messages and transactions")
 
 export class AmqpConnection implements ConnectionHandler, FrameSink {
-  /** When the newest chunk came, wall-clock ms. */
-  receivedAtMs = 0
+  /** When the newest chunk came, wall-clock ms. Without an initial number V8 stores a reference, which the chunk's messages share. */
+  receivedAtMs: number
   readonly sinceMs: number
   username: string | undefined = undefined
   /** Its name, as the client gave it. */
@@ -91,7 +91,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     relayed?: RelayedClient
   ) {
     all.add(this)
-    this.sinceMs = context.nowMs()
+    this.sinceMs = this.receivedAtMs = context.nowMs()
     this.frameMax = firstFrameMax
     this.splitter = new FrameSplitter(this, firstFrameMax)
     this.budget = budgetOf(output)

@@ -7,11 +7,11 @@ import type { Entry } from "../Entry.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { QueueSettings } from "../QueueSettings.js"
 
-/** The shorter of the queue's and the message's time to live. Infinity if neither has one. */
-export const timeToLiveMs = (
-  { messageTtlMs = Number.POSITIVE_INFINITY }: QueueSettings,
-  { expirationMs }: QueueMessage
-): number => (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs))
+/** The shorter of the queue's and the message's time to live applies. The result is Infinity if neither has one. */
+export const expiryOf = ({ messageTtlMs }: QueueSettings, { expirationMs }: QueueMessage, arrivedAtMs: number): number => {
+  if (expirationMs < 0) return messageTtlMs === undefined ? Number.POSITIVE_INFINITY : arrivedAtMs + messageTtlMs
+  return arrivedAtMs + Math.min(messageTtlMs ?? expirationMs, expirationMs)
+}
 
 /**
  * A message that was stamped by a clock far ahead would block the expiry of all later ones until that time comes. Its time to live
