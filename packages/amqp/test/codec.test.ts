@@ -267,6 +267,25 @@ describe("the fast paths", () => {
       { numRuns: 200 }
     )
   })
+
+  it("notices a publish that differs from the last one in a single byte", () => {
+    const reader = new PublishReader()
+    const expectRead = (exchange: string, routingKey: string, mandatory = false) => {
+      const fields = { exchange, routingKey, mandatory, immediate: false }
+      const payload = written((writer) => writeMethod(writer, "basic.publish", { ticket: 0, ...fields }))
+      const chunk = Buffer.concat([Buffer.alloc(3), payload])
+      expect(reader.read(chunk, 3, chunk.length)).toEqual(fields)
+    }
+    for (let length = 0; length < 12; length++) {
+      const same = "a".repeat(length)
+      for (let at = 0; at < length; at++) {
+        const other = `${same.slice(0, at)}b${same.slice(at + 1)}`
+        for (const name of [same, other]) expectRead(name, "")
+        for (const name of [same, other]) expectRead("", name)
+      }
+      for (const mandatory of [false, true]) expectRead("", same, mandatory)
+    }
+  })
 })
 
 describe("frames", () => {

@@ -102,7 +102,7 @@ export interface Interceptor {
    * it without decoding them. It does not see an AMQP message again for each key in CC and BCC, so do not use it for access checks.
    */
   readonly onlyWithHeader?: string
-  /** Called for every message, or once for the MQTT messages that are read together. While all interceptors return false, messages skip the pipeline. Default: always active. */
+  /** Called for every message, or once for the MQTT or AMQP messages that are read together. While all interceptors return false, messages skip the pipeline. Default: always active. */
   isActive?(): boolean
   /** Called for each batch before anything is decoded. By default, the interceptor sees all batches. */
   appliesTo?(source: MessageSource): boolean

@@ -21,18 +21,39 @@ const idBytes = 4
 export const isPublish = (bytes: Buffer, start: number): boolean =>
   bytes[start + 3] === 40 && bytes[start + 1] === 60 && bytes[start] === 0 && bytes[start + 2] === 0
 
+/** A larger chunk is not kept alive for being the last. */
+const rememberedBytesMax = 256 * 1024
+
+let lastChunk: Buffer | undefined
+let lastView: DataView = new DataView(new ArrayBuffer(0))
+
+/** The messages of one chunk share a view, which reads four bytes at a time. */
+const viewOf = (bytes: Buffer): DataView => {
+  if (bytes === lastChunk) return lastView
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  if (bytes.buffer.byteLength > rememberedBytesMax) return view
+  lastChunk = bytes
+  return (lastView = view)
+}
+
+/** The position of a word in a payload of `size` bytes. The last word overlaps its predecessor unless the size is a multiple of four. */
+const wordAt = (index: number, size: number): number => Math.min(idBytes + 4 * index, size - 4)
+
 export class PublishReader {
-  private lastBytes: Uint8Array = new Uint8Array(0)
+  private lastSize = -1
+  /** The payload of the last method, without its ids. */
+  private readonly lastWords: Array<number> = []
   private lastHead: PublishHead | undefined = undefined
 
   /** @param start of the payload of the method frame. @throws BytesError */
   read(bytes: Buffer, start: number, end: number): PublishHead {
-    const { lastBytes, lastHead } = this
+    const { lastHead, lastWords } = this
     const size = end - start
-    if (lastHead !== undefined && size === lastBytes.length) {
-      let at = idBytes
-      while (at < size && bytes[start + at] === lastBytes[at]) at++
-      if (at === size) return lastHead
+    if (lastHead !== undefined && size === this.lastSize) {
+      const view = viewOf(bytes)
+      let index = 0
+      while (index < lastWords.length && view.getInt32(start + wordAt(index, size), true) === lastWords[index]) index++
+      if (index === lastWords.length) return lastHead
     }
     return this.decode(bytes, start, end)
   }
@@ -49,7 +70,10 @@ export class PublishReader {
       (bits & 1) === 1,
       (bits & 2) === 2
     )
-    this.lastBytes = Uint8Array.prototype.slice.call(bytes, start, end)
+    const size = (this.lastSize = end - start)
+    const { lastWords } = this
+    lastWords.length = Math.ceil((size - idBytes) / 4)
+    for (let index = 0; index < lastWords.length; index++) lastWords[index] = bytes.readInt32LE(start + wordAt(index, size))
     this.lastHead = head
     return head
   }

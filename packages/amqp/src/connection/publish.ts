@@ -4,6 +4,7 @@
  */
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
+import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "../codec/PublishReader.js"
@@ -11,7 +12,7 @@ import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { divert } from "../internal/passMessage.js"
-import { PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
+import { type PublishingConnection, PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
 import type { Confirms } from "./Confirms.js"
 import { replyAddress } from "./replies.js"
 import { checkCopies, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
@@ -41,6 +42,17 @@ const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => 
   return target
 }
 
+const isIntercepted = (
+  { intake }: PublishingConnection,
+  pipeline: Pipeline,
+  message: AmqpMessage,
+  hasHeaders: boolean
+): boolean => {
+  if (hasHeaders) return pipeline.isActive && pipeline.isActiveFor(message.properties)
+  intake.isPipelineIdle ||= !pipeline.isActiveFor(undefined)
+  return !intake.isPipelineIdle
+}
+
 export const publish = (channel: PublishingChannel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
@@ -53,11 +65,7 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   let message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
   let trace: PublishTrace | undefined
   const { pipeline } = connection.context
-  if (
-    pipeline !== undefined &&
-    (!hasHeaders || pipeline.isActive) &&
-    pipeline.isActiveFor(hasHeaders ? message.properties : undefined)
-  ) {
+  if (pipeline !== undefined && isIntercepted(connection, pipeline, message, hasHeaders)) {
     const passed = pass(channel, pipeline, exchange, message)
     if (passed.refusal !== undefined) return refuse(channel, passed.refusal, message.sizeBytes)
     hasHeaders ||= passed.message !== message

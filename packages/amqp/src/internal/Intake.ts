@@ -33,6 +33,8 @@ interface IntakeOwner {
 }
 
 export class Intake {
+  /** No interceptor wants messages without headers. The interceptors are asked again for each chunk. */
+  isPipelineIdle = false
   private reasons = 0
   private isStopped = false
   /** The link to a node with an alarm, which it has published to. */
@@ -53,6 +55,7 @@ export class Intake {
     const load = owner.opened?.host.topicsLoad
     const givenBefore = load?.givenCount
     owner.receivedAtMs = owner.context.nowMs()
+    this.isPipelineIdle = false
     load?.takeCongested?.()
     pressure.takeHigh()
     pressure.takeAlarmed()
