@@ -12,9 +12,10 @@ import { bindAll } from "../src/admin/AmqpDeclarations.js"
 import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
 import { Definitions, DefinitionsError } from "../src/Definitions.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
-import type { Done } from "../src/exchanges/VirtualHost.js"
+import type { Done, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import type { HomeHost } from "../src/internal/spread/HomeHost.js"
 import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
+import { fromSent } from "../src/internal/spread/sentDefinitions.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
@@ -96,10 +97,8 @@ it("answers a change of a policy when all queues follow it, also if another chan
   expect(limits()).toEqual(new Set([2]))
 })
 
-it("gives a new mirror the queues that exist when it is ready, whatever changed while it got them", async () => {
-  const { declare, host } = await start()
-  const declared: Array<HostedQueue> = []
-  for (let at = 0; at < 200; at++) declared.push(await declare(`q${at}`))
+/** Connects a new mirror, which gets the definitions in steps. Only the first step has run when this resolves. */
+const connectMirror = async (host: VirtualHost, control: (received: FromHome) => void) => {
   const { time } = new QueueWorld()
   const linkTo = (peer: () => Pick<Wire<unknown, unknown>, "onFrame">) => ({
     peerNodeId: 2,
@@ -113,14 +112,6 @@ it("gives a new mirror the queues that exist when it is ready, whatever changed 
     linkTo(() => mirror),
     { time, open: (_, done) => done(home as unknown as HomeHost), reply: () => {} }
   )
-  const idsByName = new Map<string, string | undefined>()
-  let whenReady: ReadonlyMap<string, string | undefined> | undefined
-  const control = (received: FromHome): void => {
-    if (received.is === "ready") whenReady = new Map(idsByName)
-    if ((received.is !== "put" && received.is !== "deleted") || received.definition.kind !== "queue") return
-    if (received.is === "put") idsByName.set(received.definition.name, received.queue?.id)
-    else idsByName.delete(received.definition.name)
-  }
   const mirror: Wire<FromMirror, FromHome> = new Wire<FromMirror, FromHome>(
     linkTo(() => session.wire),
     time,
@@ -130,6 +121,21 @@ it("gives a new mirror the queues that exist when it is ready, whatever changed 
   slowClock()
   mirror.control({ is: "hello", tenant: "default" })
   await Promise.resolve()
+}
+
+it("gives a new mirror the queues that exist when it is ready, whatever changed while it got them", async () => {
+  const { declare, host } = await start()
+  const declared: Array<HostedQueue> = []
+  for (let at = 0; at < 200; at++) declared.push(await declare(`q${at}`))
+  const idsByName = new Map<string, string | undefined>()
+  let whenReady: ReadonlyMap<string, string | undefined> | undefined
+  const control = (received: FromHome): void => {
+    if (received.is === "ready") whenReady = new Map(idsByName)
+    if ((received.is !== "put" && received.is !== "deleted") || received.definition.kind !== "queue") return
+    if (received.is === "put") idsByName.set(received.definition.name, received.queue?.id)
+    else idsByName.delete(received.definition.name)
+  }
+  await connectMirror(host, control)
 
   // The first of these has been sent, and the others have not.
   for (const at of [0, 150, 151]) host.deleteQueue(declared[at] as HostedQueue, () => {})
@@ -137,4 +143,39 @@ it("gives a new mirror the queues that exist when it is ready, whatever changed 
   expect(whenReady).toBeUndefined()
   await vi.waitUntil(() => whenReady)
   expect(whenReady).toEqual(new Map(Array.from(host.topology.queuesByName, ([name, { id }]) => [name, id])))
+})
+
+it("gives a new mirror the bindings in steps, and then those changes that came meanwhile", async () => {
+  const { declare, host } = await start()
+  await declare("jobs")
+  const bindingOf = (source: string, routingKey: string) =>
+    ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
+  const bind = (source: string, key: string) => outcomeOf((done) => host.bind(bindingOf(source, key), done))
+  const unbind = (source: string, key: string) => outcomeOf((done) => host.unbind(bindingOf(source, key), done))
+  const before: Array<string> = []
+  for (const name of ["first", "second"]) {
+    const exchange = { name, type: "direct", durable: false, autoDelete: false, internal: false, arguments: emptyTable }
+    await outcomeOf((done) => host.declareExchange(exchange, done))
+    for (let at = 0; at < 150; at++) {
+      await bind(name, `k${at}`)
+      before.push(`put ${name} k${at}`)
+    }
+  }
+  const changes: Array<string> = []
+  let whenReady: ReadonlyArray<string> | undefined
+  await connectMirror(host, (received) => {
+    if (received.is === "ready") whenReady = [...changes]
+    if (received.is !== "put" && received.is !== "deleted") return
+    const definition = fromSent(received.definition)
+    if (definition.kind === "binding")
+      changes.push(`${received.is} ${definition.binding.source} ${definition.binding.routingKey}`)
+  })
+  for (let turns = 0; changes.length === 0 && turns < before.length; turns++) await new Promise(setImmediate)
+
+  // The first of these bindings has been sent, and the others have not.
+  expect(changes[0]).toBe("put first k0")
+  expect(changes.length).toBeLessThan(100)
+  await Promise.all([unbind("first", "k0"), unbind("first", "k149"), unbind("second", "k5"), bind("second", "new")])
+  await vi.waitUntil(() => whenReady)
+  expect(whenReady).toEqual([...before, "deleted first k0", "deleted first k149", "deleted second k5", "put second new"])
 })
