@@ -16,6 +16,8 @@ export interface Acknowledger {
   readonly isWill?: boolean
   /** The will is that of another shard group's client, so no outage of this group has published it. */
   readonly isOfOtherGroup?: boolean
+  /** Asked for such a will if it was held back: whether the client's group has returned meanwhile, and publishes it itself. */
+  isWithdrawn?(): boolean
   /**
    * @param token as given to `publish`
    * @param matched subscribers and streams that the message was for; 0 is MQTT's "no matching subscribers"

@@ -56,6 +56,7 @@ it("the keeper publishes each will once, and that of a returning client first", 
 
 it("the keeper leaves the remaining wills to a group that returns", async () => {
   const { published, wills } = await afterLossOfGroup()
+  wills.stopPublishing(1, () => {})
   const reported = [...wills.handBack(1)].flatMap((word) => (word.is === "willsHandled" ? word.clientIds : []))
   await eventually(() => expect(wills["backlogs"].size).toBe(0))
   expect(published).toEqual(reported)

@@ -81,7 +81,9 @@ export const PeerMessage = orLaterKinds(
       /** The cluster went on without the caller. */
       wasLost: Flag,
       /** The host has also published the wills of all the caller's clients. */
-      areWillsPublished: Flag
+      areWillsPublished: Flag,
+      /** How long this message has waited for wills of the caller's clients that the host was storing. */
+      delayedMs: optional(Int)
     }),
     /** Precedes `welcome`: the host has published or cancelled the wills of these clients of the caller. */
     kind("willsHandled", { tenant: Text, clientIds: Schema.Array(Text) }),

@@ -87,6 +87,7 @@ export class PublishTrace {
     const traced: Acknowledger = {
       isWill: inner?.isWill === true,
       isOfOtherGroup: inner?.isOfOtherGroup === true,
+      isWithdrawn: () => inner?.isWithdrawn?.() === true,
       acknowledged,
       refused: (...refusal) => inner?.refused?.(...refusal),
       storedInPart: (token) => inner?.storedInPart?.(token),

@@ -21,6 +21,8 @@ import {
 import type { RouteFeed } from "./RouteFeed.js"
 
 const retryMs = 1000
+/** How long a welcome waits for wills that are being stored. It must arrive before the caller gives up on it (`joinMsMax`). */
+const willsMsMax = 5000
 /** A turn ends after this much of a whole table. A group in the same process applies all that it gets in one turn. */
 const tableBytesPerTurn = 32 * 1024
 
@@ -34,6 +36,7 @@ export class InboundLink implements NodeLinkHandler {
   private feed: RouteFeed | undefined
   /** The caller runs release 0.6.0 or older, which confirms routes for itself alone. */
   private isLegacy = false
+  private isWelcomeBegun = false
   private isWelcome = false
   private isClosed = false
   private toldLive = 0
@@ -59,8 +62,28 @@ export class InboundLink implements NodeLinkHandler {
     else this.onMessages(Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength))
   }
 
-  /** This group knows its subscribers, so the other may publish to them. */
+  /**
+   * This group knows its subscribers, so the other may publish to them. After the welcome, a returning group publishes every will that was
+   * not reported as handled. The welcome therefore waits for the wills that this group is storing for it.
+   */
   welcome(): void {
+    const { group, peers } = this
+    if (this.feed === undefined || this.isWelcomeBegun || this.isClosed) return
+    this.isWelcomeBegun = true
+    const begunAtMs = peers.uptimeMs()
+    const sendLate = () => this.sendWelcome(Math.max(0, Math.round(peers.uptimeMs() - begunAtMs)))
+    let openCount = 1
+    for (const { wills } of peers.tenants()) {
+      openCount++
+      wills.stopPublishing(group.groupId, () => {
+        if (--openCount === 0) peers.afterTick(sendLate)
+      })
+    }
+    if (--openCount === 0) this.sendWelcome(0)
+    else peers.after(willsMsMax, sendLate)
+  }
+
+  private sendWelcome(delayedMs: number): void {
     const { feed, group, peers } = this
     const { areWillsPublished, groupId, inbox, wasLost } = group
     if (feed === undefined || this.isWelcome || this.isClosed) return
@@ -79,7 +102,8 @@ export class InboundLink implements NodeLinkHandler {
       tenants: peers.namedTenants,
       routes: peers.routeNumber,
       ...(reached.length > 0 ? { reached } : {}),
-      ...(wasLost ? { wasLost, areWillsPublished } : {})
+      ...(wasLost ? { wasLost, areWillsPublished } : {}),
+      ...(delayedMs > 0 ? { delayedMs } : {})
     })
     for (const { wills } of peers.tenants()) this.sendAll(wills.whole(groupId))
     feed.add(this)

@@ -102,7 +102,7 @@ export class OutboundLink implements NodeLinkHandler {
     const { group, peers } = this
     if (!peers.acceptWelcome(group, message)) return
     this.welcome = message
-    if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true)
+    if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true, message.delayedMs)
     for (const tenant of peers.tenants()) {
       tenant.wills.forget(group.groupId)
       tenant.copyRetained(group, message.tenants ?? [])

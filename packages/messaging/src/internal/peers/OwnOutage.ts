@@ -23,11 +23,11 @@ export class OwnOutage {
     for (const clientId of clientIds) handled.add(clientId)
   }
 
-  /** Another group says that it went on without this one. */
-  noticed(areAllWillsHandled: boolean): void {
-    const nowMs = this.time.nowMs()
+  /** Another group says that it went on without this one. Clients that connected while it delayed its report are not affected. */
+  noticed(areAllWillsHandled: boolean, delayedMs = 0): void {
+    const endedAtMs = this.time.nowMs() - delayedMs
     this.areAllWillsHandled ||= areAllWillsHandled
-    if (Math.abs(nowMs - this.endedAtMs) > sameOutageMs) this.endedAtMs = nowMs
+    if (Math.abs(endedAtMs - this.endedAtMs) > sameOutageMs) this.endedAtMs = endedAtMs
     this.endClients()
   }
 

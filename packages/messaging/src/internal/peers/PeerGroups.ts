@@ -484,7 +484,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     while (waiters[0] !== undefined && waiters[0].dueMs < nowMs) waiters.shift()?.goOn()
   }
 
-  private uptimeMs(): number {
+  uptimeMs(): number {
     const { time } = this.parts
     return time.uptimeMs?.() ?? time.nowMs()
   }

@@ -15,6 +15,7 @@ import { passWill } from "../../pipeline/passWill.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { KeptWill } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
+import { HandledWills, type WillAttempt } from "./HandledWills.js"
 
 export type { WillChange }
 
@@ -37,6 +38,7 @@ const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
 interface Due {
   /** The client's group, if no other group has this will. */
   readonly onlyCopyOf: number | undefined
+  readonly setAtMs: number
   readonly stop: () => void
   readonly publish: () => void
 }
@@ -70,8 +72,7 @@ export class PeerWills {
   private readonly willsByGroup = new Map<number, Map<string, LearnedWill>>()
   private readonly backlogs = new Set<Backlog>()
   private readonly dueByClientId = new LargeMap<string, Due>()
-  /** The clients whose only copy this group has published or cancelled, until their group knows that. */
-  private readonly handledByGroup = new Map<number, Set<string>>()
+  private readonly handledByGroup = new Map<number, HandledWills>()
 
   constructor(
     private readonly space: TenantSpace,
@@ -169,28 +170,36 @@ export class PeerWills {
     if (!isOnlyCopy && !isLowest) return
     const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
     if (onlyCopyOf !== undefined && isHandedBack) return
+    const setAtMs = message.publishedAtMs
+    if (this.handledOf(onlyCopyOf)?.resume(clientId, setAtMs) === true) return
     const publish = () => {
       this.dueByClientId.delete(clientId)
-      // If the group returns before the will is stored, this set is discarded, and says nothing about a later outage.
-      const handled = this.handledOf(onlyCopyOf)
-      this.publishOne(renewed(message, space.time.nowMs()), user, external, () => handled?.add(clientId))
+      const attempt = this.handledOf(onlyCopyOf)?.begin(clientId, setAtMs)
+      this.publishOne(renewed(message, space.time.nowMs()), user, external, attempt)
     }
     if (delaySeconds === 0) publish()
     else {
       const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
-      this.dueByClientId.set(clientId, { onlyCopyOf, stop, publish })
+      this.dueByClientId.set(clientId, { onlyCopyOf, setAtMs, stop, publish })
     }
   }
 
-  /** The group is back. It takes over the wills that are not published yet, and learns which ones are done. */
-  *handBack(groupId: number): Generator<PeerMessage> {
+  /** The group is back, so no further will of it is published here. `settled` is called once those that are being stored have an outcome. */
+  stopPublishing(groupId: number, settled: () => void): void {
     for (const backlog of this.backlogs) if (backlog.groupId === groupId) backlog.isHandedBack = true
     for (const [clientId, { onlyCopyOf, stop }] of this.dueByClientId) {
       if (onlyCopyOf !== groupId) continue
       stop()
       this.dueByClientId.delete(clientId)
     }
-    const clientIds = [...(this.handledByGroup.get(groupId) ?? [])]
+    const handled = this.handledByGroup.get(groupId)
+    if (handled === undefined) settled()
+    else handled.whenSettled(settled)
+  }
+
+  /** Follows `stopPublishing`. The group learns which wills are done, and takes over the others. */
+  *handBack(groupId: number): Generator<PeerMessage> {
+    const clientIds = this.handledByGroup.get(groupId)?.report() ?? []
     for (let at = 0; at < clientIds.length; at += willsPerWord) {
       yield { is: "willsHandled", tenant: this.space.tenant, clientIds: clientIds.slice(at, at + willsPerWord) }
     }
@@ -210,17 +219,21 @@ export class PeerWills {
     due.stop()
     this.dueByClientId.delete(clientId)
     if (startsNew) due.publish()
-    else this.handledOf(due.onlyCopyOf)?.add(clientId)
+    else this.handledOf(due.onlyCopyOf)?.cancel(clientId, due.setAtMs)
   }
 
-  /** When the group returns, it publishes its own copy of each will whose client is not in this set. */
-  private handledOf(groupId: number | undefined): Set<string> | undefined {
+  private handledOf(groupId: number | undefined): HandledWills | undefined {
     if (groupId === undefined) return undefined
-    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new Set())
+    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new HandledWills())
     return this.handledByGroup.get(groupId)
   }
 
-  private publishOne(will: Message, user: string | undefined, external: ExternalIdentity | undefined, handled: () => void): void {
+  private publishOne(
+    will: Message,
+    user: string | undefined,
+    external: ExternalIdentity | undefined,
+    attempt: WillAttempt | undefined
+  ): void {
     const { space } = this
     const { delayed, pipeline, rules, tenant } = space
     // Where MQTT has not opened the tenant, nobody can say.
@@ -228,11 +241,12 @@ export class PeerWills {
       delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, external, receivedAtMs: will.publishedAtMs }) ===
       true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
-    if (passed === undefined || passed.message.qos === 0) handled()
+    if (passed === undefined || passed.message.qos === 0) attempt?.end(true)
     if (passed === undefined) return
     const { message, trace } = passed
-    const acknowledged: Acknowledger["acknowledged"] = (_, error) => error === undefined && handled()
-    const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, acknowledged }
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt?.end(error === undefined)
+    const isWithdrawn = () => attempt?.isWithdrawn() === true
+    const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, isWithdrawn, acknowledged }
     if (trace === undefined) space.publish(message, acknowledger)
     else trace.around(message, acknowledger, (traced) => space.publish(message, traced))
   }

@@ -6,6 +6,7 @@
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
 import { Steps } from "@effectmq/schemas/Ticks"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { LargeMap } from "../../core/LargeMap.js"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
@@ -32,6 +33,7 @@ const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
 
 const tooMuch = definiteError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
+const withdrawn = definiteError({ reason: "io", message: "the shard group of the client publishes the will itself" })
 
 export class PublishGate implements OwnershipWaiter {
   openUntilMs = 0
@@ -43,6 +45,8 @@ export class PublishGate implements OwnershipWaiter {
   /** The messages that come before `held`, oldest last. */
   private releasing: Array<Held> = []
   private isWillHandled: ReturnType<OwnOutage["handledWills"]> = () => false
+  /** The clients whose handled will was skipped. Another will of such a client belongs to a connection after the outage. */
+  private readonly skippedClients = new LargeMap<string, true>()
   /** The next step releases as many additional messages as have arrived since the last one, so that a release ends under any load. */
   private arrivedCount = 0
 
@@ -110,6 +114,7 @@ export class PublishGate implements OwnershipWaiter {
       // A will that is held after this belongs to a later connection than the outage.
       this.isWillHandled = this.outage.handledWills()
       this.outage.clear()
+      if (this.skippedClients.size > 0) this.skippedClients.clear()
     }
     return this.releasing.pop()
   }
@@ -117,10 +122,19 @@ export class PublishGate implements OwnershipWaiter {
   private pass({ space, message, acknowledger, token }: Held): void {
     this.heldBytes -= message.sizeBytes
     const isHandled =
-      acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && this.isWillHandled(space.tenant, message.publisher)
+      acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && this.skipWill(space.tenant, message.publisher)
     if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
+    else if (acknowledger?.isWithdrawn?.() === true) acknowledger.acknowledged(token, withdrawn, 0, -1, -1)
     else if (acknowledger?.wouldOvertake?.(token) === true) this.askForRetry(acknowledger, token)
     else space.publish(message, acknowledger, token)
+  }
+
+  /** Returns true for the client's first held will, if another group has handled it. */
+  private skipWill(tenant: string, clientId: string): boolean {
+    const key = `${tenant}\0${clientId}`
+    if (!this.isWillHandled(tenant, clientId) || this.skippedClients.has(key)) return false
+    this.skippedClients.set(key, true)
+    return true
   }
 
   /** This ends the publisher's connection. The gate is closed meanwhile, so that its will is held behind its other messages. */

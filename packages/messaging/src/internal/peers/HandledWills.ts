@@ -1,0 +1,77 @@
+/**
+ * The wills of one offline group that this group has published or cancelled, until that group knows of them.
+ *
+ * Invariant: a will is reported only once it is stored. The returning group publishes all others, so none is lost.
+ */
+import { LargeMap } from "../../core/LargeMap.js"
+
+/** One publication of a will by its keeper. */
+export interface WillAttempt {
+  /** The client's group has taken the will back, so it must not be published if it is still held. */
+  isWithdrawn(): boolean
+  end(isStored: boolean): void
+}
+
+interface Entry {
+  /** Distinguishes the will from a later one of the same client. */
+  readonly setAtMs: number
+  state: "storing" | "withdrawn" | "handled"
+}
+
+export class HandledWills {
+  private readonly entriesByClientId = new LargeMap<string, Entry>()
+  private storingCount = 0
+  private settled: (() => void) | undefined
+
+  /**
+   * Returns whether an earlier outage has dealt with this will. A group that goes offline again before the report has sent its wills anew.
+   * The entry of an older will is removed, because its report would cancel this one.
+   */
+  resume(clientId: string, setAtMs: number): boolean {
+    const entry = this.entriesByClientId.get(clientId)
+    if (entry?.setAtMs !== setAtMs) {
+      this.entriesByClientId.delete(clientId)
+      return false
+    }
+    if (entry.state === "withdrawn") entry.state = "storing"
+    return true
+  }
+
+  cancel(clientId: string, setAtMs: number): void {
+    this.entriesByClientId.set(clientId, { setAtMs, state: "handled" })
+  }
+
+  begin(clientId: string, setAtMs: number): WillAttempt {
+    const { entriesByClientId } = this
+    const entry: Entry = { setAtMs, state: "storing" }
+    entriesByClientId.set(clientId, entry)
+    this.storingCount++
+    return {
+      isWithdrawn: () => entry.state === "withdrawn",
+      end: (isStored) => {
+        if (isStored) entry.state = "handled"
+        else if (entriesByClientId.get(clientId) === entry) entriesByClientId.delete(clientId)
+        if (--this.storingCount > 0) return
+        const { settled } = this
+        this.settled = undefined
+        settled?.()
+      }
+    }
+  }
+
+  /** Calls back once every will is stored or has failed. The group has only one link at a time, so a later call replaces this one. */
+  whenSettled(done: () => void): void {
+    if (this.storingCount === 0) done()
+    else this.settled = done
+  }
+
+  /** Returns the clients whose wills are handled, and withdraws the other wills. */
+  report(): ReadonlyArray<string> {
+    const clientIds: Array<string> = []
+    for (const [clientId, entry] of this.entriesByClientId) {
+      if (entry.state === "handled") clientIds.push(clientId)
+      else entry.state = "withdrawn"
+    }
+    return clientIds
+  }
+}

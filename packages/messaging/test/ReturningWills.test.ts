@@ -1,0 +1,97 @@
+/** A shard group returns while the keeper of its wills is still storing them. */
+import { StorageError } from "@effectmq/storage/StorageError"
+import { expect, it, onTestFinished, vi } from "vitest"
+import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
+import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
+import { Message } from "../src/Message.js"
+import type { Acknowledger } from "../src/Publish.js"
+import { eventually, PeerCluster } from "./support/PeerCluster.js"
+
+const willOf = (text: string, atMs = Date.now()) =>
+  new Message("t", Buffer.from(text), 0, text.length, 1, false, undefined, atMs, 0, "client", undefined)
+
+/** Group 1 is offline and holds its own copy of a will. Group 2 has begun to store the will, and the test decides the outcome. */
+const whileStoring = async (delaySeconds = 0) => {
+  const cluster = await PeerCluster.start(1, 2)
+  onTestFinished(() => cluster.remove())
+  const [own, keeper] = [cluster.space(1), cluster.space(2)]
+  const [ownPeers, keeperPeers] = [own.peers as TenantPeers, keeper.peers as TenantPeers]
+  const [ownGroups, keeperGroups] = [ownPeers["peers"] as PeerGroups, keeperPeers["peers"] as PeerGroups]
+  const willKept = () => eventually(() => expect(keeperPeers.wills["willsByGroup"].get(1)?.size).toBe(1))
+  ownPeers.setWill("client", { message: willOf("own"), delaySeconds })
+  await willKept()
+  const attempts: Array<Acknowledger> = []
+  keeper.publish = (_, acknowledger) => attempts.push(acknowledger as Acknowledger)
+  const publishedByOwn: Array<string> = []
+  own["take"] = ({ payload }) => publishedByOwn.push(String(payload))
+  const hold = (text: string) => own.publish(willOf(text), { isWill: true, acknowledged() {} })
+  cluster.say(1, 1)
+  hold("own")
+  await eventually(() => expect(attempts).toHaveLength(1))
+  const comeBack = async () => {
+    cluster.say(1, undefined)
+    await eventually(() => expect(keeperGroups.group(1)?.feed !== undefined && keeperGroups.group(1)?.host).toBeTruthy())
+    await willKept()
+  }
+  const answer = (error?: StorageError) => attempts[0]?.acknowledged(0, error, 1, -1, -1)
+  const released = () => eventually(() => expect(ownGroups.gate.heldCount).toBe(0))
+  return { answer, attempts, cluster, comeBack, hold, keeper, keeperGroups, ownPeers, publishedByOwn, released, willKept }
+}
+
+it.each([0, 0.001])(
+  "a will with a delay of %d s that is stored after the return is not published again",
+  async (delaySeconds) => {
+    const { answer, comeBack, publishedByOwn, released } = await whileStoring(delaySeconds)
+    await comeBack()
+    answer()
+    await released()
+    expect(publishedByOwn).toEqual([])
+  }
+)
+
+it("the returning group publishes a will that the keeper fails to store", async () => {
+  const { answer, comeBack, publishedByOwn, released } = await whileStoring()
+  await comeBack()
+  answer(new StorageError({ reason: "full", message: "the disk is full" }))
+  await released()
+  expect(publishedByOwn).toEqual(["own"])
+})
+
+it("the returning group publishes a will that takes too long, and the keeper drops it if it is still held", async () => {
+  const { attempts, comeBack, keeper, keeperGroups, publishedByOwn, released } = await whileStoring()
+  const after = vi.spyOn(keeperGroups, "after").mockImplementation(() => {})
+  await comeBack()
+  await eventually(() => expect(after).toHaveBeenCalledWith(5000, expect.anything()))
+  for (const [, task] of after.mock.calls) task()
+  await released()
+  expect(publishedByOwn).toEqual(["own"])
+
+  keeperGroups.gate.hold(keeper, willOf("own"), attempts[0], 0)
+  keeperGroups.gate.release()
+  expect([keeperGroups.gate.heldCount, attempts.length]).toEqual([0, 1])
+})
+
+it("a connection that begins while the keeper is storing keeps its own will", async () => {
+  const { answer, comeBack, hold, ownPeers, publishedByOwn, released } = await whileStoring()
+  const onFenced = vi.spyOn(ownPeers, "onFenced")
+  await comeBack()
+  const returnedAtMs = Date.now()
+  await eventually(() => expect(Date.now()).toBeGreaterThan(returnedAtMs + 200))
+  hold("later")
+  answer()
+  await released()
+  expect(publishedByOwn).toEqual(["later"])
+  expect(onFenced.mock.calls[0]?.[0]).toBeLessThan(returnedAtMs + 200)
+})
+
+it("a second outage before the report publishes the same will only once, but a newer will too", async () => {
+  const { attempts, cluster, comeBack, ownPeers, willKept } = await whileStoring()
+  await comeBack()
+  cluster.say(1, 2)
+  expect(attempts).toHaveLength(1)
+  ownPeers.setWill("client", { message: willOf("newer", Date.now() + 1), delaySeconds: 0 })
+  await comeBack()
+  await willKept()
+  cluster.say(1, 3)
+  expect(attempts).toHaveLength(2)
+})
