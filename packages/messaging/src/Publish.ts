@@ -14,6 +14,8 @@ import type { LogEntry } from "./Subscriber.js"
 export interface Acknowledger {
   /** The message is the will of a client: where this node was lost, another has published it. */
   readonly isWill?: boolean
+  /** Identifies the connection that set the will, as the timestamp of its `KeptWill` does. */
+  readonly willConnection?: number | undefined
   /** The will is that of another shard group's client, so no outage of this group has published it. */
   readonly isOfOtherGroup?: boolean
   /** Asked for such a will if it was held back: whether the client's group has returned meanwhile, and publishes it itself. */

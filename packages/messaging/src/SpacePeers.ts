@@ -11,7 +11,7 @@ import type { LogEntry, OpenPublish } from "./Subscriber.js"
 
 /** The will of a client, as another group publishes it. */
 export interface KeptWill {
-  /** Its times are of when it was given. */
+  /** Its timestamp is the number of the connection, which follows the clock. Its expiry time is relative to that timestamp. */
   readonly message: Message
   readonly delaySeconds: number
   /** Whose it is. */
@@ -65,7 +65,7 @@ export interface SpacePeers {
    * Called when the cluster went on without this group: clients that were connected before have missed messages. `areWillsPublished` says
    * whose wills another group has published. May be called again for the same time.
    */
-  onFenced: (beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)) => void
+  onFenced: (beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection?: number) => boolean)) => void
   /** Another client, of another group, has the filter to itself, which one of this group has too. */
   onExclusiveLost: (filter: string) => void
   /** Writes where the others stand. */

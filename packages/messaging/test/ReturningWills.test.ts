@@ -1,32 +1,37 @@
 /** A shard group returns while the keeper of its wills is still storing them. */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, onTestFinished, vi } from "vitest"
+import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
 import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { Message } from "../src/Message.js"
 import type { Acknowledger } from "../src/Publish.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
+import { World } from "./support/World.js"
 
 const willOf = (text: string, atMs = Date.now()) =>
   new Message("t", Buffer.from(text), 0, text.length, 1, false, undefined, atMs, 0, "client", undefined)
 
+const connection = 1000
+
 /** Group 1 is offline and holds its own copy of a will. Group 2 has begun to store the will, and the test decides the outcome. */
-const whileStoring = async (delaySeconds = 0) => {
+const whileStoring = async (delaySeconds = 0, holdsOwnCopy = true) => {
   const cluster = await PeerCluster.start(1, 2)
   onTestFinished(() => cluster.remove())
   const [own, keeper] = [cluster.space(1), cluster.space(2)]
   const [ownPeers, keeperPeers] = [own.peers as TenantPeers, keeper.peers as TenantPeers]
   const [ownGroups, keeperGroups] = [ownPeers["peers"] as PeerGroups, keeperPeers["peers"] as PeerGroups]
   const willKept = () => eventually(() => expect(keeperPeers.wills["willsByGroup"].get(1)?.size).toBe(1))
-  ownPeers.setWill("client", { message: willOf("own"), delaySeconds })
+  ownPeers.setWill("client", { message: willOf("own", connection), delaySeconds })
   await willKept()
   const attempts: Array<Acknowledger> = []
   keeper.publish = (_, acknowledger) => attempts.push(acknowledger as Acknowledger)
   const publishedByOwn: Array<string> = []
   own["take"] = ({ payload }) => publishedByOwn.push(String(payload))
-  const hold = (text: string) => own.publish(willOf(text), { isWill: true, acknowledged() {} })
+  const hold = (text: string, willConnection: number) =>
+    own.publish(willOf(text), { isWill: true, willConnection, acknowledged() {} })
   cluster.say(1, 1)
-  hold("own")
+  if (holdsOwnCopy) hold("own", connection)
   await eventually(() => expect(attempts).toHaveLength(1))
   const comeBack = async () => {
     cluster.say(1, undefined)
@@ -77,11 +82,34 @@ it("a connection that begins while the keeper is storing keeps its own will", as
   await comeBack()
   const returnedAtMs = Date.now()
   await eventually(() => expect(Date.now()).toBeGreaterThan(returnedAtMs + 200))
-  hold("later")
+  hold("later", Date.now())
   answer()
   await released()
   expect(publishedByOwn).toEqual(["later"])
   expect(onFenced.mock.calls[0]?.[0]).toBeLessThan(returnedAtMs + 200)
+})
+
+it.each([connection - 1, connection + 1])("the will of connection %d is not skipped for a cancelled copy", async (other) => {
+  const { answer, comeBack, hold, ownPeers, publishedByOwn, released } = await whileStoring(0.001, false)
+  const answers: Array<boolean> = []
+  ownPeers.onFenced = (_, isHandled) => {
+    if (typeof isHandled === "function") answers.push(isHandled("client", connection), isHandled("client", other))
+  }
+  await comeBack()
+  hold("other", other)
+  answer()
+  await released()
+  expect(publishedByOwn).toEqual(["other"])
+  expect(answers.slice(0, 2)).toEqual([true, false])
+})
+
+it("a report of an older release, which names no connection, covers no connection after the outage", () => {
+  const { time } = World.make()
+  const outage = new OwnOutage(time, () => [])
+  outage.willsHandled("default", ["client"])
+  outage.noticed(false)
+  const isHandled = outage.handledWills()
+  expect([0, 1].map((laterMs) => isHandled("default", "client", time.nowMs() + laterMs))).toEqual([true, false])
 })
 
 it("a second outage before the report publishes the same will only once, but a newer will too", async () => {

@@ -126,9 +126,9 @@ export class SessionRegistry {
     session.address = request.address
     session.will = request.will
     session.client = client
-    this.tellWill(session)
     // It follows the clock, so that a restore from a backup does not bring back the origin of an earlier will.
     session.connection = Math.max(session.connection + 1, Math.floor(nowMs))
+    this.tellWill(session)
     session.willDueMs = 0
     session.disconnectedAtMs = 0
     session.connectedAtMs = nowMs
@@ -258,7 +258,7 @@ export class SessionRegistry {
   }
 
   /** The cluster went on without this node: see `Outages`. */
-  endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string) => boolean)): void {
+  endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection: number) => boolean)): void {
     const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
     // The group must not save its sessions and leave before the published wills are cancelled.
     this.publishing++
@@ -363,7 +363,7 @@ export class SessionRegistry {
     const { peers } = this.context.space
     if (peers === undefined) return
     const kept = will && {
-      message: willMessage(clientId, will, this.context.nowMs(), undefined),
+      message: willMessage(clientId, will, session.connection, undefined),
       delaySeconds: Math.min(will.delaySeconds, expirySeconds),
       user,
       external
@@ -448,12 +448,13 @@ export class SessionRegistry {
     const origin = isKept ? willOriginOf(clientId, session.incarnation, session.connection) : willOrigin
     if (session.durable) this.context.journal.headerChanged(session)
     if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
-    this.publish({ clientId, user: session.user, external: session.external, address: session.address }, will, origin)
+    const { address, connection, external, user } = session
+    this.publish({ clientId, user, external, address }, will, origin, connection)
   }
 
-  private publish(owner: SessionPublisher, will: Will, origin: string | undefined): void {
+  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, connection: number | undefined): void {
     this.publishing++
-    new WillPublication(this.context, owner, will, origin, () => this.published()).publish()
+    new WillPublication(this.context, owner, will, origin, () => this.published(), connection).publish()
   }
 
   private published(): void {
@@ -483,7 +484,7 @@ export class SessionRegistry {
       if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
         this.context.journal.willChanged(clientId, origin, undefined)
       } else {
-        this.publish({ clientId, user: owner?.user, external: owner?.external, address: "" }, will, origin)
+        this.publish({ clientId, user: owner?.user, external: owner?.external, address: "" }, will, origin, found?.connection)
       }
     }
   }

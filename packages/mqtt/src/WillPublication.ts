@@ -32,7 +32,8 @@ export class WillPublication implements Acknowledger {
     /** undefined where it is not stored. */
     private readonly origin: string | undefined,
     /** The broker has taken it over. */
-    private readonly done: () => void = () => {}
+    private readonly done: () => void = () => {},
+    readonly willConnection: number | undefined = undefined
   ) {}
 
   publish(): void {

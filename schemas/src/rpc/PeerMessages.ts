@@ -86,9 +86,20 @@ export const PeerMessage = orLaterKinds(
       delayedMs: optional(Int)
     }),
     /** Precedes `welcome`: the host has published or cancelled the wills of these clients of the caller. */
-    kind("willsHandled", { tenant: Text, clientIds: Schema.Array(Text) }),
+    kind("willsHandled", {
+      tenant: Text,
+      clientIds: Schema.Array(Text),
+      /** For each client, the timestamp that the will had in `wills`, if it identifies the connection. Release 0.7.0 omits this. */
+      connections: optional(Schema.Array(Int))
+    }),
     /** Wills that the caller publishes if the host goes offline. Without `isOnlyCopy`, every group has them and the lowest one publishes. */
-    kind("wills", { tenant: Text, changes: Schema.Array(WillChange), isOnlyCopy: Flag }),
+    kind("wills", {
+      tenant: Text,
+      changes: Schema.Array(WillChange),
+      isOnlyCopy: Flag,
+      /** The timestamp of each will identifies its connection. Up to release 0.7.0 it is the time of the change. */
+      namesConnections: Flag
+    }),
     /** `isWhole` marks a part of the whole table, which ends with `whole`. */
     kind("routes", { tenant: Text, number: optional(Int), isWhole: Flag, changes: Schema.Array(RouteChange) }),
     /** The table is complete, and replaces what the host reported before. */

@@ -86,6 +86,7 @@ export class PublishTrace {
     const whenOriginDurable = inner?.whenOriginDurable?.bind(inner)
     const traced: Acknowledger = {
       isWill: inner?.isWill === true,
+      willConnection: inner?.willConnection,
       isOfOtherGroup: inner?.isOfOtherGroup === true,
       isWithdrawn: () => inner?.isWithdrawn?.() === true,
       acknowledged,

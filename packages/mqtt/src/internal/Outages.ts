@@ -10,7 +10,7 @@ import type { Session } from "../core/Session.js"
 
 interface Outage {
   readonly endedAtMs: number
-  readonly isWillPublished: (clientId: string) => boolean
+  readonly isWillPublished: (clientId: string, connection: number) => boolean
 }
 
 export class Outages {
@@ -26,9 +26,9 @@ export class Outages {
     runInSteps(this.followUp(outage, done))
   }
 
-  isWillPublished({ clientId, connectedAtMs }: Session): boolean {
+  isWillPublished({ clientId, connectedAtMs, connection }: Session): boolean {
     for (const { endedAtMs, isWillPublished } of this.pending)
-      if (connectedAtMs <= endedAtMs && isWillPublished(clientId)) return true
+      if (connectedAtMs <= endedAtMs && isWillPublished(clientId, connection)) return true
     return false
   }
 

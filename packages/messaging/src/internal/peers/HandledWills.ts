@@ -14,11 +14,13 @@ export interface WillAttempt {
 
 interface Entry {
   /** Distinguishes the will from a later one of the same client. */
-  readonly setAtMs: number
+  readonly connection: number
   state: "storing" | "withdrawn" | "handled"
 }
 
 export class HandledWills {
+  /** False if the group ran release 0.7.0 or older. It may return with a newer one, which would not recognize the timestamps. */
+  namesConnections = true
   private readonly entriesByClientId = new LargeMap<string, Entry>()
   private storingCount = 0
   private settled: (() => void) | undefined
@@ -27,9 +29,9 @@ export class HandledWills {
    * Returns whether an earlier outage has dealt with this will. A group that goes offline again before the report has sent its wills anew.
    * The entry of an older will is removed, because its report would cancel this one.
    */
-  resume(clientId: string, setAtMs: number): boolean {
+  resume(clientId: string, connection: number): boolean {
     const entry = this.entriesByClientId.get(clientId)
-    if (entry?.setAtMs !== setAtMs) {
+    if (entry?.connection !== connection) {
       this.entriesByClientId.delete(clientId)
       return false
     }
@@ -37,13 +39,13 @@ export class HandledWills {
     return true
   }
 
-  cancel(clientId: string, setAtMs: number): void {
-    this.entriesByClientId.set(clientId, { setAtMs, state: "handled" })
+  cancel(clientId: string, connection: number): void {
+    this.entriesByClientId.set(clientId, { connection, state: "handled" })
   }
 
-  begin(clientId: string, setAtMs: number): WillAttempt {
+  begin(clientId: string, connection: number): WillAttempt {
     const { entriesByClientId } = this
-    const entry: Entry = { setAtMs, state: "storing" }
+    const entry: Entry = { connection, state: "storing" }
     entriesByClientId.set(clientId, entry)
     this.storingCount++
     return {
@@ -65,13 +67,13 @@ export class HandledWills {
     else this.settled = done
   }
 
-  /** Returns the clients whose wills are handled, and withdraws the other wills. */
-  report(): ReadonlyArray<string> {
-    const clientIds: Array<string> = []
+  /** Returns the handled wills, and withdraws the other wills. */
+  report(): ReadonlyArray<readonly [clientId: string, connection: number]> {
+    const handled: Array<readonly [string, number]> = []
     for (const [clientId, entry] of this.entriesByClientId) {
-      if (entry.state === "handled") clientIds.push(clientId)
+      if (entry.state === "handled") handled.push([clientId, entry.connection])
       else entry.state = "withdrawn"
     }
-    return clientIds
+    return handled
   }
 }

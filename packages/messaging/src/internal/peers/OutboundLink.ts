@@ -54,12 +54,12 @@ export class OutboundLink implements NodeLinkHandler {
       case "starting":
         return group.starting(message.start)
       case "willsHandled":
-        return peers.outage.willsHandled(message.tenant, message.clientIds)
+        return peers.outage.willsHandled(message.tenant, message.clientIds, message.connections)
       case "welcome":
         return this.welcomed(message)
       case "wills":
         return peers.withTenant(message.tenant, ({ wills }) =>
-          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true)
+          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true, message.namesConnections === true)
         )
       case "kept":
         return group.copies.get(message.tenant)?.kept(message.position, message.log)

@@ -10,17 +10,18 @@ const sameOutageMs = 3_000
 export class OwnOutage {
   private endedAtMs = Number.NEGATIVE_INFINITY
   private areAllWillsHandled = false
-  private handledByTenant = new Map<string, Set<string>>()
+  /** By tenant and client id, the connection whose will was handled. An older release does not name the connection. */
+  private handledByTenant = new Map<string, Map<string, number | undefined>>()
 
   constructor(
     private readonly time: Time,
     private readonly tenants: () => Iterable<Pick<SpacePeers, "onFenced"> & { readonly space: { readonly tenant: string } }>
   ) {}
 
-  willsHandled(tenant: string, clientIds: ReadonlyArray<string>): void {
-    const handled = this.handledByTenant.get(tenant) ?? new Set()
+  willsHandled(tenant: string, clientIds: ReadonlyArray<string>, connections?: ReadonlyArray<number>): void {
+    const handled = this.handledByTenant.get(tenant) ?? new Map<string, number | undefined>()
     this.handledByTenant.set(tenant, handled)
-    for (const clientId of clientIds) handled.add(clientId)
+    for (const [at, clientId] of clientIds.entries()) handled.set(clientId, connections?.[at])
   }
 
   /** Another group says that it went on without this one. Clients that connected while it delayed its report are not affected. */
@@ -37,9 +38,16 @@ export class OwnOutage {
   }
 
   /** Returns a test for the wills that other groups have handled. It stays valid after `clear`. */
-  handledWills(): (tenant: string, clientId: string) => boolean {
-    const { areAllWillsHandled, handledByTenant } = this
-    return (tenant, clientId) => areAllWillsHandled || handledByTenant.get(tenant)?.has(clientId) === true
+  handledWills(): (tenant: string, clientId: string, connection?: number) => boolean {
+    const { areAllWillsHandled, endedAtMs, handledByTenant } = this
+    return (tenant, clientId, connection) => {
+      const handled = handledByTenant.get(tenant)
+      if (!areAllWillsHandled && handled?.has(clientId) !== true) return false
+      if (connection === undefined) return true
+      const reported = handled?.get(clientId)
+      // The number of a connection follows the clock, so a report without one covers the connections up to the end of the outage.
+      return reported === undefined ? connection <= endedAtMs : connection === reported
+    }
   }
 
   /** The group accepts messages again, and no will of the outage is held any more. */
@@ -51,7 +59,7 @@ export class OwnOutage {
   private endClients(): void {
     const isHandled = this.handledWills()
     for (const peers of this.tenants()) {
-      peers.onFenced(this.endedAtMs, (clientId) => isHandled(peers.space.tenant, clientId))
+      peers.onFenced(this.endedAtMs, (clientId, connection) => isHandled(peers.space.tenant, clientId, connection))
     }
   }
 }

@@ -38,12 +38,12 @@ const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
 interface Due {
   /** The client's group, if no other group has this will. */
   readonly onlyCopyOf: number | undefined
-  readonly setAtMs: number
+  readonly connection: number
   readonly stop: () => void
   readonly publish: () => void
 }
 
-type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean }
+type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean; readonly namesConnections: boolean }
 
 /** The wills of an offline group that `publish` has not reached yet. */
 interface Backlog {
@@ -124,17 +124,17 @@ export class PeerWills {
   }
 
   private word(keeper: number, changes: ReadonlyArray<WillChange>): PeerMessage {
-    return { is: "wills", tenant: this.space.tenant, changes, isOnlyCopy: keeper !== everyGroup }
+    return { is: "wills", tenant: this.space.tenant, changes, isOnlyCopy: keeper !== everyGroup, namesConnections: true }
   }
 
-  learn(groupId: number, changes: ReadonlyArray<WillChange>, isOnlyCopy: boolean): void {
+  learn(groupId: number, changes: ReadonlyArray<WillChange>, isOnlyCopy: boolean, namesConnections = true): void {
     let wills = this.willsByGroup.get(groupId)
     if (wills === undefined) this.willsByGroup.set(groupId, (wills = new LargeMap()))
     for (const [clientId, batch, delaySeconds, user, external] of changes) {
       if (batch === null) wills.delete(clientId)
       else
         readMessages(Buffer.from(batch, "base64"), undefined, (message) =>
-          wills.set(clientId, { message, delaySeconds, user, external, isOnlyCopy })
+          wills.set(clientId, { message, delaySeconds, user, external, isOnlyCopy, namesConnections })
         )
     }
   }
@@ -170,17 +170,19 @@ export class PeerWills {
     if (!isOnlyCopy && !isLowest) return
     const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
     if (onlyCopyOf !== undefined && isHandedBack) return
-    const setAtMs = message.publishedAtMs
-    if (this.handledOf(onlyCopyOf)?.resume(clientId, setAtMs) === true) return
+    const connection = message.publishedAtMs
+    const handled = this.handledOf(onlyCopyOf)
+    if (handled !== undefined && !will.namesConnections) handled.namesConnections = false
+    if (handled?.resume(clientId, connection) === true) return
     const publish = () => {
       this.dueByClientId.delete(clientId)
-      const attempt = this.handledOf(onlyCopyOf)?.begin(clientId, setAtMs)
+      const attempt = this.handledOf(onlyCopyOf)?.begin(clientId, connection)
       this.publishOne(renewed(message, space.time.nowMs()), user, external, attempt)
     }
     if (delaySeconds === 0) publish()
     else {
       const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
-      this.dueByClientId.set(clientId, { onlyCopyOf, setAtMs, stop, publish })
+      this.dueByClientId.set(clientId, { onlyCopyOf, connection, stop, publish })
     }
   }
 
@@ -199,9 +201,18 @@ export class PeerWills {
 
   /** Follows `stopPublishing`. The group learns which wills are done, and takes over the others. */
   *handBack(groupId: number): Generator<PeerMessage> {
-    const clientIds = this.handledByGroup.get(groupId)?.report() ?? []
-    for (let at = 0; at < clientIds.length; at += willsPerWord) {
-      yield { is: "willsHandled", tenant: this.space.tenant, clientIds: clientIds.slice(at, at + willsPerWord) }
+    const handled = this.handledByGroup.get(groupId)
+    const reported = handled?.report() ?? []
+    for (let at = 0; at < reported.length; at += willsPerWord) {
+      const part = reported.slice(at, at + willsPerWord)
+      const clientIds = part.map(([clientId]) => clientId)
+      const connections = part.map(([, connection]) => connection)
+      yield {
+        is: "willsHandled",
+        tenant: this.space.tenant,
+        clientIds,
+        ...(handled?.namesConnections === true ? { connections } : {})
+      }
     }
   }
 
@@ -219,7 +230,7 @@ export class PeerWills {
     due.stop()
     this.dueByClientId.delete(clientId)
     if (startsNew) due.publish()
-    else this.handledOf(due.onlyCopyOf)?.cancel(clientId, due.setAtMs)
+    else this.handledOf(due.onlyCopyOf)?.cancel(clientId, due.connection)
   }
 
   private handledOf(groupId: number | undefined): HandledWills | undefined {

@@ -122,17 +122,19 @@ export class PublishGate implements OwnershipWaiter {
   private pass({ space, message, acknowledger, token }: Held): void {
     this.heldBytes -= message.sizeBytes
     const isHandled =
-      acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && this.skipWill(space.tenant, message.publisher)
+      acknowledger?.isWill === true &&
+      acknowledger.isOfOtherGroup !== true &&
+      this.skipWill(space.tenant, message.publisher, acknowledger.willConnection)
     if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
     else if (acknowledger?.isWithdrawn?.() === true) acknowledger.acknowledged(token, withdrawn, 0, -1, -1)
     else if (acknowledger?.wouldOvertake?.(token) === true) this.askForRetry(acknowledger, token)
     else space.publish(message, acknowledger, token)
   }
 
-  /** Returns true for the client's first held will, if another group has handled it. */
-  private skipWill(tenant: string, clientId: string): boolean {
+  /** Returns true if another group has handled the will of this connection. At most one will of a client is skipped. */
+  private skipWill(tenant: string, clientId: string, connection: number | undefined): boolean {
     const key = `${tenant}\0${clientId}`
-    if (!this.isWillHandled(tenant, clientId) || this.skippedClients.has(key)) return false
+    if (!this.isWillHandled(tenant, clientId, connection) || this.skippedClients.has(key)) return false
     this.skippedClients.set(key, true)
     return true
   }
