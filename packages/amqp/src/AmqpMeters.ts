@@ -1,36 +1,19 @@
 /** What AMQP counts, as meters: read at scrape time. */
 import type { MetersService } from "@effectmq/metrics/Meters"
-import { QueuePasses } from "@effectmq/queues/QueueChanges"
 import type { AmqpCounters } from "./connection/ConnectionContext.js"
+import { QueueSums } from "./internal/metrics/QueueSums.js"
 import type { VirtualHosts } from "./VirtualHosts.js"
-
-const totalsOf = (hosts: VirtualHosts) => {
-  const totals = { queues: 0, consumers: 0, ready: 0, unacknowledged: 0 }
-  hosts.forEachStoredQueue((queue) => {
-    const { consumers, ready, unacknowledged } = queue.counts()
-    totals.queues++
-    totals.consumers += consumers
-    totals.ready += ready
-    totals.unacknowledged += unacknowledged
-  })
-  return totals
-}
 
 export const registerMeters = (meters: MetersService, counters: AmqpCounters, hosts: VirtualHosts): void => {
   const gauge = (name: string, help: string, read: () => number) => meters.gauge(`effectmq_amqp_${name}`, help, read)
   const counter = (name: string, help: string, read: () => number) =>
     meters.observableCounter(`effectmq_amqp_${name}_total`, help, read)
-  /** A snapshot reads all gauges in one synchronous call, so they share one pass over the queues. */
-  let current: ReturnType<typeof totalsOf> | undefined
-  let last: typeof current
-  const passes = new QueuePasses()
+  const sums = new QueueSums((visit) => hosts.forEachStoredQueue(visit))
+  /** A snapshot reads all gauges in one synchronous call, so they share one reading of the sums. */
+  let current: ReturnType<QueueSums["read"]> | undefined
   const totals = () => {
     if (current === undefined) queueMicrotask(() => (current = undefined))
-    if (current === undefined && passes.isNeeded) {
-      last = totalsOf(hosts)
-      passes.begin(last.queues)
-    }
-    return (current ??= last as ReturnType<typeof totalsOf>)
+    return (current ??= sums.read())
   }
   gauge("connections", "Open AMQP connections", () => counters.connections)
   gauge("channels", "Open channels", () => counters.channels)

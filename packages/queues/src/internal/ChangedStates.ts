@@ -6,7 +6,8 @@ import type { Queue } from "../Queue.js"
 import { QueuePasses } from "../QueueChanges.js"
 import { stateOf } from "./LinkTypes.js"
 
-const looksMax = 8000
+/** The links of several shard groups may be answered in the same turn of the event loop. */
+const looksMax = 4000
 const statesMax = 2000
 
 const textOf = ({ counts, fault, totals }: LinkedQueueState): string =>

@@ -1,0 +1,52 @@
+/**
+ * The sums of the counts of a node's queues, for its gauges.
+ *
+ * A reading begins a pass over the queues. A pass over very many queues continues in later turns of the event loop, and readings return
+ * the sums of the previous pass until it ends.
+ */
+import type { Queue } from "@effectmq/queues/Queue"
+import { QueuePasses } from "@effectmq/queues/QueueChanges"
+import { runInSteps, Steps } from "@effectmq/schemas/Ticks"
+
+type CountedQueue = Pick<Queue, "counts">
+
+/** Queues between two looks at the clock. The first 32 portions never pause. */
+const queuesPerPortion = 256
+
+const noSums = () => ({ queues: 0, consumers: 0, ready: 0, unacknowledged: 0 })
+
+export class QueueSums {
+  private sums = noSums()
+  private readonly passes = new QueuePasses()
+  private isPassing = false
+
+  constructor(
+    private readonly forEachQueue: (visit: (queue: CountedQueue) => void) => void,
+    private readonly makeSteps: () => Pick<Steps, "isDue" | "resume"> = () => new Steps()
+  ) {}
+
+  read(): Readonly<ReturnType<typeof noSums>> {
+    if (!this.isPassing && this.passes.isNeeded) runInSteps(this.pass(), this.makeSteps())
+    return this.sums
+  }
+
+  private *pass(): Generator<void> {
+    const queues: Array<CountedQueue> = []
+    this.forEachQueue((queue) => queues.push(queue))
+    this.passes.begin(queues.length)
+    this.isPassing = true
+    try {
+      const sums = noSums()
+      for (const queue of queues) {
+        const { consumers, ready, unacknowledged } = queue.counts()
+        sums.consumers += consumers
+        sums.ready += ready
+        sums.unacknowledged += unacknowledged
+        if (++sums.queues % queuesPerPortion === 0) yield
+      }
+      this.sums = sums
+    } finally {
+      this.isPassing = false
+    }
+  }
+}

@@ -1,0 +1,44 @@
+import { queueChanges } from "@effectmq/queues/QueueChanges"
+import { expect, it } from "vitest"
+import { QueueSums } from "../src/internal/metrics/QueueSums.js"
+
+const setUp = (queueCount: number) => {
+  const state = { ready: 2, countCalls: 0 }
+  const counts = () => {
+    state.countCalls++
+    return { ready: state.ready, unacknowledged: 3, consumers: 1, readyBytes: 0 }
+  }
+  const paused: Array<() => void> = []
+  const sums = new QueueSums(
+    (visit) => {
+      for (let at = 0; at < queueCount; at++) visit({ counts })
+    },
+    () => ({ isDue: () => true, resume: (task) => void paused.push(task) })
+  )
+  const finishPass = () => {
+    while (paused.length > 0) paused.shift()?.()
+  }
+  return { finishPass, state, sums }
+}
+
+it("the sums of a few queues are current", () => {
+  const { state, sums } = setUp(10)
+  expect(sums.read()).toEqual({ queues: 10, consumers: 10, ready: 20, unacknowledged: 30 })
+  state.ready = 5
+  expect(sums.read().ready).toBe(50)
+})
+
+it("many queues are counted in steps, one pass at a time, and a reading never sees half of a pass", () => {
+  const { finishPass, state, sums } = setUp(5000)
+  sums.read()
+  finishPass()
+  expect(sums.read()).toEqual({ queues: 5000, consumers: 5000, ready: 10_000, unacknowledged: 15_000 })
+
+  Object.assign(state, { ready: 4, countCalls: 0 })
+  queueChanges.count++
+  expect([sums.read().ready, sums.read().ready]).toEqual([10_000, 10_000])
+  expect(state.countCalls).toBeLessThan(500)
+  finishPass()
+  expect(sums.read().ready).toBe(20_000)
+  expect(state.countCalls).toBe(5000)
+})
