@@ -140,7 +140,12 @@ const backlog = async (run, count) => {
   await run.memory("filled", count)
   await run.settleAndIdle()
   await run.read("/metrics", "/amqp/queues/q-0/messages")
-  await run.crash(() => withChannel(run, async (channel) => assert.equal((await channel.checkQueue("q-0")).messageCount, count)))
+  const { node } = await run.api("GET", "/amqp/details/queues/q-0")
+  const { nodes } = await run.api("GET", "/cluster")
+  await run.crash(
+    () => withChannel(run, async (channel) => assert.equal((await channel.checkQueue("q-0")).messageCount, count)),
+    nodes.find(({ name }) => name === node).nodeId
+  )
   await run.memory("restarted", count)
   const wanted = Math.min(count, 100_000)
   await channelStep(run, `consume ${wanted}`, async (channel) => {
