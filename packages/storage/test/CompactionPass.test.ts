@@ -1,5 +1,5 @@
 /**
- * Compaction beside an open transaction.
+ * One pass of compaction: transactions, limits and turns of the event loop.
  */
 import { batchBaseOffset, batchRecordCount, setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -85,4 +85,19 @@ it("shares the memory for keys with the other passes that are running", async ()
   second.close()
   expect(memory.usedBytes).toBe(0)
   expect((await noted()).endOffset).toBeGreaterThan(3 * second.endOffset)
+})
+
+it("lets the event loop turn within a thousand batches of one long key each", async () => {
+  const pass = new CompactionPass({ cleanEnd: 0, nowMs: 0, tombstoneRetentionMs: 0 })
+  let hasTurned = false
+  setImmediate(() => {
+    hasTurned = true
+  })
+  const builder = new RecordBatchBuilder()
+  for (let baseOffset = 0; baseOffset < 1000; baseOffset++) {
+    builder.append(0, String(baseOffset).padStart(80, "k"), Buffer.from("v"))
+    await pass.note(builder.finish({ baseOffset }))
+  }
+  pass.close()
+  expect(hasTurned).toBe(true)
 })

@@ -49,9 +49,11 @@ const keyBytesMax = 63
 const producerExpirationMs = 24 * 60 * 60 * 1000
 /** A horizon beyond the year 10000 is never. */
 const horizonMsMax = 2 ** 48
-/** Work between two turns of the event loop: each record counts its bytes and `recordWork`. */
+/** Work between two turns of the event loop: each record counts its bytes and `recordWork`. Batches and hashed keys count more. */
 const turnWork = 2 * 1024 * 1024
 const recordWork = 512
+const batchWork = 1024
+const hashWork = 3072
 
 /** Of the key of a control record: version, then 0 for an abort and 1 for a commit. */
 const isAbort = (key: Uint8Array | undefined): boolean => key !== undefined && key.length >= 4 && key[3] === 0
@@ -60,8 +62,10 @@ const hasKey = ({ keyEnd, keyStart }: RecordCursor): boolean => keyEnd >= keySta
 
 type Key = Pick<RecordCursor, "bytes" | "keyStart" | "keyEnd">
 
+const isHashed = ({ keyEnd, keyStart }: Key): boolean => keyEnd - keyStart > keyBytesMax
+
 const heldKeyOf = (key: Key): Key => {
-  if (key.keyEnd - key.keyStart <= keyBytesMax) return key
+  if (!isHashed(key)) return key
   const bytes = createHash("sha512").update(key.bytes.subarray(key.keyStart, key.keyEnd)).digest()
   return { bytes, keyStart: 0, keyEnd: bytes.length }
 }
@@ -279,10 +283,11 @@ export class CompactionPass {
   private async walk(plain: Uint8Array | undefined, visit: (record: RecordCursor) => void): Promise<boolean> {
     if (plain === undefined) return false
     const { cursor } = this
+    this.work += batchWork
     try {
       for (cursor.reset(plain); cursor.next(); ) {
         visit(cursor)
-        this.work += recordWork + cursor.end - cursor.start
+        this.work += recordWork + cursor.end - cursor.start + (isHashed(cursor) ? hashWork : 0)
         if (this.work >= turnWork) await this.nextTurn()
       }
       return true
