@@ -66,7 +66,13 @@ export class Cluster {
     if (watchesStalls) env.BENCH_STALLS = "1"
     const traceFlags = watchesStalls ? [`--trace-event-file-pattern=${join(cluster.folder, `trace-\${pid}-\${rotation}`)}`] : []
     const startNode = async ({ id, rpc, kafka, amqp }) => {
-      const own = { "node.id": id, "cluster.rpc.port": rpc, "kafka.tcp.port": kafka, "amqp.tcp.port": amqp }
+      const own = {
+        "node.id": id,
+        "node.name": `node-${id}`,
+        "cluster.rpc.port": rpc,
+        "kafka.tcp.port": kafka,
+        "amqp.tcp.port": amqp
+      }
       const broker = await startEffectmq({
         settings: { ...commonSettings, ...(plans.length > 1 ? membership : {}), ...own, ...settings },
         dataDir: join(cluster.folder, `node-${id}`),

@@ -43,6 +43,12 @@ const loadAccounts = (run, kind, count) =>
     for (const failure of await run.cluster.probe("accounts", { count, kind })) assert.equal(failure, null)
   })
 
+/** Kills the leader of the metadata. Service has returned when the metadata take a change again, and `check` passes. */
+const crashLeader = async (run, check) => {
+  const { leaderId } = await run.api("GET", "/cluster")
+  await run.crash(() => run.api("PUT", "/acl/default", { effect: "deny" }).then(check), leaderId)
+}
+
 const devices = async (run, count) => {
   const socketCount = Math.min(count, connectionsPossible(openFilesMax()) - 100, 100_000)
   const sockets = []
@@ -164,7 +170,7 @@ const users = async (run, count) => {
     pooled(500, 10, (at) => withClient(run, `c${at}`, { login: [name, secret] }, () => {}))
   )
   await run.read("/metrics", "/cluster", "/users", "/users?limit=50", "/amqp-users")
-  await run.crash(() => run.api("GET", "/users/device-0"))
+  await crashLeader(run, () => run.api("GET", "/users/device-0"))
 }
 
 const acl = async (run, count) => {
@@ -187,7 +193,7 @@ const acl = async (run, count) => {
   )
   await Promise.all(clients.map((client) => client.close()))
   await run.read("/acl")
-  await run.crash(async () => assert.equal((await run.api("GET", "/acl")).rules.length, count))
+  await crashLeader(run, async () => assert.equal((await run.api("GET", "/acl")).rules.length, count))
 }
 
 export const mqttCases = {
