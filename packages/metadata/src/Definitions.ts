@@ -50,6 +50,11 @@ export const list = <A>(image: Image, kind: DefinitionKind<A>, tenant?: string):
   )
 }
 
+/** Yields the definitions of one tenant by name, and decodes each only when it is read. It is for walks in steps. */
+export function* each<A>(image: Image, kind: DefinitionKind<A>, tenant: string): Generator<Defined<A>> {
+  for (const stored of image.definitions.setOf(kind.kind, tenant).byName.values()) yield decode(kind, stored)
+}
+
 export const count = (image: Image, { kind }: DefinitionQuota, tenant: string): number =>
   image.definitions.setOf(kind, tenant).byName.size
 

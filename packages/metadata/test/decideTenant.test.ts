@@ -55,3 +55,53 @@ it("the deletion of a tenant sorts only its own AMQP objects, and none if they a
   expect(reads.mock.calls.filter(([key]) => key.includes("many-"))).toEqual([])
   expect(Either.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ right: { reason: "it has queues" } })
 })
+
+it("a deleted tenant's objects go at once, and its delta reads no untouched key of another tenant", () => {
+  const objects = (tenant: string, count: number) =>
+    Array.from({ length: count }, (_, at): Array<MetadataEvent> => {
+      const name = `n${at}`
+      return [
+        { _tag: "AmqpPut", tenant, definition: { kind: "exchange", name } as never },
+        { _tag: "BanPut", tenant, kind: "user", value: name, reason: "", by: "", createdAtMs: 1 },
+        { _tag: "DefinitionPut", tenant, kind: "note", name, revision: 1, value: "1" }
+      ]
+    }).flat()
+  const replay = (image: Image, events: ReadonlyArray<MetadataEvent>) =>
+    events.reduce((now, event) => apply(now, event, now.version + 1), image)
+  const before = replay(begun, [...objects("a", 700), ...objects("b", 1500), ...objects("b2", 700)])
+  const events: Array<MetadataEvent> = [
+    { _tag: "TenantDeleted", tenant: "b", withContents: true },
+    { _tag: "DefinitionDeleted", tenant: "a", kind: "note", name: "n0" },
+    ...objects("b", 1)
+  ]
+  const [deletions, reads] = [vi.spyOn(Table.prototype, "delete"), vi.spyOn(Table.prototype, "get")]
+  onTestFinished(() => {
+    deletions.mockRestore()
+    reads.mockRestore()
+  })
+  const after = replay(before, events)
+  expect(deletions.mock.calls.length).toBeLessThan(20)
+  reads.mockClear()
+  const delta = deltaOf(before, after, touchedKeys(events))
+  expect(reads.mock.calls.filter(([key]) => /^(a|b2)\//.test(key))).toEqual([])
+  expect(reads.mock.calls.filter(([key]) => key === "n1")).toHaveLength(2)
+  expect([delta.amqp, delta.bans, delta.definitions].map(({ removed }) => removed.size)).toEqual([1499, 1499, 1500])
+})
+
+it.each([0, 1, 17, 600, 3000])("a table without a tenant of %i keys keeps all other keys", (count) => {
+  const keysOf = (tenant: string, length: number) => Array.from({ length }, (_, at) => `${tenant}/${at}`)
+  for (const [below = 0, above = 0] of [
+    [0, 0],
+    [0, 700],
+    [700, 0],
+    [5, 5],
+    [1100, 700]
+  ]) {
+    const kept = [...keysOf("b-", below), ...keysOf("b0", above)].sort()
+    const full = [...kept, ...keysOf("b", count)].reduce((table, key) => table.set(key, key), Table.perTenant<string>())
+    const rest = full.withoutTenant("b")
+    expect([...rest.keys()]).toEqual(kept)
+    expect([rest.size, rest.sizeOf("b"), kept.every((key) => rest.get(key) === key)]).toEqual([kept.length, 0, true])
+    expect([...kept.reduce((table, key) => table.delete(key), rest.set("b/x", "")).keys()]).toEqual(["b/x"])
+  }
+})

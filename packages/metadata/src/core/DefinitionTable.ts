@@ -77,6 +77,11 @@ export class DefinitionTable {
     return table
   }
 
+  *keysOfTenant(tenant: string): Generator<string> {
+    for (const kind of this.byKind.keys())
+      for (const name of this.setOf(kind, tenant).byName.keys()) yield definitionKey({ kind, tenant, name })
+  }
+
   /** The same order for equal tables. */
   *inOrder(): Generator<Definition> {
     for (const byTenant of this.byKind.values()) for (const { byName } of byTenant.values()) yield* byName.values()

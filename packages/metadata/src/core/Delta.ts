@@ -12,7 +12,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { User } from "@effectmq/schemas/metadata/User"
-import { aclsOf, type Image } from "./Image.js"
+import { aclsOf, type Image, nameKey } from "./Image.js"
 import type { Table } from "./Table.js"
 import type { TenantAcl } from "./TenantAcl.js"
 
@@ -115,6 +115,27 @@ export interface TouchedByTable {
   readonly amqp: TouchedKeys
   readonly definitions?: TouchedKeys
   readonly config: Iterable<string>
+  /** No event needs to name the bans, AMQP objects and definitions that go with these tenants, so all of those count as touched. */
+  readonly deletedTenants?: ReadonlySet<string>
+}
+
+function* keysOfTenant<V>(table: Table<V>, tenant: string): Generator<string> {
+  for (const [key] of table.withPrefix(nameKey(tenant, ""))) yield key
+}
+
+/** Adds the keys that the deleted tenants had. A key may come twice. */
+const withDeletedTenants = (
+  touched: TouchedByTable | undefined,
+  table: "bans" | "amqp" | "definitions",
+  keysOf: (tenant: string) => Iterable<string>
+): TouchedKeys => {
+  const named = touched?.[table]
+  const tenants = touched?.deletedTenants
+  if (named === undefined || tenants === undefined || tenants.size === 0) return named
+  return (function* () {
+    yield* named
+    for (const tenant of tenants) yield* keysOf(tenant)
+  })()
 }
 
 const isAnotherTopic = (before: Topic, after: Topic): boolean => before.topicId !== after.topicId
@@ -128,9 +149,21 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
   topics: tableDelta(before.topicsByName, after.topicsByName, touched?.topics, isAnotherTopic),
   users: tableDelta(before.usersByName, after.usersByName, touched?.users),
   ...aclDeltas(before, after, touched?.aclRules),
-  bans: tableDelta(before.bansByKey, after.bansByKey, touched?.bans),
-  amqp: tableDelta(before.amqpByKey, after.amqpByKey, touched?.amqp),
-  definitions: definitionsDelta(before, after, touched?.definitions),
+  bans: tableDelta(
+    before.bansByKey,
+    after.bansByKey,
+    withDeletedTenants(touched, "bans", (tenant) => keysOfTenant(before.bansByKey, tenant))
+  ),
+  amqp: tableDelta(
+    before.amqpByKey,
+    after.amqpByKey,
+    withDeletedTenants(touched, "amqp", (tenant) => keysOfTenant(before.amqpByKey, tenant))
+  ),
+  definitions: definitionsDelta(
+    before,
+    after,
+    withDeletedTenants(touched, "definitions", (tenant) => before.definitions.keysOfTenant(tenant))
+  ),
   config: tableDelta(before.configByKey, after.configByKey, touched?.config)
 })
 

@@ -10,7 +10,8 @@ import {
   valueIn,
   withConvertedValues,
   withEntry,
-  withoutKey
+  withoutKey,
+  withoutPrefix
 } from "../internal/SortedTree.js"
 
 const absent = Symbol("absent")
@@ -76,6 +77,13 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   delete(key: string): Table<V> {
     const root = withoutKey(this.root, key)
     return root === this.root ? this : new Table(root, this.size - 1, this.counted(key, -1))
+  }
+
+  /** Removes the keys that begin with the tenant and a slash. In a table that `perTenant` began, the cost does not depend on their number. */
+  withoutTenant(tenant: string): Table<V> {
+    const prefix = `${tenant}/`
+    const count = this.sizesByTenant === undefined ? [...this.withPrefix(prefix)].length : this.sizeOf(tenant)
+    return count === 0 ? this : new Table(withoutPrefix(this.root, prefix), this.size - count, this.sizesByTenant?.delete(tenant))
   }
 
   *keys(): IterableIterator<string> {

@@ -11,7 +11,6 @@ import { aclOf, banKey, configsKey, type Image, nameKey, withAcl } from "./Image
 import { defined } from "./Outcome.js"
 import { withPartition } from "./PartitionMoves.js"
 import { rememberCommand } from "./RecentCommands.js"
-import type { Table } from "./Table.js"
 import { TenantAcl } from "./TenantAcl.js"
 
 const body = <E extends { readonly _tag: string }>(event: E): Omit<E, "_tag"> => {
@@ -41,17 +40,11 @@ const topicNamed = (image: Image, key: string): Topic => {
   return known
 }
 
-const withoutTenant = <V>(table: Table<V>, tenant: string): Table<V> => {
-  let rest = table
-  for (const [key] of table.withPrefix(nameKey(tenant, ""))) rest = rest.delete(key)
-  return rest
-}
-
 const withoutContents = (image: Image, tenant: string): Partial<Image> => ({
   ...withAcl(image, tenant, TenantAcl.empty),
-  bansByKey: withoutTenant(image.bansByKey, tenant),
-  amqpByKey: withoutTenant(image.amqpByKey, tenant),
-  configsByKey: withoutTenant(image.configsByKey, tenant)
+  bansByKey: image.bansByKey.withoutTenant(tenant),
+  amqpByKey: image.amqpByKey.withoutTenant(tenant),
+  configsByKey: image.configsByKey.withoutTenant(tenant)
 })
 
 const changed = (image: Image, event: MetadataEvent): Partial<Image> => {

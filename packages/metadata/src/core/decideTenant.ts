@@ -49,12 +49,18 @@ function* contentDeletions(image: Image, tenant: string): Generator<MetadataEven
   for (const [, configs] of image.configsByKey.withPrefix(prefix)) yield { _tag: "ConfigsPut", ...configs, values: [] }
 }
 
+/** Returns undefined if the tenant can be deleted. */
+export const refusalOfDeletion = (image: Image, tenant: string): UnknownTenant | TenantInUse | undefined => {
+  if (!image.tenantsById.has(tenant)) return new UnknownTenant({ tenant })
+  if (tenant === defaultTenant) return new TenantInUse({ tenant, reason: "it always exists" })
+  if (image.topicsByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has topics" })
+  if (image.usersByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has users" })
+  return hasQueues(image, tenant) ? new TenantInUse({ tenant, reason: "it has queues" }) : undefined
+}
+
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
-  if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
-  if (tenant === defaultTenant) return refuse(new TenantInUse({ tenant, reason: "it always exists" }))
-  if (image.topicsByName.sizeOf(tenant) > 0) return refuse(new TenantInUse({ tenant, reason: "it has topics" }))
-  if (image.usersByName.sizeOf(tenant) > 0) return refuse(new TenantInUse({ tenant, reason: "it has users" }))
-  if (hasQueues(image, tenant)) return refuse(new TenantInUse({ tenant, reason: "it has queues" }))
+  const refusal = refusalOfDeletion(image, tenant)
+  if (refusal !== undefined) return refuse(refusal)
   const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)
   const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })
   if (hasShortForm && image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()

@@ -17,7 +17,8 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
     bans: new Set<string>(),
     amqp: new Set<string>(),
     definitions: new Set<string>(),
-    config: new Set<string>()
+    config: new Set<string>(),
+    deletedTenants: new Set<string>()
   }
   for (const event of events) {
     switch (event._tag) {
@@ -29,9 +30,13 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
       case "TenantCreated":
       case "TenantConfigured":
-      case "TenantDeleted":
       case "AclDefaultSet":
         touched.tenants.add(event.tenant)
+        break
+      case "TenantDeleted":
+        touched.tenants.add(event.tenant)
+        touched.aclRules.add(event.tenant)
+        touched.deletedTenants.add(event.tenant)
         break
       case "TopicCreated":
       case "TopicConfigured":
@@ -73,8 +78,5 @@ export const touchedKeys = (events: ReadonlyArray<MetadataEvent>): TouchedByTabl
         break
     }
   }
-  if (events.some((event) => event._tag === "TenantDeleted" && event.withContents))
-    return { ...touched, aclRules: undefined, bans: undefined, amqp: undefined, definitions: undefined }
-  // No event names the definitions that go with a tenant.
-  return events.some(({ _tag }) => _tag === "TenantDeleted") ? { ...touched, definitions: undefined } : touched
+  return touched
 }

@@ -96,12 +96,34 @@ const remove = (node: TreeNode, key: string): TreeNode => {
   return withChild(node, at, child)
 }
 
-/** Returns the same tree if it lacks the key. */
-export const withoutKey = (tree: TreeNode, key: string): TreeNode => {
-  let root = remove(tree, key)
+const shortened = (tree: TreeNode): TreeNode => {
+  let root = tree
   while (!root.isLeaf && root.keys.length <= 1) root = root.keys.length === 0 ? emptyTree : childOf(root, 0)
   return root
 }
+
+/** Returns the same tree if it lacks the key. */
+export const withoutKey = (tree: TreeNode, key: string): TreeNode => shortened(remove(tree, key))
+
+const removePrefix = (node: TreeNode, prefix: string): TreeNode => {
+  const { items, keys } = node
+  const matches = (at: number) => keys[at]?.startsWith(prefix) === true
+  if (node.isLeaf) {
+    const isKept = (_: unknown, at: number) => !matches(at)
+    return nodeOf(true, keys.filter(isKept), items.filter(isKept))
+  }
+  const first = floorOf(keys, prefix)
+  const children = keys.flatMap((_, at) => {
+    // All keys of this child are between two keys that have the prefix.
+    if (matches(at) && matches(at + 1)) return []
+    const child = at === first || matches(at) ? removePrefix(childOf(node, at), prefix) : childOf(node, at)
+    return child.keys.length === 0 ? [] : [child]
+  })
+  return nodeOf(false, children.map(leastKeyOf), children)
+}
+
+/** Removes all keys that begin with `prefix`. It visits only the nodes at the two ends of their range. */
+export const withoutPrefix = (tree: TreeNode, prefix: string): TreeNode => shortened(removePrefix(tree, prefix))
 
 export const withConvertedValues = ({ isLeaf, items, keys }: TreeNode, convert: (value: never) => unknown): TreeNode =>
   nodeOf(
