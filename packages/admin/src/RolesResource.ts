@@ -9,14 +9,38 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { type GrantSummary, PutGrantBody, PutRoleBody, type RoleSummary } from "@effectmq/schemas/admin/Roles"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { PrincipalName } from "@effectmq/schemas/Ids"
-import { GranteeKind, granteeName, granteeOf, type RoleGrant, roleGrants, roles } from "@effectmq/schemas/metadata/Role"
+import {
+  GranteeKind,
+  granteeName,
+  granteeOf,
+  type Role,
+  type RoleGrant,
+  roleGrants,
+  roles
+} from "@effectmq/schemas/metadata/Role"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { AdminError, audited, body, created, decoded, done, notFound, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
+import {
+  AdminError,
+  audited,
+  body,
+  created,
+  decoded,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  okList,
+  okWithLists,
+  pathPart,
+  tenant
+} from "./AdminRequest.js"
+import { granteesOfRole } from "./internal/granteesOfRole.js"
 
 const listedGrantsMax = 20
 /** One change of the metadata is bounded. */
@@ -32,40 +56,49 @@ const checked = (validity: Validity | undefined) => {
   return wrong === undefined ? Effect.void : Effect.fail(ofMetadata(wrong))
 }
 
-const summariesOf = (image: Image, tenantId: string, grantsMax: number, only?: string): ReadonlyArray<RoleSummary> => {
-  const clock = new ValidityClock(Date.now())
-  const found = Definitions.list(image, roles, tenantId).filter(({ name }) => (only ?? name) === name)
-  const byRole = new Map(
-    found.map(({ name }) => [name, { ruleIds: [] as Array<string>, grants: [] as Array<GrantSummary>, grantCount: 0 }])
-  )
-  for (const { id, who } of aclRulesOf(image, tenantId)) byRole.get(who.role ?? "")?.ruleIds.push(id)
-  for (const { name, value } of Definitions.list(image, roleGrants, tenantId)) {
-    for (const { role, validity } of value) {
-      const parts = byRole.get(role)
-      if (parts !== undefined && ++parts.grantCount <= grantsMax)
-        parts.grants.push({ ...granteeOf(name), validity, isInForce: clock.holds(validity) })
-    }
-  }
-  return found.map(({ name, value }) => ({
-    name,
-    ...value,
-    isInForce: clock.holds(value.validity),
-    ...(byRole.get(name) as Pick<RoleSummary, "ruleIds" | "grants" | "grantCount">)
-  }))
-}
+const summariesOf = (
+  image: Image,
+  tenantId: string,
+  grantsMax: number,
+  only?: string
+): Effect.Effect<ReadonlyArray<RoleSummary>> =>
+  Effect.gen(function* () {
+    const clock = new ValidityClock(Date.now())
+    const found: Array<Definitions.Defined<Role>> = []
+    yield* visitInSteps(Definitions.each(image, roles, tenantId), (role) => {
+      if ((only ?? role.name) === role.name) found.push(role)
+    })
+    const byRole = new Map(
+      found.map(({ name }) => [name, { ruleIds: [] as Array<string>, grants: [] as Array<GrantSummary>, grantCount: 0 }])
+    )
+    yield* visitInSteps(aclRulesOf(image, tenantId), ({ id, who }) => byRole.get(who.role ?? "")?.ruleIds.push(id))
+    yield* visitInSteps(Definitions.each(image, roleGrants, tenantId), ({ name, value }) => {
+      for (const { role, validity } of value) {
+        const parts = byRole.get(role)
+        if (parts !== undefined && ++parts.grantCount <= grantsMax)
+          parts.grants.push({ ...granteeOf(name), validity, isInForce: clock.holds(validity) })
+      }
+    })
+    return found.map(({ name, value }) => ({
+      name,
+      ...value,
+      isInForce: clock.holds(value.validity),
+      ...(byRole.get(name) as Pick<RoleSummary, "ruleIds" | "grants" | "grantCount">)
+    }))
+  })
 
 const show = (tenantId: string, name: string, grantsMax = listedGrantsMax) =>
-  Effect.flatMap(Metadata, (metadata) => {
-    const [summary] = summariesOf(metadata.image(), tenantId, grantsMax, name)
-    return summary === undefined ? Effect.fail(noSuchRole(tenantId, name)) : Effect.succeed(summary)
+  Effect.gen(function* () {
+    const [summary] = yield* summariesOf((yield* Metadata).image(), tenantId, grantsMax, name)
+    return summary ?? (yield* Effect.fail(noSuchRole(tenantId, name)))
   })
 
 const listRoles = Effect.gen(function* () {
-  return ok(summariesOf((yield* Metadata).image(), yield* tenant, listedGrantsMax))
+  return yield* okList(yield* summariesOf((yield* Metadata).image(), yield* tenant, listedGrantsMax))
 })
 
 const showRole = Effect.gen(function* () {
-  return ok(yield* show(yield* tenant, yield* pathPart("name"), Number.POSITIVE_INFINITY))
+  return yield* okWithLists(yield* show(yield* tenant, yield* pathPart("name"), Number.POSITIVE_INFINITY))
 })
 
 const putRole = Effect.gen(function* () {
@@ -86,6 +119,7 @@ const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision
 const deleteRole = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
+  const grantees = yield* granteesOfRole(tenantId, name)
   const step = Definitions.update(tenantId, (image) => {
     const role = Definitions.get(image, roles, tenantId, name)
     if (role === undefined) return Effect.fail(noSuchRole(tenantId, name))
@@ -96,10 +130,14 @@ const deleteRole = Effect.gen(function* () {
     }
     let length = 0
     const steps: Array<Definitions.Step> = []
-    for (const { name: grantee, revision, value } of Definitions.list(image, roleGrants, tenantId)) {
+    for (const grantee of grantees) {
       if (steps.length === revokedAtOnceMax || length > changeLengthMax) break
+      const { revision = 0, value = [] } = Definitions.get(image, roleGrants, tenantId, grantee) ?? {}
       const others = value.filter((grant) => grant.role !== name)
-      if (others.length === value.length) continue
+      if (others.length === value.length) {
+        grantees.delete(grantee)
+        continue
+      }
       length += JSON.stringify(others).length
       steps.push(storeGrants(grantee, others, revision))
     }
@@ -107,7 +145,7 @@ const deleteRole = Effect.gen(function* () {
     if (isLast) steps.push(Definitions.remove(roles, name, role.revision))
     return Effect.succeed({ steps, result: isLast, preconditions: [sameRoleRules(image, tenantId, name)] })
   })
-  yield* Effect.mapError(Effect.repeat(step, { until: (isDeleted) => isDeleted }), asAdminError)
+  yield* Effect.mapError(Effect.repeat(Effect.zipRight(nextTurn, step), { until: (isDeleted) => isDeleted }), asAdminError)
   yield* audited(tenantId, "role-delete", name)
   return done
 })
@@ -149,7 +187,7 @@ export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/roles", listRoles),
   HttpRouter.get("/roles/:name", showRole),
   HttpRouter.put("/roles/:name", putRole),
-  HttpRouter.del("/roles/:name", deleteRole),
+  HttpRouter.del("/roles/:name", Effect.scoped(deleteRole)),
   HttpRouter.put("/roles/:name/grants/:kind/:grantee", Effect.flatMap(body(PutGrantBody), setGrant)),
   HttpRouter.del("/roles/:name/grants/:kind/:grantee", setGrant(undefined))
 )

@@ -13,6 +13,7 @@ import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
 import type { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"
@@ -267,6 +268,7 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         Effect.sync(() => timetable.start()),
         (stop) => Effect.sync(stop)
       )
+      yield* inSteps(() => timetable.load())
       const shared: Shared = {
         metadata,
         timetable,

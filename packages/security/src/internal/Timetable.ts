@@ -5,11 +5,12 @@
  * runs only while something has a validity. It polls, so that a jump of the wall clock is noticed as fast as an end.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
-import { aclsOf } from "@effectmq/metadata/core/Image"
+import { aclOf, aclsOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { granteeOf, type Role, type RoleGrant, roleGrants, roles } from "@effectmq/schemas/metadata/Role"
+import type { Definition } from "@effectmq/schemas/metadata/Definition"
+import { granteeOf, type Role, roleGrants, roles } from "@effectmq/schemas/metadata/Role"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { changeOfRule, narrowMax } from "../core/aclChanges.js"
 import { Listeners } from "../core/Listeners.js"
@@ -31,6 +32,18 @@ const changeOfGrantee = (tenant: string, stored: string): RightsChange => {
   return kind === "user" ? { tenant, user: name } : { tenant }
 }
 
+/** Tells without decoding whether stored grants may have a validity. Most have none. */
+const mayBeTimed = (stored: Definition | undefined): boolean => stored?.value.includes('"validity"') === true
+
+/** Returns the stored grants that were added, changed or removed, without decoding them. */
+const changedGrants = ({ after, before, definitions }: Delta): ReadonlyArray<Definition> => {
+  if (before.definitions.ofKind(roleGrants.kind) === after.definitions.ofKind(roleGrants.kind)) return []
+  const changed = Array.from(definitions.changed.values(), (change) => change.after)
+  return [...definitions.removed.values(), ...changed, ...definitions.added.values()].filter(
+    ({ kind }) => kind === roleGrants.kind
+  )
+}
+
 export class Timetable {
   clock: ValidityClock
   readonly listeners = new Listeners<RightsChange>()
@@ -46,12 +59,8 @@ export class Timetable {
     this.clock = this.checked = new ValidityClock(nowMs())
   }
 
-  /** Returns how to stop. */
+  /** Follows the changes from now on, and returns how to stop. */
   start(): () => void {
-    const image = this.metadata.image()
-    for (const [tenant, { timed }] of aclsOf(image)) this.setRules(tenant, timed)
-    for (const { name, tenant, value } of Definitions.list(image, roles)) this.setRole(tenant, name, value)
-    for (const { name, tenant, value } of Definitions.list(image, roleGrants)) this.setGrants(tenant, name, value)
     const stop = this.metadata.onChange((delta) => this.follow(delta))
     return () => {
       stop()
@@ -59,9 +68,29 @@ export class Timetable {
     }
   }
 
+  /**
+   * Reads the validities that existed before `start`, and yields where the caller may pause. No permission may be judged until it has ended.
+   * Each entry is read from the latest image, because it may have changed during a pause.
+   */
+  *load(): Generator<undefined> {
+    const image = this.metadata.image()
+    for (const tenant of aclsOf(image).keys()) yield void this.setRules(tenant, aclOf(this.metadata.image(), tenant).timed)
+    for (const { byName } of image.definitions.ofKind(roles.kind).values()) {
+      for (const { name, tenant } of byName.values())
+        yield void this.setRole(tenant, name, Definitions.get(this.metadata.image(), roles, tenant, name)?.value)
+    }
+    for (const { byName } of image.definitions.ofKind(roleGrants.kind).values()) {
+      for (const stored of byName.values()) {
+        if (mayBeTimed(stored)) this.setGrants(this.metadata.image(), stored.tenant, stored.name)
+        yield undefined
+      }
+    }
+    this.check()
+  }
+
   private follow(delta: Delta): void {
     const { added, changed, removed } = delta.acls
-    const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), Definitions.changesOf(delta, roleGrants)]
+    const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), changedGrants(delta)]
     if (added.size + changed.size + removed.size + ofRoles.length + ofGrants.length === 0) return
     this.check()
     const retimed = [...changed].filter(([, { after, before }]) => after.timed !== before.timed)
@@ -73,7 +102,7 @@ export class Timetable {
     for (const tenant of removed.keys()) this.setRules(tenant, [])
     for (const [tenant, { timed }] of acls) this.setRules(tenant, timed)
     for (const { after, name, tenant } of ofRoles) this.setRole(tenant, name, after?.value)
-    for (const { after, name, tenant } of ofGrants) this.setGrants(tenant, name, after?.value ?? [])
+    for (const { name, tenant } of ofGrants) this.setGrants(delta.after, tenant, name)
     this.tell([
       ...ofRoles.map(({ tenant }) => ({ tenant })),
       ...ofGrants.map(({ name, tenant }) => changeOfGrantee(tenant, name))
@@ -91,7 +120,9 @@ export class Timetable {
     this.set(`role/${tenant}/${name}`, [[role?.validity, { tenant }]])
   }
 
-  private setGrants(tenant: string, name: string, grants: ReadonlyArray<RoleGrant>): void {
+  private setGrants(image: Image, tenant: string, name: string): void {
+    const stored = image.definitions.setOf(roleGrants.kind, tenant).byName.get(name)
+    const grants = mayBeTimed(stored) ? (Definitions.get(image, roleGrants, tenant, name)?.value ?? []) : []
     this.set(
       `grants/${tenant}/${name}`,
       grants.map(({ validity }) => [validity, changeOfGrantee(tenant, name)])
