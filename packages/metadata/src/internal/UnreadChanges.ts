@@ -28,7 +28,7 @@ export class UnreadChanges {
 }
 
 const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
-  const of = (table: keyof TouchedByTable | "acls") =>
+  const of = (table: Exclude<keyof TouchedByTable, "deletedTenants"> | "acls") =>
     deltas.flatMap(({ [table]: { added, changed, removed } }) => [...added.keys(), ...changed.keys(), ...removed.keys()])
   return {
     nodes: of("nodes"),
