@@ -4,9 +4,10 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { refusalOfDeletion } from "@effectmq/metadata/core/decideTenant"
-import { type Image, nameKey } from "@effectmq/metadata/core/Image"
+import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import { tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
@@ -35,6 +36,8 @@ export const deleteTenantInPortions = (tenant: string): Effect.Effect<void, Meta
       const image = yield* metadata.sync
       const refusal = refusalOfDeletion(image, tenant)
       if (refusal !== undefined) return yield* Effect.fail(refusal)
+      // With older nodes, the last command lists every rule and ban, and may be refused for its size. That refusal must remove nothing.
+      if (!isEveryNodeAtLeast(image, tenantContentsSince)) break
       yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put: [], deleted: firstPortionOf(image, tenant) })
       yield* nextTurn
     }
