@@ -101,21 +101,54 @@ const showRole = Effect.gen(function* () {
   return yield* okWithLists(yield* show(yield* tenant, yield* pathPart("name"), Number.POSITIVE_INFINITY))
 })
 
+const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision: number) =>
+  grants.length === 0 ? Definitions.remove(roleGrants, grantee, revision) : Definitions.put(roleGrants, grantee, grants, revision)
+
+/** Returns the steps that revoke the next portion of a role's grants. It removes the names without such a grant from `grantees`. */
+const nextRevocations = (image: Image, tenantId: string, name: string, grantees: Set<string>): Array<Definitions.Step> => {
+  let length = 0
+  const steps: Array<Definitions.Step> = []
+  for (const grantee of grantees) {
+    if (steps.length === revokedAtOnceMax || length > changeLengthMax) break
+    const { revision = 0, value = [] } = Definitions.get(image, roleGrants, tenantId, grantee) ?? {}
+    const others = value.filter((grant) => grant.role !== name)
+    if (others.length === value.length) {
+      grantees.delete(grantee)
+      continue
+    }
+    length += JSON.stringify(others).length
+    steps.push(storeGrants(grantee, others, revision))
+  }
+  return steps
+}
+
+/**
+ * A grant can commit just before the deletion of its role, and so outlive it. A new role must not inherit such grants, so they are revoked
+ * first. No grant can be added while the role does not exist.
+ */
 const putRole = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* decoded(PrincipalName, yield* pathPart("name"), false)
   const role = yield* body(PutRoleBody)
   yield* checked(role.validity)
-  const isNew = Definitions.get((yield* Metadata).image(), roles, tenantId, name) === undefined
-  yield* Effect.mapError(Definitions.change(tenantId, [Definitions.put(roles, name, role)]), ofMetadata)
+  const grantees = yield* granteesOfRole(tenantId, name)
+  const step = Definitions.update(tenantId, (image) => {
+    const revision = Definitions.get(image, roles, tenantId, name)?.revision ?? 0
+    const isNew = revision === 0
+    const revocations = isNew ? nextRevocations(image, tenantId, name, grantees) : []
+    const isStored = revocations.length === 0
+    const ofRole = isStored ? Definitions.put(roles, name, role, revision) : Definitions.unchanged(roles, name, 0)
+    return Effect.succeed({ steps: [...revocations, ofRole], result: { isNew, isStored } })
+  })
+  const { isNew } = yield* Effect.mapError(
+    Effect.repeat(Effect.zipRight(nextTurn, step), { until: ({ isStored }) => isStored }),
+    ofMetadata
+  )
   yield* audited(tenantId, "role-put", name, `${role.adminRole ?? "no role"} in the admin API, ${validityText(role.validity)}`)
   return (isNew ? created : ok)(yield* show(tenantId, name))
 })
 
-const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision: number) =>
-  grants.length === 0 ? Definitions.remove(roleGrants, grantee, revision) : Definitions.put(roleGrants, grantee, grants, revision)
-
-/** Its grants go first, so that a later role of this name does not find them. */
+/** The grants go first, so that a deletion that fails midway can be repeated. */
 const deleteRole = Effect.gen(function* () {
   const tenantId = yield* tenant
   const name = yield* pathPart("name")
@@ -128,19 +161,7 @@ const deleteRole = Effect.gen(function* () {
       const message = `the role ${name} still has rules, such as ${rule.id}: delete them first`
       return Effect.fail(new AdminError({ status: 409, error: "RoleInUse", message }))
     }
-    let length = 0
-    const steps: Array<Definitions.Step> = []
-    for (const grantee of grantees) {
-      if (steps.length === revokedAtOnceMax || length > changeLengthMax) break
-      const { revision = 0, value = [] } = Definitions.get(image, roleGrants, tenantId, grantee) ?? {}
-      const others = value.filter((grant) => grant.role !== name)
-      if (others.length === value.length) {
-        grantees.delete(grantee)
-        continue
-      }
-      length += JSON.stringify(others).length
-      steps.push(storeGrants(grantee, others, revision))
-    }
+    const steps = nextRevocations(image, tenantId, name, grantees)
     const isLast = steps.length === 0
     if (isLast) steps.push(Definitions.remove(roles, name, role.revision))
     return Effect.succeed({ steps, result: isLast, preconditions: [sameRoleRules(image, tenantId, name)] })
@@ -186,7 +207,7 @@ const setGrant = (wished: { readonly validity?: Validity | undefined } | undefin
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/roles", listRoles),
   HttpRouter.get("/roles/:name", showRole),
-  HttpRouter.put("/roles/:name", putRole),
+  HttpRouter.put("/roles/:name", Effect.scoped(putRole)),
   HttpRouter.del("/roles/:name", Effect.scoped(deleteRole)),
   HttpRouter.put("/roles/:name/grants/:kind/:grantee", Effect.flatMap(body(PutGrantBody), setGrant)),
   HttpRouter.del("/roles/:name/grants/:kind/:grantee", setGrant(undefined))

@@ -37,33 +37,41 @@ const request = (method: string, path: string) =>
     Effect.flatMap((response) => Effect.promise(() => HttpServerResponse.toWeb(response).text()))
   )
 
-it("a tenant's AMQP objects go in portions, and stay if the tenant is in use", () =>
-  run(
-    Effect.gen(function* () {
-      const [metadata, controller, tenant] = [yield* Metadata, yield* Controller, "acme"]
-      const change = (put: Array<AmqpDefinition>, deleted: Array<string> = []) =>
-        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put, deleted }))
-      const common = { autoDelete: false, arguments: "" }
-      yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
-      yield* change(
-        Array.from({ length: 2500 }, (_, at) => ({
-          kind: "exchange",
-          name: `x${at}`,
-          type: "direct",
-          internal: false,
-          ...common
-        }))
-      )
-      yield* change([{ kind: "queue", name: "q", ...common }])
-      expect(yield* Effect.flip(deleteTenantInPortions(tenant))).toMatchObject({ reason: "it has queues" })
-      yield* change([], ["queue/q"])
-      const removed: Array<number> = []
-      metadata.onChange(({ amqp }) => removed.push(amqp.removed.size))
-      yield* deleteTenantInPortions(tenant)
-      expect(removed.filter((count) => count > 0)).toEqual([1000, 1000, 500])
-      expect(metadata.image().tenantsById.has(tenant)).toBe(false)
-    })
-  ))
+it.each([
+  { hasOldNode: false, portions: [1000, 1000, 500] },
+  { hasOldNode: true, portions: [2500] }
+])(
+  "a tenant's AMQP objects go in portions, and stay if the tenant is in use (old node: $hasOldNode)",
+  ({ hasOldNode, portions }) =>
+    run(
+      Effect.gen(function* () {
+        const [metadata, controller, tenant] = [yield* Metadata, yield* Controller, "acme"]
+        const change = (put: Array<AmqpDefinition>, deleted: Array<string> = []) =>
+          Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put, deleted }))
+        const common = { autoDelete: false, arguments: "" }
+        const oldNode = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
+        if (hasOldNode) yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...oldNode })
+        yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
+        yield* change(
+          Array.from({ length: 2500 }, (_, at) => ({
+            kind: "exchange",
+            name: `x${at}`,
+            type: "direct",
+            internal: false,
+            ...common
+          }))
+        )
+        yield* change([{ kind: "queue", name: "q", ...common }])
+        expect(yield* Effect.flip(deleteTenantInPortions(tenant))).toMatchObject({ reason: "it has queues" })
+        yield* change([], ["queue/q"])
+        const removed: Array<number> = []
+        metadata.onChange(({ amqp }) => removed.push(amqp.removed.size))
+        yield* deleteTenantInPortions(tenant)
+        expect(removed.filter((count) => count > 0)).toEqual(portions)
+        expect(metadata.image().tenantsById.has(tenant)).toBe(false)
+      })
+    )
+)
 
 it("the deletion of a role walks the grants once, and revokes only that role", () =>
   run(
@@ -81,6 +89,24 @@ it("the deletion of a role walks the grants once, and revokes only that role", (
       )
       expect(JSON.parse(yield* request("GET", "/roles"))).toMatchObject([{ name: "kept", grantCount: 700 }])
       expect(Definitions.list((yield* Metadata).image(), roleGrants).every(({ value }) => value.length === 1)).toBe(true)
+    })
+  ))
+
+it("a new role inherits no grant that outlived an earlier role, and a changed role keeps its grants", () =>
+  run(
+    Effect.gen(function* () {
+      const stale = Array.from({ length: 250 }, (_, at) => grant(`u${at}`, "again", "kept"))
+      yield* Definitions.change("default", [Definitions.put(roles, "kept", {}), grant("ann", "again"), ...stale])
+      const metadata = yield* Metadata
+      const inherited: Array<string> = []
+      metadata.onChange(({ after }) => {
+        if (Definitions.get(after, roles, "default", "again") === undefined) return
+        for (const { name, value } of Definitions.list(after, roleGrants))
+          if (value.some(({ role }) => role === "again")) inherited.push(name)
+      })
+      expect(JSON.parse(yield* request("PUT", "/roles/again"))).toMatchObject({ name: "again", grantCount: 0 })
+      expect(inherited).toEqual([])
+      expect(JSON.parse(yield* request("PUT", "/roles/kept"))).toMatchObject({ name: "kept", grantCount: 250 })
     })
   ))
 
