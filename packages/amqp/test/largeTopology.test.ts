@@ -81,6 +81,91 @@ it("stores bindings together, and deletes very many before their exchange, also 
   expect([storedCount(), host.topology.bindingCount, host.topology.exchange("events")]).toEqual([1, 0, undefined])
 })
 
+const transientQueue = (name: string) => ({ name, durable: false, autoDelete: false, arguments: emptyTable })
+
+const directExchange = (name: string, durable = false) =>
+  ({ name, type: "direct", durable, autoDelete: false, internal: false, arguments: emptyTable }) as const
+
+const bindMany = (host: VirtualHost, source: string, destination: string, count: number): void => {
+  for (let at = 0; at < count; at++)
+    host.bind({ source, destination, destinationKind: "queue", routingKey: `k${at}`, arguments: emptyTable }, () => {})
+}
+
+/** Returns a function that tells the highest number of deletions in one turn of the event loop. */
+const watchDeletions = ({ topology }: VirtualHost): (() => number) => {
+  let [count, countMax] = [0, 0]
+  topology.observer = ({ change }) => {
+    if (change !== "deleted") return
+    if (count === 0) setImmediate(() => (count = 0))
+    countMax = Math.max(countMax, ++count)
+  }
+  return () => countMax
+}
+
+it.each([false, true])("removes very many transient bindings after their exchange, in steps (durable: %s)", async (durable) => {
+  const { declare, host } = await start()
+  await outcomeOf((done) => host.declareExchange(directExchange("events", durable), done))
+  await declare("jobs")
+  bindMany(host, "events", "jobs", 7000)
+  const mostInOneTurn = watchDeletions(host)
+  const deleted = outcomeOf((done) => host.deleteExchange("events", false, done))
+  await outcomeOf((done) => host.declareExchange(directExchange("events"), done))
+  expect([host.topology.bindingCount, host.topology.bindingsTo("queue", "jobs")]).toEqual([0, []])
+  await deleted
+  expect(mostInOneTurn()).toBeLessThan(4100)
+})
+
+it.each(["deleted", "ended"])("removes a queue at once that is %s, and its many bindings in steps", async (how) => {
+  const { declare, host } = await start()
+  await outcomeOf((done) => host.declareExchange({ ...directExchange("events"), autoDelete: true }, done))
+  const [hosted, first] = [await declare("jobs"), host.exchangeNamed("events")]
+  bindMany(host, "events", "jobs", 7000)
+  const mostInOneTurn = watchDeletions(host)
+  if (how === "ended") host.ended(hosted.queue)
+  else host.deleteQueue(hosted, () => {})
+  expect(host.topology.queue("jobs")).toBeUndefined()
+  await Promise.all([declare("jobs"), outcomeOf((done) => host.declareExchange(first.declaration, done))])
+  expect([host.topology.bindingCount, first.isDeleted, host.exchangeNamed("events").isDeleted]).toEqual([0, true, false])
+  expect(mostInOneTurn()).toBeLessThan(4100)
+})
+
+it("gives a stored successor none of the bindings that are still to be removed", async () => {
+  const { declare, host } = await start()
+  await outcomeOf((done) => host.declareExchange(directExchange("events"), done))
+  await declare("jobs")
+  bindMany(host, "events", "jobs", 7000)
+  host.deleteExchange("events", false, () => {})
+  host.apply({ change: "put", definition: { kind: "exchange", exchange: directExchange("events", true) } })
+  bindMany(host, "events", "jobs", 1)
+  for (let turn = 0; turn < 5; turn++) await new Promise(setImmediate)
+  expect([host.topology.bindingCount, host.exchangeNamed("events").bindingsByKey.size]).toEqual([1, 1])
+})
+
+it.each(["connection", "tenant"])("removes the many queues of a %s in steps, and frees their names at once", async (ending) => {
+  const { declare, host } = await start()
+  const owner = {}
+  const fill = async (count: number) => {
+    for (let at = 0; at < count; at++)
+      await outcomeOf<HostedQueue>((done) => host.declareQueue(transientQueue(`q${at}`), owner, owner, done))
+  }
+  const end = () => (ending === "tenant" ? host.clear() : host.release(owner))
+  await fill(300)
+  bindMany(host, "amq.direct", "q0", 3000)
+  end()
+  expect([host.topology.queuesByName.size, host.topology.bindingCount]).toEqual([0, 0])
+
+  await fill(600)
+  bindMany(host, "amq.direct", "q0", 1)
+  const mostInOneTurn = watchDeletions(host)
+  end()
+  expect(host.topology.queue("q1")).toBeUndefined()
+  expect(() => host.queueNamed("q1", {})).toThrow("no queue")
+  const successor = await declare("q0")
+  await vi.waitUntil(() => host.topology.queuesByName.size === 1)
+  expect([host.topology.hosted("q0") === successor, host.topology.bindingCount]).toEqual([true, 0])
+  expect(mostInOneTurn()).toBeLessThan(300)
+})
+
 it("answers a change of a policy when all queues follow it, also if another change comes meanwhile", async () => {
   const { declare, host } = await start()
   for (let at = 0; at < 200; at++) await declare(`q${at}`)

@@ -80,7 +80,7 @@ export const queueSummary = ({ definition, owner, queue }: HostedQueue): AmqpQue
 const byName = <A extends { readonly name: string }>(left: A, right: A): number => (left.name < right.name ? -1 : 1)
 
 export const queueNamed = ({ topology }: VirtualHost, name: string) => {
-  const hosted = topology.queuesByName.get(name)
+  const hosted = topology.hosted(name)
   return hosted === undefined ? Effect.fail(notFound(`there is no queue ${name}`)) : Effect.succeed(hosted)
 }
 

@@ -9,6 +9,7 @@
 import { groupBy } from "effect/Array"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import { guarded } from "../internal/guarded.js"
+import type { Removals } from "../internal/Removals.js"
 import type { Binding } from "./Binding.js"
 import type { Definition, DefinitionChange } from "./Definitions.js"
 import { Exchange } from "./Exchange.js"
@@ -48,7 +49,8 @@ export class Deletions {
 
   constructor(
     private readonly topology: Topology,
-    private readonly keep: HostPorts["keep"]
+    private readonly keep: HostPorts["keep"],
+    private readonly removals?: Pick<Removals, "defers">
   ) {}
 
   /** Stores a new binding, or the removal of one, unless one of its ends is deleted first. */
@@ -121,7 +123,7 @@ export class Deletions {
   defers(kind: Kind, name: string, failed: (error: AmqpError) => void, again: () => void): boolean {
     const key = keyOf(kind, name)
     const deletion = this.deletionsByKey.get(key)
-    if (deletion === undefined) return false
+    if (deletion === undefined) return this.removals?.defers(kind, name, failed, again) === true
     const resume = (error: AmqpError | undefined) => (error === undefined ? guarded(failed, again) : failed(error))
     if (deletion.waiting !== undefined) deletion.waiting.push(resume)
     else

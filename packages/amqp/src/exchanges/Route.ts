@@ -87,9 +87,13 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     const follow = (binding: Binding): void => {
       work.units++
       if (name === sharedExchange && (counts?.(binding) === false || topology.isSuspended?.(binding) === true)) return
+      const isToQueue = binding.destinationKind === "queue"
+      const queue = isToQueue ? topology.queue(binding.destination) : undefined
+      // A binding may outlast its destination for some turns, and must not keep a message from the alternate exchange.
+      if ((isToQueue ? queue : topology.exchange(binding.destination)) === undefined) return
       isTaken = true
-      if (binding.destinationKind === "exchange") reach(binding.destination)
-      else enter(topology.queue(binding.destination))
+      if (isToQueue) enter(queue)
+      else reach(binding.destination)
     }
     const match = (one: Routed): void => (name === "" ? enter(topology.queue(one.routingKey)) : matcher.match(one, follow))
     match(routed)

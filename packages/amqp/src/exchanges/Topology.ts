@@ -2,7 +2,8 @@
  * The exchanges, queues and bindings of one virtual host in memory, and nothing but that: who may change them and what is kept of them
  * is `VirtualHost`'s business.
  *
- * Invariants: a binding has both its ends; `epoch` grows with every change that may lead a message elsewhere.
+ * Invariants: a binding has both its ends, unless the removal of one has left it for later (see `Removals`); `epoch` grows with every change
+ * that may lead a message elsewhere.
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { queueChanges } from "@effectmq/queues/QueueChanges"
@@ -20,6 +21,8 @@ export interface HostedQueue {
   readonly id: string
   /** Set when it leaves the topology. */
   isDeleted: boolean
+  /** Set when it has ended for clients and waits for its turn to leave the topology. */
+  isAbandoned?: boolean
   readonly definition: QueueDefinition
   readonly queue: Queue
   /** The connection that has an exclusive queue; undefined: it is for all. */
@@ -72,6 +75,8 @@ export class Topology implements Routes {
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
+  /** Removed exchanges that are still the source of bindings. */
+  private readonly removedByName = new Map<string, Exchange>()
   private readonly bindingsByDestination = new Map<string, LargeMap<string, Binding>>()
 
   constructor(
@@ -89,7 +94,13 @@ export class Topology implements Routes {
   }
 
   queue(name: string): Queue | undefined {
-    return this.queuesByName.get(name)?.queue
+    return this.hosted(name)?.queue
+  }
+
+  /** The queue that clients find under the name. */
+  hosted(name: string): HostedQueue | undefined {
+    const hosted = this.queuesByName.get(name)
+    return hosted?.isAbandoned === true ? undefined : hosted
   }
 
   /** The handle of the queue, unless that has been deleted. */
@@ -159,6 +170,11 @@ export class Topology implements Routes {
     return [...(this.queuesByOwner.get(owner) ?? [])]
   }
 
+  /** Forgets which queues an ended connection has. */
+  forgetOwner(owner: object): void {
+    this.queuesByOwner.delete(owner)
+  }
+
   /** @throws AmqpError where the virtual host has no room for another such object */
   checkRoom(kind: "queue" | "exchange" | "binding", given: FieldTable, isDurable: boolean): void {
     const { argumentBytesMax = limits.argumentBytesMax, transientQueuesMax = limits.transientQueuesMax } = this.limits?.() ?? {}
@@ -168,12 +184,14 @@ export class Topology implements Routes {
     checkLimit(count + 1, transientQueuesMax * (kind === "binding" ? 5 : 1), `transient ${kind}s in a vhost`)
   }
 
-  /** Answers the bindings that went with it. */
-  removeExchange(name: string): ReadonlyArray<Binding> {
+  /** Answers the bindings that went with it. If it has more than `bindingsMax`, they all stay, and the caller must unbind them. */
+  removeExchange(name: string, bindingsMax = Number.POSITIVE_INFINITY): ReadonlyArray<Binding> {
     const exchange = this.exchangesByName.get(name)
     if (exchange === undefined) return []
-    const gone = exchange.bindingsByKey.valueArray().concat(this.bindingsTo("exchange", name))
+    const count = exchange.bindingsByKey.size + this.bindingCountTo("exchange", name)
+    const gone = count > bindingsMax ? [] : this.bindingsOf("exchange", name)
     for (const binding of gone) this.unbind(binding)
+    if (exchange.bindingsByKey.size > 0) this.removedByName.set(name, exchange)
     this.exchangesByName.delete(name)
     exchange.isDeleted = true
     if (!exchange.declaration.durable) this.transientCounts.exchange--
@@ -183,8 +201,8 @@ export class Topology implements Routes {
     return gone
   }
 
-  /** Answers the bindings that went with it. */
-  removeQueue(name: string): ReadonlyArray<Binding> {
+  /** Answers the bindings that went with it. If it has more than `bindingsMax`, they all stay, and the caller must unbind them. */
+  removeQueue(name: string, bindingsMax = Number.POSITIVE_INFINITY): ReadonlyArray<Binding> {
     const hosted = this.queuesByName.get(name)
     if (hosted === undefined) return []
     this.queuesByName.delete(name)
@@ -195,7 +213,7 @@ export class Topology implements Routes {
     const owned = owner && this.queuesByOwner.get(owner)
     owned?.delete(hosted)
     if (owner !== undefined && owned?.size === 0) this.queuesByOwner.delete(owner)
-    const gone = this.bindingsTo("queue", name)
+    const gone = this.bindingCountTo("queue", name) > bindingsMax ? [] : this.bindingsTo("queue", name)
     for (const binding of gone) this.unbind(binding)
     this.epoch++
     this.announce({ change: "deleted", definition: { kind: "queue", queue: hosted.definition } }, hosted)
@@ -204,6 +222,20 @@ export class Topology implements Routes {
 
   bindingsTo(kind: Binding["destinationKind"], name: string): ReadonlyArray<Binding> {
     return this.bindingsByDestination.get(destinationKey(kind, name))?.valueArray() ?? []
+  }
+
+  bindingCountTo(kind: Binding["destinationKind"], name: string): number {
+    return this.bindingsByDestination.get(destinationKey(kind, name))?.size ?? 0
+  }
+
+  /** The bindings from and to an object, which may have been removed. */
+  bindingsOf(kind: Binding["destinationKind"], name: string): Array<Binding> {
+    const source = kind === "exchange" ? this.sourceNamed(name) : undefined
+    return (source?.bindingsByKey.valueArray() ?? []).concat(this.bindingsTo(kind, name))
+  }
+
+  private sourceNamed(name: string): Exchange | undefined {
+    return this.exchange(name) ?? this.removedByName.get(name)
   }
 
   /** False where it was there already, or one of its ends is not. */
@@ -225,7 +257,9 @@ export class Topology implements Routes {
 
   unbind(binding: Binding): boolean {
     const identity = bindingKey(binding)
-    if (this.exchange(binding.source)?.unbind(binding, identity) !== true) return false
+    const source = this.sourceNamed(binding.source)
+    if (source?.unbind(binding, identity) !== true) return false
+    if (source.isDeleted && source.bindingsByKey.size === 0) this.removedByName.delete(source.name)
     const key = destinationKey(binding.destinationKind, binding.destination)
     const bindings = this.bindingsByDestination.get(key)
     bindings?.delete(identity)

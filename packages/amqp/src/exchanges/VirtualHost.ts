@@ -13,6 +13,8 @@ import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../q
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { guarded } from "../internal/guarded.js"
 import { PolicyPass } from "../internal/PolicyPass.js"
+import { queueLocked } from "../internal/queueLocked.js"
+import { Removals } from "../internal/Removals.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
@@ -40,6 +42,7 @@ export class VirtualHost implements QueueHost {
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
   private readonly unbound = new Set<string>()
   protected readonly deletions: Deletions
+  protected readonly removals: Removals
   private readonly conditionalDeletions: ConditionalDeletions
   private readonly policyPass = new PolicyPass(() => this.followPolicies())
   /** Who is told when a queue has ended whose deletion is being stored. */
@@ -52,7 +55,8 @@ export class VirtualHost implements QueueHost {
   ) {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended), ports.limits)
     this.router = new Router(this.topology, ports)
-    this.deletions = new Deletions(this.topology, ports.keep)
+    this.removals = new Removals(this.topology, { leave: (gone) => this.leave(gone), endQueue: (one) => this.endQueue(one) })
+    this.deletions = new Deletions(this.topology, ports.keep, this.removals)
     this.conditionalDeletions = new ConditionalDeletions(this)
   }
 
@@ -79,9 +83,9 @@ export class VirtualHost implements QueueHost {
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
   clear(): void {
     const { exchangesByName, queuesByName } = this.topology
-    for (const hosted of queuesByName.values()) if (!hosted.definition.durable) this.deleteQueue(hosted, () => {})
-    for (const { declaration, name } of exchangesByName.values())
-      if (!declaration.durable) this.deleteExchange(name, false, () => {})
+    this.deleteQueues([...queuesByName.values()].filter(({ definition }) => !definition.durable))
+    const exchanges = [...exchangesByName.values()].filter(({ declaration }) => !declaration.durable)
+    this.removals.removeEach(exchanges, ({ name }) => this.deleteExchange(name, false, () => {}))
   }
 
   mayPublish(actor: Binder, exchange: string): boolean {
@@ -96,9 +100,9 @@ export class VirtualHost implements QueueHost {
 
   /** A queue that the connection may use. */
   queueNamed(name: string, connection: object | undefined): HostedQueue {
-    const hosted = this.topology.queuesByName.get(name)
+    const hosted = this.topology.hosted(name)
     if (hosted === undefined) throw new AmqpError("notFound", `no queue '${name}' in vhost '${this.name}'`)
-    if (hosted.owner !== undefined && hosted.owner !== connection) throw this.locked(name)
+    if (hosted.owner !== undefined && hosted.owner !== connection) throw queueLocked(this.name, name)
     return hosted
   }
 
@@ -129,6 +133,7 @@ export class VirtualHost implements QueueHost {
     if (known !== undefined) {
       // The exchange survives if any of its queues does, so it is enough to ask one of them at a time.
       const [binding] = known.declaration.autoDelete ? known.bindingsByKey.values() : []
+      if (binding !== undefined && this.removals.defers(binding.destinationKind, binding.destination, done, again)) return
       const bound = binding?.destinationKind === "queue" ? this.topology.queuesByName.get(binding.destination) : undefined
       return this.unlessEnding(bound, done, again, () => {
         if (known.isDeleted || this.deletions.isPending("exchange", known.name)) return again()
@@ -154,13 +159,12 @@ export class VirtualHost implements QueueHost {
     const { declaration, name } = exchange
     if (exchange.isDeleted) return done(undefined)
     if (this.deletions.defers("exchange", name, done, () => this.endExchange(exchange, ifUnused, done))) return
-    if (ifUnused && this.deletions.isUsed(exchange)) {
+    if (ifUnused && this.deletions.isUsed(exchange))
       throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
-    }
     const stored: Done = (error) => {
       if (error instanceof UnknownOutcome && ifUnused) error.withdraw(() => {})
-      if (error === undefined && !exchange.isDeleted) this.leave(this.topology.removeExchange(name))
-      done(error)
+      if (error === undefined && !exchange.isDeleted) this.removals.remove("exchange", name)
+      this.removals.whenFree("exchange", name, () => done(error))
     }
     if (declaration.durable) this.deletions.store(exchange, stored)
     else stored(undefined)
@@ -249,7 +253,7 @@ export class VirtualHost implements QueueHost {
     const { arguments: given, autoDelete, durable, name } = definition
     const type = this.ports.defaultQueueType?.() ?? "classic"
     if (type === "classic" || given.has("x-queue-type") || !durable || autoDelete) return definition
-    const known = this.topology.queuesByName.get(name)
+    const known = this.topology.hosted(name)
     if (known !== undefined && typeOf(known.definition) !== type) return definition
     return { ...definition, arguments: new Map(given).set("x-queue-type", { type: "S", value: type }) }
   }
@@ -258,15 +262,15 @@ export class VirtualHost implements QueueHost {
   declareQueue(definition: QueueDefinition, owner: object | undefined, connection: object, done: Done<HostedQueue>): void {
     const { name } = definition
     const again = () => this.declareQueue(definition, owner, connection, done)
+    this.removals.endIfAbandoned(name)
     if (this.deletions.defers("queue", name, done, again)) return
     if (this.openingByName.get(name)?.push(() => guarded(done, again)) !== undefined) return
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) {
       if (known.owner === undefined || known.owner === connection) known.queue.touch(known.definition.autoDelete)
       return this.unlessEnding(known, done, again, () => {
-        if ((known.owner !== undefined && known.owner !== connection) || (known.owner === undefined) !== (owner === undefined)) {
-          throw this.locked(name)
-        }
+        const isForeign = known.owner !== undefined && known.owner !== connection
+        if (isForeign || (known.owner === undefined) !== (owner === undefined)) throw queueLocked(this.name, name)
         checkSameQueue(this.name, known.definition, definition)
         done(undefined, known)
       })
@@ -319,13 +323,19 @@ export class VirtualHost implements QueueHost {
   }
 
   private endQueue(hosted: HostedQueue, done = this.endedByQueue.get(hosted)): void {
-    this.leave(this.topology.removeQueue(hosted.definition.name))
-    const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(() => done?.(undefined, ready)))
+    this.removals.remove("queue", hosted.definition.name)
+    const answer = () => done && this.removals.whenFree("queue", hosted.definition.name, () => done(undefined, ready))
+    const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(answer))
   }
 
-  /** The connection ends: its exclusive queues are gone when this returns. */
+  /** The connection ends: its exclusive queues are gone or abandoned when this returns. */
   release(connection: object): void {
-    for (const hosted of this.topology.queuesOf(connection)) this.deleteQueue(hosted, () => {})
+    this.deleteQueues(this.topology.queuesOf(connection))
+    this.topology.forgetOwner(connection)
+  }
+
+  private deleteQueues(queues: ReadonlyArray<HostedQueue>): void {
+    if (!this.removals.abandon(queues)) for (const hosted of queues) this.deleteQueue(hosted, () => {})
   }
 
   /** Takes a change that is kept already, or need not be: at the start, from another node, or from this one. */
@@ -374,19 +384,16 @@ export class VirtualHost implements QueueHost {
     const { topology } = this
     switch (definition.kind) {
       case "exchange":
+        this.removals.finish("exchange", definition.exchange.name)
         if (topology.exchange(definition.exchange.name) === undefined)
           this.followPolicy(topology.addExchange(definition.exchange))
         break
       case "queue":
-        this.openQueue(definition.queue, undefined, (error) => done(error))
-        return
+        return this.openQueue(definition.queue, undefined, (error) => done(error))
       case "binding": {
         const { destination, destinationKind } = definition.binding
         const opening = destinationKind === "queue" ? this.openingByName.get(destination) : undefined
-        if (opening !== undefined) {
-          opening.push(() => this.put(definition, done))
-          return
-        }
+        if (opening !== undefined) return void opening.push(() => this.put(definition, done))
         if (topology.bind(definition.binding)) {
           if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
           this.giveRecent(definition.binding)
@@ -401,7 +408,7 @@ export class VirtualHost implements QueueHost {
     switch (definition.kind) {
       case "exchange": {
         const { name } = definition.exchange
-        if (this.topology.exchange(name)?.id === amqpIdOf(definition.exchange)) this.leave(this.topology.removeExchange(name))
+        if (this.topology.exchange(name)?.id === amqpIdOf(definition.exchange)) this.removals.remove("exchange", name)
         break
       }
       case "queue": {
@@ -452,6 +459,7 @@ export class VirtualHost implements QueueHost {
 
   private openQueue(definition: QueueDefinition, owner: object | undefined, done: Done<HostedQueue>): void {
     const { name } = definition
+    this.removals.finish("queue", name)
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) return done(undefined, known)
     if (this.openingByName.get(name)?.push(() => this.openQueue(definition, owner, done)) !== undefined) return
@@ -480,13 +488,5 @@ export class VirtualHost implements QueueHost {
   private followPolicy(exchange: Exchange): void {
     const alternate = policyFor(this.policies, exchange.declaration)?.definition.get("alternate-exchange")
     exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
-  }
-
-  private locked(name: string): AmqpError {
-    return new AmqpError(
-      "resourceLocked",
-      `cannot obtain exclusive access to locked queue '${name}' in vhost '${this.name}'. It could be originally declared on ` +
-        "another connection or the exclusive property value does not match that of the original declaration."
-    )
   }
 }

@@ -118,6 +118,13 @@ export class HomeHost extends PlacingHost {
     for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host has moved")
   }
 
+  /** Mirrors do not know which queues are abandoned, and would offer them to a later tenant of the name. */
+  override clear(): void {
+    super.clear()
+    if (![...this.topology.queuesByName.values()].some(({ isAbandoned }) => isAbandoned)) return
+    for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host is deleted")
+  }
+
   override apply(change: DefinitionChange, done?: Done): void {
     if (change.definition.kind === "policy") this.tell(change)
     super.apply(change, done)

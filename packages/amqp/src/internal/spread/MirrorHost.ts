@@ -23,6 +23,7 @@ import type { HostedQueue } from "../../exchanges/Topology.js"
 import { type Done, type HostPorts, VirtualHost } from "../../exchanges/VirtualHost.js"
 import { declarationOf } from "../../queue/QueueArguments.js"
 import type { DeleteConditions } from "../ConditionalDeletions.js"
+import { bindingsAtOnceMax } from "../Removals.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { fromSent, fromSentError, toSent } from "./sentDefinitions.js"
 
@@ -180,16 +181,17 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
       matcher.passOn = (message) => this.sendIfRoom({ is: "remember", exchange }, message)
   }
 
+  /** The home sends the removal of every binding, so those of an object that has very many can wait for that. */
   private removed(definition: Definition): void {
     const { topology } = this
     if (definition.kind === "queue") {
       const { name } = definition.queue
       const hosted = topology.queuesByName.get(name)
-      topology.removeQueue(name)
+      topology.removeQueue(name, bindingsAtOnceMax)
       for (const declaration of this.declarations) if (declaration.name === name) declaration.deleted = hosted
       if (hosted?.queue instanceof RemoteQueue) hosted.queue.close("deleted")
     } else if (definition.kind === "binding") topology.unbind(definition.binding)
-    else if (definition.kind === "exchange") topology.removeExchange(definition.exchange.name)
+    else if (definition.kind === "exchange") topology.removeExchange(definition.exchange.name, bindingsAtOnceMax)
     else this.apply({ change: "deleted", definition })
   }
 

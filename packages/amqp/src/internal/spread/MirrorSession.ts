@@ -180,7 +180,8 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     for (const { declaration } of exchanges) yield this.messageOf("put", { kind: "exchange", exchange: declaration })
     // A deleted queue must not be offered to mirrors again. The mirror ignores the bindings of a queue that it does not have.
     for (const hosted of queues)
-      if (!hosted.isDeleted) yield this.messageOf("put", { kind: "queue", queue: hosted.definition }, hosted)
+      if (!hosted.isDeleted && hosted.isAbandoned !== true)
+        yield this.messageOf("put", { kind: "queue", queue: hosted.definition }, hosted)
     for (const some of bindings) for (const binding of some) yield this.messageOf("put", { kind: "binding", binding })
     yield* later
   }

@@ -57,6 +57,7 @@ export class PlacingHost extends VirtualHost {
     done: Done<HostedQueue>
   ): void {
     const { name } = definition
+    this.removals.endIfAbandoned(name)
     // A placed declaration is repeated if its queue was deleted before the answer. That queue has used up the id.
     if (this.placed.has(definition))
       return super.declareQueue(this.place(definition, definition.placement?.group), owner, connection, done)

@@ -1,0 +1,144 @@
+/**
+ * Takes queues and exchanges out of a topology. Small removals are complete at once, and large ones continue in later turns of the event loop.
+ *
+ * Invariants
+ * - An object with very many bindings leaves at once, so no message reaches it. Its bindings follow, and its name is reserved until they are gone.
+ * - If very many queues end together, all are marked as abandoned at once. An abandoned queue cannot be found, and it is removed when its name is needed.
+ */
+import type { AmqpError } from "../codec/ReplyCode.js"
+import type { Binding } from "../exchanges/Binding.js"
+import type { HostedQueue, Topology } from "../exchanges/Topology.js"
+import { guarded } from "./guarded.js"
+
+type Kind = Binding["destinationKind"]
+
+interface RemovalsHost {
+  /** Is told of bindings that have been removed. */
+  leave(bindings: ReadonlyArray<Binding>): void
+  endQueue(hosted: HostedQueue): void
+}
+
+export const bindingsAtOnceMax = 5000
+const queuesAtOnceMax = 500
+/** The work of one turn, counted in bindings. */
+const workPerTurn = 2000
+const workPerQueue = 20
+
+const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
+
+export class Removals {
+  private readonly bindingsByKey = new Map<string, Array<Binding>>()
+  private readonly abandoned: Array<HostedQueue> = []
+  /** The requests that check again after the next step. */
+  private readonly waiting: Array<() => void> = []
+  private bindingsMax = bindingsAtOnceMax
+  private isScheduled = false
+
+  constructor(
+    private readonly topology: Topology,
+    private readonly host: RemovalsHost
+  ) {}
+
+  remove(kind: Kind, name: string): void {
+    const { bindingsMax, topology } = this
+    const gone = kind === "queue" ? topology.removeQueue(name, bindingsMax) : topology.removeExchange(name, bindingsMax)
+    const left = topology.bindingsOf(kind, name)
+    if (left.length > 0) {
+      this.bindingsByKey.set(keyOf(kind, name), left)
+      this.schedule()
+    }
+    this.host.leave(gone)
+  }
+
+  /** Calls `remove` for each of the objects. In a large topology, all their bindings are left for later turns. */
+  removeEach<A>(objects: ReadonlyArray<A>, remove: (object: A) => void): void {
+    if (this.topology.bindingCount > bindingsAtOnceMax) this.bindingsMax = 0
+    try {
+      for (const object of objects) remove(object)
+    } finally {
+      this.bindingsMax = bindingsAtOnceMax
+    }
+  }
+
+  /** Takes over the removal of transient queues. If they are few enough to be deleted at once, it does nothing and returns false. */
+  abandon(queues: ReadonlyArray<HostedQueue>): boolean {
+    const countBindings = () => queues.reduce((sum, hosted) => sum + this.bindingCountOf(hosted), 0)
+    if (queues.length <= 1 || (queues.length <= queuesAtOnceMax && countBindings() <= bindingsAtOnceMax)) return false
+    for (const hosted of queues) {
+      if (hosted.isAbandoned !== true) this.abandoned.push(hosted)
+      hosted.isAbandoned = true
+    }
+    this.topology.epoch++
+    this.schedule()
+    return true
+  }
+
+  endIfAbandoned(name: string): void {
+    const hosted = this.topology.queuesByName.get(name)
+    if (hosted?.isAbandoned === true) this.host.endQueue(hosted)
+  }
+
+  /** Removes at once all that an earlier object of the name has left. A stored successor needs this, because it cannot wait. */
+  finish(kind: Kind, name: string): void {
+    if (!this.isScheduled) return
+    if (kind === "queue") this.endIfAbandoned(name)
+    this.unbind(keyOf(kind, name), Number.POSITIVE_INFINITY)
+  }
+
+  /** Whether the name is reserved. If it is, `again` is called when it is free, and `failed` gets what that throws. */
+  defers(kind: Kind, name: string, failed: (error: AmqpError) => void, again: () => void): boolean {
+    if (!this.isReserved(kind, name)) return false
+    this.whenFree(kind, name, () => guarded(failed, again))
+    return true
+  }
+
+  /** Calls back when the name is not reserved, perhaps at once. */
+  whenFree(kind: Kind, name: string, callback: () => void): void {
+    if (this.isReserved(kind, name)) this.waiting.push(() => this.whenFree(kind, name, callback))
+    else callback()
+  }
+
+  private isReserved(kind: Kind, name: string): boolean {
+    if (!this.isScheduled) return false
+    return (
+      this.bindingsByKey.has(keyOf(kind, name)) ||
+      (kind === "queue" && this.topology.queuesByName.get(name)?.isAbandoned === true)
+    )
+  }
+
+  private bindingCountOf({ definition }: HostedQueue): number {
+    return this.topology.bindingCountTo("queue", definition.name)
+  }
+
+  /** Returns how many bindings it has handled. */
+  private unbind(key: string, countMax: number): number {
+    const bindings = this.bindingsByKey.get(key)
+    if (bindings === undefined) return 0
+    const some = bindings.splice(-countMax)
+    if (bindings.length === 0) this.bindingsByKey.delete(key)
+    this.host.leave(some.filter((binding) => this.topology.unbind(binding)))
+    return some.length
+  }
+
+  private schedule(): void {
+    if (!this.isScheduled) setImmediate(() => this.step())
+    this.isScheduled = true
+  }
+
+  private step(): void {
+    let work = 0
+    for (const key of this.bindingsByKey.keys()) {
+      work += this.unbind(key, workPerTurn - work)
+      if (work >= workPerTurn) break
+    }
+    while (work < workPerTurn) {
+      const hosted = this.abandoned.pop()
+      if (hosted === undefined) break
+      work += hosted.isDeleted ? 1 : workPerQueue + this.bindingCountOf(hosted)
+      if (!hosted.isDeleted) this.host.endQueue(hosted)
+    }
+    this.isScheduled = false
+    if (this.bindingsByKey.size > 0 || this.abandoned.length > 0) this.schedule()
+    for (const check of this.waiting.splice(0)) check()
+  }
+}
