@@ -11,6 +11,8 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { bindAll } from "../src/admin/AmqpDeclarations.js"
 import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
 import { Definitions, DefinitionsError } from "../src/Definitions.js"
+import type { Routed } from "../src/exchanges/Matcher.js"
+import { findRoute } from "../src/exchanges/Route.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
 import type { Done, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import type { HomeHost } from "../src/internal/spread/HomeHost.js"
@@ -127,6 +129,21 @@ it.each(["deleted", "ended"])("removes a queue at once that is %s, and its many 
   await Promise.all([declare("jobs"), outcomeOf((done) => host.declareExchange(first.declaration, done))])
   expect([host.topology.bindingCount, first.isDeleted, host.exchangeNamed("events").isDeleted]).toEqual([0, true, false])
   expect(mostInOneTurn()).toBeLessThan(4100)
+})
+
+it.each(["x-consistent-hash", "x-modulus-hash", "x-random"])("lets %s choose no queue that has ended", async (type) => {
+  const { declare, host } = await start()
+  await outcomeOf((done) => host.declareExchange({ ...directExchange("shares"), type }, done))
+  const [ending, staying] = [await declare("ending"), await declare("staying")]
+  for (const destination of ["ending", "staying"])
+    host.bind({ source: "shares", destination, destinationKind: "queue", routingKey: "1", arguments: emptyTable }, () => {})
+  bindMany(host, "amq.direct", "ending", 5001)
+  host.ended(ending.queue)
+  expect(host.exchangeNamed("shares").bindingsByKey.size).toBe(2)
+  for (let at = 0; at < 20; at++) {
+    const { queues } = findRoute(host.topology, host.exchangeNamed("shares"), { routingKey: `k${at}` } as Routed)
+    expect(queues.map(({ name }) => name)).toEqual([staying.definition.name])
+  }
 })
 
 it("gives a stored successor none of the bindings that are still to be removed", async () => {

@@ -60,7 +60,7 @@ export class HashMatcher implements Matcher {
     this.bindings.remove(binding)
   }
 
-  match(routed: Routed, found: (binding: Binding) => void): void {
+  match(routed: Routed, found: (binding: Binding) => void, isLive?: (binding: Binding) => boolean): void {
     const key = this.hashed(routed)
     let best: Binding | undefined
     let bestScore = Number.NEGATIVE_INFINITY
@@ -71,7 +71,7 @@ export class HashMatcher implements Matcher {
       if (seen.has(name)) continue
       seen.add(name)
       const score = -Number(binding.routingKey) / Math.log(drawn(`${name}\u0000${key}`))
-      if (score > bestScore) {
+      if (score > bestScore && isLive?.(binding) !== false) {
         best = binding
         bestScore = score
       }

@@ -28,7 +28,8 @@ export interface Matcher {
   check(binding: Binding): void
   add(binding: Binding): void
   remove(binding: Binding): void
-  match(routed: Routed, found: (binding: Binding) => void): void
+  /** A matcher that chooses one binding must choose one for which `isLive` holds. */
+  match(routed: Routed, found: (binding: Binding) => void, isLive?: (binding: Binding) => boolean): void
   /** What a new binding gets at once, oldest first. */
   recent?(): Iterable<AmqpMessage>
 }
@@ -65,6 +66,16 @@ export class BindingSet {
   remove(binding: Binding): void {
     this.bindings.delete(binding)
     this.listed = undefined
+  }
+
+  /** Chooses by an index below the number of bindings. If that binding is not live, it chooses again among those that are. */
+  choose(indexOf: (count: number) => number, isLive?: (binding: Binding) => boolean): Binding | undefined {
+    const { list } = this
+    const first = list[indexOf(list.length)]
+    if (first === undefined || isLive === undefined || isLive(first)) return first
+    work.units += list.length
+    const live = list.filter(isLive)
+    return live[indexOf(live.length)]
   }
 
   get list(): ReadonlyArray<Binding> {

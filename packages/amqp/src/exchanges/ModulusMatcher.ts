@@ -28,9 +28,8 @@ export class ModulusMatcher implements Matcher {
     this.bindings.remove(binding)
   }
 
-  match({ routingKey }: Routed, found: (binding: Binding) => void): void {
-    const { list } = this.bindings
-    const binding = list[hashOf(routingKey) % list.length]
+  match({ routingKey }: Routed, found: (binding: Binding) => void, isLive?: (binding: Binding) => boolean): void {
+    const binding = this.bindings.choose((count) => hashOf(routingKey) % count, isLive)
     if (binding !== undefined) found(binding)
   }
 }

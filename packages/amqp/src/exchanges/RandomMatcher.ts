@@ -18,9 +18,8 @@ export class RandomMatcher implements Matcher {
     this.bindings.remove(binding)
   }
 
-  match(_: Routed, found: (binding: Binding) => void): void {
-    const { list } = this.bindings
-    const binding = list[Math.floor(this.random() * list.length)]
+  match(_: Routed, found: (binding: Binding) => void, isLive?: (binding: Binding) => boolean): void {
+    const binding = this.bindings.choose((count) => Math.floor(this.random() * count), isLive)
     if (binding !== undefined) found(binding)
   }
 }

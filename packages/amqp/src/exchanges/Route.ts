@@ -69,6 +69,8 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
     const exchange = topology.exchange(name)
     if (exchange !== undefined) reached.add(exchange)
   }
+  const isLive = ({ destination, destinationKind }: Binding): boolean =>
+    (destinationKind === "queue" ? topology.queue(destination) : topology.exchange(destination)) !== undefined
   const visit = (exchange: Exchange): void => {
     work.units += workUnits.frame * (1 + copies.length)
     const { matcher, name } = exchange
@@ -95,7 +97,8 @@ export const findRoute = (topology: Topology, from: Exchange, routed: Routed, op
       if (isToQueue) enter(queue)
       else reach(binding.destination)
     }
-    const match = (one: Routed): void => (name === "" ? enter(topology.queue(one.routingKey)) : matcher.match(one, follow))
+    const match = (one: Routed): void =>
+      name === "" ? enter(topology.queue(one.routingKey)) : matcher.match(one, follow, isLive)
     match(routed)
     if (matcher.byKeyOnly && matcher.ignoresKey !== true) for (const copy of copies) if (isAllowed(copy)) match(copy)
     if (!isTaken && exchange.alternate !== undefined) reach(exchange.alternate)

@@ -84,8 +84,7 @@ export class VirtualHost implements QueueHost {
   clear(): void {
     const { exchangesByName, queuesByName } = this.topology
     this.deleteQueues([...queuesByName.values()].filter(({ definition }) => !definition.durable))
-    const exchanges = [...exchangesByName.values()].filter(({ declaration }) => !declaration.durable)
-    this.removals.removeEach(exchanges, ({ name }) => this.deleteExchange(name, false, () => {}))
+    this.removals.removeExchanges([...exchangesByName.values()].filter(({ declaration }) => !declaration.durable))
   }
 
   mayPublish(actor: Binder, exchange: string): boolean {

@@ -7,6 +7,7 @@
  */
 import type { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "../exchanges/Binding.js"
+import type { Exchange } from "../exchanges/Exchange.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
 import { guarded } from "./guarded.js"
 
@@ -50,11 +51,11 @@ export class Removals {
     this.host.leave(gone)
   }
 
-  /** Calls `remove` for each of the objects. In a large topology, all their bindings are left for later turns. */
-  removeEach<A>(objects: ReadonlyArray<A>, remove: (object: A) => void): void {
+  /** Removes transient exchanges. In a large topology, all their bindings are left for later turns. */
+  removeExchanges(exchanges: ReadonlyArray<Exchange>): void {
     if (this.topology.bindingCount > bindingsAtOnceMax) this.bindingsMax = 0
     try {
-      for (const object of objects) remove(object)
+      for (const { isDeleted, name } of exchanges) if (!isDeleted) this.remove("exchange", name)
     } finally {
       this.bindingsMax = bindingsAtOnceMax
     }
