@@ -1,0 +1,195 @@
+/**
+ * A home removes very many bindings and queues in steps, and its mirrors follow it.
+ */
+import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import type { Queue } from "@effectmq/queues/Queue"
+import type { Wire } from "@effectmq/queues/Wire"
+import { WritePressure } from "@effectmq/queues/WritePressure"
+import * as Effect from "effect/Effect"
+import { expect, it, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import * as Definitions from "../src/Definitions.js"
+import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
+import type { Done, HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
+import { bindingsAtOnceMax } from "../src/internal/Removals.js"
+import type { GroupQueues } from "../src/internal/spread/GroupQueues.js"
+import { HomeHost } from "../src/internal/spread/HomeHost.js"
+import { MirrorHost } from "../src/internal/spread/MirrorHost.js"
+import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
+import type { PlacingPorts } from "../src/internal/spread/PlacingHost.js"
+import * as Queues from "../src/Queues.js"
+import { VirtualHosts } from "../src/VirtualHosts.js"
+import { QueueWorld } from "./QueueWorld.js"
+
+const many = bindingsAtOnceMax + 1
+
+const outcomeOf = <A>(begin: (done: Done<A>) => void) =>
+  new Promise<A>((resolve, reject) => begin((error, value) => (error === undefined ? resolve(value as A) : reject(error))))
+
+const declareQueue = (host: VirtualHost, name: string, owner?: object) =>
+  outcomeOf<HostedQueue>((done) =>
+    host.declareQueue({ name, durable: false, autoDelete: false, arguments: emptyTable }, owner, owner ?? {}, done)
+  )
+
+const declareExchange = (host: VirtualHost, name: string) =>
+  outcomeOf<void>((done) =>
+    host.declareExchange(
+      { name, type: "direct", durable: false, autoDelete: false, internal: false, arguments: emptyTable },
+      done
+    )
+  )
+
+/** Resolves when the last binding is confirmed. The keys are `k0`, `k1` and so on. */
+const bind = (host: VirtualHost, source: string, destination: string, count = 1) =>
+  outcomeOf<void>((done) => {
+    for (let at = 0; at < count; at++) {
+      const binding = { source, destination, destinationKind: "queue", routingKey: `k${at}`, arguments: emptyTable } as const
+      host.bind(binding, at === count - 1 ? done : () => {})
+    }
+  })
+
+const linkTo = (peerNodeId: number, peer: () => Pick<Wire<unknown, unknown>, "onClose" | "onFrame">) => ({
+  peerNodeId,
+  peerAddress: "",
+  saturated: false,
+  send: (frame: Uint8Array) => peer().onFrame(frame),
+  close: (reason: string) => peer().onClose(reason)
+})
+
+/** The cluster has two shard groups, so the home chooses one for each new queue. The locator always picks the home. */
+const start = async () => {
+  const { time } = new QueueWorld()
+  const groupsById = new Map([1, 2].map((groupId) => [String(groupId), { groupId, revision: 1, replicas: [1] }]))
+  const image = { ...emptyImage, groupsById } as unknown as Image
+  const metadata = { image: () => image }
+  const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
+  const locator = vi.fn(() => "home")
+  const placing = { metadata, run, locator } as unknown as PlacingPorts
+  const offered = new Map<string, Queue>()
+  const server = {
+    localUsers: new Set(),
+    offer: (id: string, queue: Queue) => offered.set(id, queue),
+    withdraw: (id: string) => offered.delete(id),
+    queue: (id: string) => offered.get(id)
+  }
+  const group = { groupId: 1, metadata, server, time } as unknown as GroupQueues
+  const shared = { bindingCount: 0 }
+  let homePorts: HostPorts | undefined
+  const hosts = new VirtualHosts({
+    definitions: await Effect.runPromise(Effect.provide(Definitions.Definitions, Definitions.layerMemory())),
+    queues: await Effect.runPromise(Effect.provide(Queues.Queues, Queues.layerMemory)),
+    defaultTenant: "default",
+    run,
+    random: () => 0,
+    topics: () =>
+      Effect.succeed({
+        share: () => 0,
+        delay: () => {},
+        follow: (_host: unknown, _binding: unknown, change: number) => {
+          shared.bindingCount += change
+        }
+      }),
+    makeHost: (name, ports, tenant) => {
+      homePorts = ports
+      return new HomeHost(name, ports, tenant, placing, group)
+    }
+  })
+  const home = (await Effect.runPromise(hosts.open("default"))) as HomeHost
+  let lastGroup = 1
+  const connect = () =>
+    new Promise<MirrorHost>((resolve) => {
+      const mirror: MirrorHost = new MirrorHost("/", homePorts as HostPorts, "default", {
+        group,
+        pressure: new WritePressure(),
+        ready: () => resolve(mirror),
+        ended: () => {},
+        reply: () => {}
+      })
+      const session: MirrorSession = new MirrorSession(
+        linkTo(++lastGroup, () => wire),
+        { time, open: (_, done) => done(home), reply: () => {} }
+      )
+      const wire: ReturnType<MirrorHost["connected"]> = mirror.connected(linkTo(1, () => session.wire))
+    })
+  return { connect, home, locator, shared }
+}
+
+/** A mirror of an older release removes all bindings together with their queue or exchange. */
+const makeOlder = ({ topology }: MirrorHost): void => {
+  topology.removeQueue = (name) => Topology.prototype.removeQueue.call(topology, name)
+  topology.removeExchange = (name) => Topology.prototype.removeExchange.call(topology, name)
+}
+
+it.each(["queue", "exchange"] as const)(
+  "gives the successor of a deleted %s only its own bindings on every mirror",
+  async (kind) => {
+    const { connect, home } = await start()
+    await Promise.all([declareExchange(home, "events"), declareQueue(home, "jobs")])
+    await bind(home, "events", "jobs", many)
+    const [mirror, older] = [await connect(), await connect()]
+    makeOlder(older)
+    let leftCount: number | undefined
+    mirror.topology.observer = ({ change, definition }) => {
+      if (change === "deleted" && definition.kind === kind) leftCount = mirror.topology.bindingCount
+    }
+
+    if (kind === "queue") home.deleteQueue(home.queueNamed("jobs", undefined), () => {})
+    else home.deleteExchange("events", false, () => {})
+    const connecting = connect()
+    await (kind === "queue" ? declareQueue(mirror, "jobs") : declareExchange(mirror, "events"))
+    await bind(mirror, "events", "jobs")
+
+    expect(leftCount).toBe(many)
+    for (const { topology } of [home, mirror, older, await connecting]) {
+      expect(topology.bindingsOf("exchange", "events").map(({ routingKey }) => routingKey)).toEqual(["k0"])
+      expect([topology.bindingCount, topology.bindingCountTo("queue", "jobs")]).toEqual([1, 1])
+    }
+  }
+)
+
+it("releases the bindings of amq.topic that are removed in steps", async () => {
+  const { home, shared } = await start()
+  const hosted = await declareQueue(home, "jobs")
+  await bind(home, "amq.topic", "jobs", many)
+  const deleted = outcomeOf<number>((done) => home.deleteQueue(hosted, done))
+  expect(shared.bindingCount).toBe(many)
+  await deleted
+  expect(shared.bindingCount).toBe(0)
+})
+
+it("hides abandoned queues from a new mirror, and chooses a group for the successor of one", async () => {
+  const { connect, home, locator, shared } = await start()
+  const owner = {}
+  for (const name of ["first", "second", "large"]) await declareQueue(home, name, owner)
+  await Promise.all([bind(home, "amq.topic", "first", 2), bind(home, "amq.direct", "large", many)])
+  const mirror = await connect()
+
+  home.release(owner)
+  locator.mockClear()
+  const [[late, namesWhenReady], successor] = await Promise.all([
+    connect().then((one) => [one, [...one.topology.queuesByName.keys()]] as const),
+    declareQueue(home, "first")
+  ])
+  expect(namesWhenReady).not.toContain("second")
+  expect(locator).toHaveBeenCalled()
+  await bind(home, "amq.topic", "first")
+
+  for (const { topology } of [home, mirror, late]) {
+    await vi.waitUntil(() => topology.queuesByName.size === 1 && topology.bindingCount === 1, { interval: 1, timeout: 10_000 })
+    expect([topology.hosted("first")?.id, topology.bindingCountTo("queue", "first")]).toEqual([successor.id, 1])
+  }
+  expect(shared.bindingCount).toBe(1)
+})
+
+it.each([
+  [1, 1],
+  [many, 0]
+])("clears a tenant with %i bindings and keeps %i mirrors", async (bindingCount, mirrorCount) => {
+  const { connect, home } = await start()
+  for (const name of ["first", "second"]) await declareQueue(home, name)
+  await bind(home, "amq.direct", "first", bindingCount)
+  await connect()
+  home.clear()
+  expect(home.mirrorsByGroup.size).toBe(mirrorCount)
+  expect((await connect()).topology.queuesByName.size).toBe(0)
+})
