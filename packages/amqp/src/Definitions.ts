@@ -17,6 +17,17 @@ export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{
   readonly withdraw?: Effect.Effect<void> | undefined
 }> {}
 
+/** A change of too many definitions for one turn of the event loop, as after a snapshot. Each definition is decoded when it is read. */
+export interface LargeChange {
+  wasTenantDeleted(tenant: string): boolean
+  /** Returns false if the tenant is known to have no changes. */
+  mayChange(tenant: string): boolean
+  /** The tenant's changes, in an order in which each can be applied. undefined: it has none. */
+  changesOf(tenant: string): Effect.Effect<Iterable<DefinitionChange> | undefined>
+  /** The deletions of queues in all tenants. */
+  readonly deletedQueues: Effect.Effect<Iterable<DefinitionChange>>
+}
+
 export interface DefinitionsService {
   /** In an order in which each can be made: exchanges and queues before their bindings. undefined: there is no such tenant. */
   of(tenant: string): ReadonlyArray<Definition> | undefined
@@ -52,8 +63,15 @@ export interface DefinitionsService {
     changes: ReadonlyArray<DefinitionChange>,
     expected?: ReadonlyArray<Definition>
   ): Effect.Effect<void, DefinitionsError>
-  /** Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that. */
-  onChange(listener: (tenant: string, changes: ReadonlyArray<DefinitionChange>, wasTenantDeleted?: boolean) => void): () => void
+  /**
+   * Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that.
+   *
+   * @param onLarge may be called instead of `listener` for a large change. An adapter is free to ignore it.
+   */
+  onChange(
+    listener: (tenant: string, changes: ReadonlyArray<DefinitionChange>, wasTenantDeleted?: boolean) => void,
+    onLarge?: (change: LargeChange) => void
+  ): () => void
 }
 
 export class Definitions extends Context.Tag("@effectmq/amqp/Definitions")<Definitions, DefinitionsService>() {}

@@ -2,6 +2,7 @@
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./internal/largeChange.js"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
 import { tableOfText, tableText } from "./internal/storedTables.js"
 import { submitChange } from "./internal/submitChange.js"
@@ -66,11 +67,6 @@ export const fromStored = (stored: AmqpDefinition): Definition => {
     }
   }
 }
-
-/** Each can be made once those before it are there. */
-const order: ReadonlyArray<AmqpDefinition["kind"]> = ["operator-policy", "policy", "exchange", "queue", "binding"]
-
-const tenantOfKey = (key: string): string => key.slice(0, key.indexOf("/"))
 
 /** Converts each of the tenant's definitions when it is needed. */
 function* definitionsOf({ amqpByKey }: Image, tenant: string): Generator<Definition> {
@@ -184,8 +180,11 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         }
         for (const change of puts) yield* warnOfReplicas(metadata.image(), tenant, change)
       }),
-    onChange: (listener) =>
-      metadata.onChange(({ amqp, tenants }) => {
+    onChange: (listener, onLarge) =>
+      metadata.onChange((delta) => {
+        const large = onLarge && largeChangeOf(delta, fromStored)
+        if (large !== undefined) return onLarge?.(large)
+        const { amqp, tenants } = delta
         const changesByTenant = new Map<string, Array<DefinitionChange>>()
         const add = (change: DefinitionChange["change"], entries: Iterable<readonly [string, AmqpDefinition]>) => {
           const sorted = [...entries].sort(([, left], [, right]) => order.indexOf(left.kind) - order.indexOf(right.kind))

@@ -8,7 +8,7 @@ import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { AmqpError } from "./codec/ReplyCode.js"
-import type { DefinitionsError, DefinitionsService } from "./Definitions.js"
+import type { DefinitionsError, DefinitionsService, LargeChange } from "./Definitions.js"
 import type { Binder, Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
 import { UnknownOutcome } from "./exchanges/HostPorts.js"
@@ -30,6 +30,7 @@ import { QueueQuota } from "./internal/QueueQuota.js"
 import { passDeadLetter, reachOf } from "./internal/passMessage.js"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
+import { ChangeBacklog } from "./internal/ChangeBacklog.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -95,10 +96,14 @@ const resume = (host: VirtualHost): Effect.Effect<void> =>
     for (const _ of host.resumeQueues()) if (++count % wokenPerTurn === 0) yield* nextTurn
   })
 
-const failureToKeep = (error: Pick<DefinitionsError, "message" | "withdraw">, run: VirtualHostsParts["run"]): AmqpError => {
+const failureToKeep = (
+  error: Pick<DefinitionsError, "message" | "withdraw">,
+  run: VirtualHostsParts["run"],
+  whenApplied: Effect.Effect<void>
+): AmqpError => {
   const { message, withdraw } = error
   if (withdraw === undefined) return new AmqpError("resourceError", message)
-  return new UnknownOutcome(message, (done) => run(Effect.map(withdraw, done)))
+  return new UnknownOutcome(message, (done) => run(Effect.map(Effect.zipRight(withdraw, whenApplied), done)))
 }
 
 export class VirtualHosts {
@@ -107,6 +112,14 @@ export class VirtualHosts {
   /** For each virtual host that is being restored, the changes of queues, bindings and policies since the restore began. */
   private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
   private readonly lines = new ClientLines(() => performance.now())
+  private readonly backlog = new ChangeBacklog<VirtualHost>(
+    (host, change) => {
+      const late = this.lateChangesByHost.get(host)
+      if (late !== undefined && change.definition.kind !== "exchange") late.push(change)
+      else host.apply(change)
+    },
+    (effect) => this.parts.run(effect)
+  )
 
   constructor(protected readonly parts: VirtualHostsParts) {}
 
@@ -147,12 +160,21 @@ export class VirtualHosts {
     if (host === undefined) return
     // A node that catches up by a snapshot sees the deletion and the next tenant of the name as one change.
     if (wasTenantDeleted) host.clear()
-    const late = this.lateChangesByHost.get(host)
-    for (const change of changes) {
-      if (late !== undefined && change.definition.kind !== "exchange") late.push(change)
-      else host.apply(change)
-    }
+    this.backlog.add(host, changes)
     if (changes.every(({ change }) => change === "deleted") && !this.parts.definitions.tenants().includes(tenant)) host.clear()
+  }
+
+  /** Takes a large change in steps. Later changes of the open virtual hosts, and the answers to their writes, wait behind it. */
+  changedInSteps(change: LargeChange): void {
+    for (const [tenant, host] of this.hostsByTenant) {
+      if (change.mayChange(tenant)) this.backlog.addLarge(host, change.changesOf(tenant))
+      if (change.wasTenantDeleted(tenant)) host.clear()
+    }
+  }
+
+  /** Drops the changes that are not yet applied, because the virtual hosts have left this node. */
+  stopChanges(): void {
+    this.backlog.stop()
   }
 
   open(tenant: string): Effect.Effect<VirtualHost> {
@@ -223,7 +245,8 @@ export class VirtualHosts {
       yield* forEachInSteps(stored, (definition) =>
         Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void)))
       )
-      while (late.length > 0) {
+      while (late.length > 0 || this.backlog.isBehind(host)) {
+        yield* this.backlog.whenApplied(host)
         // Policies come first, because a queue that is still opening misses a change of them.
         const [others, policies] = partition(late.splice(0), ({ definition }) => definition.kind === "policy")
         yield* inSteps(function* () {
@@ -303,13 +326,16 @@ export class VirtualHosts {
           for (const release of releases) release()
           kept(error)
         }
-        const submit = Effect.andThen(Effect.forEach(changes, prepare, { discard: true }), () =>
-          definitions.submit(tenant, changes, expected)
+        const completed = this.backlog.completed(host, { tenant, changes, object: expected?.[0] }, definitions)
+        const submit = Effect.forEach(changes, prepare, { discard: true }).pipe(
+          Effect.zipRight(completed),
+          Effect.flatMap((all) => definitions.submit(tenant, all, expected)),
+          Effect.zipRight(this.backlog.whenApplied(host))
         )
         run(
           Effect.match(actingAs(callingActor(), submit), {
             onSuccess: () => done(undefined),
-            onFailure: (error) => done(failureToKeep(error, run))
+            onFailure: (error) => done(failureToKeep(error, run, this.backlog.whenApplied(host)))
           })
         )
       },
@@ -323,7 +349,7 @@ export class VirtualHosts {
       },
       share: (message, publisher) => topics.share(message, publisher),
       whenRouted: whenRouted && binders ? (callback) => binders.whenCurrent(() => whenRouted(callback)) : whenRouted,
-      isCutOff: definitions.isCutOff?.bind(definitions),
+      isCutOff: () => definitions.isCutOff?.() === true || this.backlog.isBehind(host),
       delay: topics.delay.bind(topics),
       topicsLoad: topics.load,
       deadLetter:

@@ -57,12 +57,18 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
         (tenant) => hosts.open(tenant)
       )
     })
-    const stopDefinitions = definitions.onChange((tenant, changes, wasTenantDeleted) => {
-      hosts.changed(tenant, changes, wasTenantDeleted)
-      // An import on another node can give a virtual host its first queues.
-      const isNew = hosts.get(tenant) === undefined && isOwn(tenant) && changes.some(({ change }) => change === "put")
-      if (isNew) run(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
-    })
+    const stopDefinitions = definitions.onChange(
+      (tenant, changes, wasTenantDeleted) => {
+        hosts.changed(tenant, changes, wasTenantDeleted)
+        // An import on another node can give a virtual host its first queues.
+        const isNew = hosts.get(tenant) === undefined && isOwn(tenant) && changes.some(({ change }) => change === "put")
+        if (isNew) run(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
+      },
+      (large) => {
+        hosts.changedInSteps(large)
+        run(Effect.zipRight(Effect.yieldNow(), openOwn))
+      }
+    )
     const leaveWhere = (isLeaving: (tenant: string) => boolean) => {
       const leaving = [...hosts.all()].flatMap(([tenant, host]) => (isLeaving(tenant) ? [host] : []))
       spread.leave(new Set(leaving))
@@ -76,6 +82,7 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stopDefinitions()
+        hosts.stopChanges()
         stopSlots?.()
       })
     )

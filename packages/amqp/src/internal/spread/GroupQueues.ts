@@ -17,6 +17,8 @@ import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import type { DefinitionChange } from "../../exchanges/Definitions.js"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import { Definitions } from "../../Definitions.js"
@@ -84,12 +86,14 @@ export class GroupQueues {
         loggedStream(run, (stream) => server.accept(stream))
       )
       // Its virtual host may fail between storing a deletion and telling this group.
-      const stop = (yield* Definitions).onChange((_, changes) => {
-        for (const { change, definition } of changes) {
-          const id = change === "deleted" && definition.kind === "queue" ? definition.queue.placement?.id : undefined
-          if (id !== undefined) server.remove(id)
-        }
-      })
+      const follow = ({ change, definition }: DefinitionChange): void => {
+        const id = change === "deleted" && definition.kind === "queue" ? definition.queue.placement?.id : undefined
+        if (id !== undefined) server.remove(id)
+      }
+      const stop = (yield* Definitions).onChange(
+        (_, changes) => changes.forEach(follow),
+        ({ deletedQueues }) => run(Effect.flatMap(deletedQueues, (changes) => visitInSteps(changes, follow)))
+      )
       yield* Effect.addFinalizer(() => Effect.sync(stop))
       return new GroupQueues(group, server, metadata, transport, queues.pressure, time, run)
     })

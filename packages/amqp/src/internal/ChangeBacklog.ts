@@ -1,0 +1,118 @@
+/**
+ * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
+ * and all later ones, in their order.
+ */
+import { inSteps, makePause, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import * as Effect from "effect/Effect"
+import type { DefinitionsService } from "../Definitions.js"
+import type { Binding } from "../exchanges/Binding.js"
+import type { Definition, DefinitionChange } from "../exchanges/Definitions.js"
+
+type Changes = Iterable<DefinitionChange>
+
+const isBoundTo = ({ destination, destinationKind, source }: Binding, object: Definition): boolean =>
+  object.kind === "queue"
+    ? destinationKind === "queue" && destination === object.queue.name
+    : object.kind === "exchange" &&
+      (source === object.exchange.name || (destinationKind === "exchange" && destination === object.exchange.name))
+
+export class ChangeBacklog<Host> {
+  private readonly jobsByHost = new Map<Host, Array<Effect.Effect<void>>>()
+  /** Hosts apply their large changes one after the other, so that the length of a turn does not grow with their number. */
+  private readonly largeChanges = Effect.unsafeMakeSemaphore(1)
+  /** The queues and exchanges that writes named while their host was behind. All writes of one deletion name the same object. */
+  private readonly namedWhileBehind = new WeakSet<Definition>()
+  private isStopped = false
+
+  constructor(
+    private readonly apply: (host: Host, change: DefinitionChange) => void,
+    private readonly run: (effect: Effect.Effect<void>) => void
+  ) {}
+
+  isBehind(host: Host): boolean {
+    return this.jobsByHost.has(host)
+  }
+
+  /** Applies the changes at once, unless the host is behind. */
+  add(host: Host, changes: Changes): void {
+    const jobs = this.jobsByHost.get(host)
+    if (jobs !== undefined) jobs.push(this.applyInSteps(host, changes))
+    else for (const change of changes) this.apply(host, change)
+  }
+
+  addLarge(host: Host, read: Effect.Effect<Changes | undefined>): void {
+    const job = Effect.flatMap(read, (changes) =>
+      changes === undefined
+        ? Effect.void
+        : this.largeChanges.withPermits(1)(Effect.zipRight(nextTurn, this.applyInSteps(host, changes)))
+    )
+    if (this.jobsByHost.get(host)?.push(job) !== undefined) return
+    const jobs = [job]
+    this.jobsByHost.set(host, jobs)
+    this.run(
+      Effect.gen(this, function* () {
+        const pause = makePause()
+        for (let next = jobs.shift(); next !== undefined; next = jobs.shift()) {
+          yield* Effect.catchAllDefect(next, (defect) => Effect.logError("a virtual host cannot apply a change", defect))
+          yield* pause
+        }
+        this.jobsByHost.delete(host)
+      })
+    )
+  }
+
+  /** Waits until the host has applied the changes that were added so far. */
+  whenApplied(host: Host): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const jobs = this.jobsByHost.get(host)
+      if (jobs === undefined) return Effect.void
+      const applied = Effect.unsafeMakeLatch()
+      jobs.push(applied.open)
+      return applied.await
+    })
+  }
+
+  /**
+   * The changes to write. A host that is behind does not know all bindings of an object that it deletes. The stored ones are added to such
+   * a deletion, so that a successor inherits none. This must be called when the host asks for the write.
+   */
+  completed(
+    host: Host,
+    write: {
+      readonly tenant: string
+      readonly changes: ReadonlyArray<DefinitionChange>
+      readonly object: Definition | undefined
+    },
+    definitions: DefinitionsService
+  ): Effect.Effect<ReadonlyArray<DefinitionChange>> {
+    const { changes, object, tenant } = write
+    if (object !== undefined && this.isBehind(host)) this.namedWhileBehind.add(object)
+    const isIncomplete = object !== undefined && changes[0]?.definition === object && this.namedWhileBehind.has(object)
+    if (!isIncomplete) return Effect.succeed(changes)
+    return Effect.gen(function* () {
+      if (definitions.find !== undefined && definitions.find(tenant, object) === undefined) return changes
+      const all = [...changes]
+      const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
+      yield* visitInSteps(stored, (definition) => {
+        if (definition.kind === "binding" && isBoundTo(definition.binding, object)) all.push({ change: "deleted", definition })
+      })
+      return all
+    })
+  }
+
+  /** Drops the changes that wait. */
+  stop(): void {
+    this.isStopped = true
+  }
+
+  private applyInSteps(host: Host, changes: Changes): Effect.Effect<void> {
+    return inSteps(() => this.applyEach(host, changes))
+  }
+
+  private *applyEach(host: Host, changes: Changes): Generator<void, void> {
+    for (const change of changes) {
+      if (this.isStopped) return
+      yield this.apply(host, change)
+    }
+  }
+}

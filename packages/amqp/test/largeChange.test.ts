@@ -1,0 +1,154 @@
+/**
+ * A node that catches up with very many changes of definitions at once.
+ */
+import { Controller } from "@effectmq/metadata/Controller"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import { Definitions } from "../src/Definitions.js"
+import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.js"
+import { smallDeltaEntriesMax } from "../src/internal/largeChange.js"
+import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
+import * as Queues from "../src/Queues.js"
+import { VirtualHosts } from "../src/VirtualHosts.js"
+
+const many = smallDeltaEntriesMax + 1
+const queue: Definition = { kind: "queue", queue: { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } }
+const bindingOf = (routingKey: string) =>
+  ({ source: "amq.direct", destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
+const bindingsOf = (count: number) =>
+  Array.from({ length: count }, (_, at): Definition => ({ kind: "binding", binding: bindingOf(`k${at}`) }))
+
+const start = async () => {
+  const runtime = ManagedRuntime.make(Layer.merge(Queues.layerMemory, MetadataStore.layerMemory()))
+  onTestFinished(() => runtime.dispose())
+  const [metadata, controller, queues] = await runtime.runPromise(Effect.all([Metadata, Controller, Queues.Queues]))
+  const listeners = new Set<(delta: Delta) => void>()
+  let isCutOff = false
+  metadata.onChange((delta) => {
+    if (!isCutOff) for (const listener of listeners) listener(delta)
+  })
+  const onChange: typeof metadata.onChange = (listener) => {
+    listeners.add(listener)
+    return () => void listeners.delete(listener)
+  }
+  const ports = Layer.merge(Layer.succeed(Metadata, { ...metadata, onChange }), Layer.succeed(Controller, controller))
+  const node = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, ports))
+  onTestFinished(() => node.dispose())
+  const definitions = await node.runPromise(Definitions)
+  const hosts = new VirtualHosts({
+    definitions,
+    defaultTenant: "default",
+    run: (effect) => void Effect.runFork(effect),
+    random: () => 0,
+    topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
+    queues
+  })
+  definitions.onChange(
+    (...change) => hosts.changed(...change),
+    (large) => hosts.changedInSteps(large)
+  )
+  const write = async (change: DefinitionChange["change"], all: ReadonlyArray<Definition>) => {
+    for (let at = 0; at < all.length; at += 200) {
+      const changes = all.slice(at, at + 200).map((definition) => ({ change, definition }) as DefinitionChange)
+      await Effect.runPromise(definitions.submit("default", changes))
+    }
+  }
+  /** Returns the writes as one delta, which no listener has seen. */
+  const missed = async (writes: () => Promise<void>) => {
+    const before = metadata.image()
+    isCutOff = true
+    await writes()
+    isCutOff = false
+    return deltaOf(before, metadata.image())
+  }
+  const show = (delta: Delta) => {
+    // Every look at the clock takes 0.1 ms, so that a step has a fixed number of items.
+    let nowMs = performance.now()
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => (nowMs += 0.1))
+    onTestFinished(() => clock.mockRestore())
+    for (const listener of listeners) listener(delta)
+  }
+  await write("put", [queue])
+  return { definitions, missed, open: () => Effect.runPromise(hosts.open("default")), show, write }
+}
+
+/** Returns the value of `look` in each turn of the event loop until `isDone`. */
+const eachTurn = async <A>(look: () => A, isDone: () => boolean) => {
+  const seen = [look()]
+  while (!isDone()) {
+    await new Promise(setImmediate)
+    seen.push(look())
+  }
+  return seen
+}
+
+const largestStep = (counts: ReadonlyArray<number>) =>
+  Math.max(...counts.map((count, at) => Math.abs(count - (counts[at - 1] ?? count))))
+
+it("reads no entry of a large delta while no virtual host is open", async () => {
+  const { missed, show, write } = await start()
+  const delta = await missed(() => write("put", bindingsOf(many)))
+  const added = { size: delta.amqp.added.size, [Symbol.iterator]: vi.fn(() => delta.amqp.added.entries()) }
+  show({ ...delta, amqp: { ...delta.amqp, added: added as unknown as Delta["amqp"]["added"] } })
+  await new Promise(setImmediate)
+  expect(added[Symbol.iterator]).not.toHaveBeenCalled()
+})
+
+it("applies a small delta at once", async () => {
+  const { missed, open, show, write } = await start()
+  const { topology } = await open()
+  show(await missed(() => write("put", bindingsOf(smallDeltaEntriesMax))))
+  expect(topology.bindingCount).toBe(smallDeltaEntriesMax)
+})
+
+it("applies a large delta in steps, before later changes and their answers", async () => {
+  const { missed, open, show, write } = await start()
+  const host = await open()
+  const count = () => host.topology.bindingCount
+  show(await missed(() => write("put", bindingsOf(many))))
+  expect([count(), host.router.mayDropUnroutable]).toEqual([0, false])
+  let countAtAnswer: number | undefined
+  host.unbind(bindingOf("k999"), () => (countAtAnswer = count()))
+  expect(largestStep(await eachTurn(count, () => countAtAnswer !== undefined))).toBeLessThan(500)
+  expect(countAtAnswer).toBe(many - 1)
+  await vi.waitFor(() => expect(host.router.mayDropUnroutable).toBe(true))
+})
+
+it("removes the bindings of a deleted queue in steps", async () => {
+  const { definitions, missed, open, show, write } = await start()
+  await write("put", bindingsOf(many))
+  const { topology } = await open()
+  show(await missed(() => write("deleted", definitions.of("default") ?? [])))
+  const counts = await eachTurn(
+    () => topology.bindingCount,
+    () => topology.queuesByName.size === 0
+  )
+  expect([counts[0], counts.at(-1)]).toEqual([many, 0])
+  expect(largestStep(counts)).toBeLessThan(500)
+})
+
+it("adds a binding before it removes the bindings that it replaces", async () => {
+  const { missed, open, show, write } = await start()
+  await write("put", bindingsOf(many))
+  const { router, topology } = await open()
+  const binding: Definition = { kind: "binding", binding: bindingOf("new") }
+  show(await missed(() => write("put", [binding]).then(() => write("deleted", bindingsOf(many)))))
+  const hasRoute = () =>
+    topology.bindingCount === many || topology.bindingsTo("queue", "jobs").some((one) => one.routingKey === "new")
+  expect(await eachTurn(hasRoute, () => router.mayDropUnroutable)).not.toContain(false)
+  expect(topology.bindingCount).toBe(1)
+})
+
+it("deletes a queue with the bindings that its virtual host has yet to apply", async () => {
+  const { definitions, missed, open, show, write } = await start()
+  const host = await open()
+  show(await missed(() => write("put", bindingsOf(many))))
+  expect(await new Promise((resolve) => host.deleteQueue(host.queueNamed("jobs", undefined), resolve))).toBeUndefined()
+  expect([definitions.count?.("default"), host.topology.bindingCount]).toEqual([0, 0])
+})
