@@ -8,7 +8,7 @@ import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectm
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
-import { positionFor, positionIn, ruleError } from "@effectmq/metadata/core/decideAccess"
+import { positionIn, ruleError } from "@effectmq/metadata/core/decideAccess"
 import { aclOf, aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { roles } from "@effectmq/schemas/metadata/Role"
@@ -22,7 +22,7 @@ import { noSuchRole } from "./RolesResource.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { ServedProtocols } from "./Protocol.js"
 import { connectedTo } from "./ConnectionsResource.js"
-import { judge, type RuleTrial, shutOutConnections, trialOf } from "./AclTrial.js"
+import { judge, type RuleTrial, rulesForAction, shutOutConnections, trialIn } from "./AclTrial.js"
 import {
   audited,
   badRequest,
@@ -113,31 +113,30 @@ const tryAction = Effect.gen(function* () {
   const asked = yield* body(TryAclBody)
   if (asked.key !== undefined && asked.action === "configure")
     return yield* badRequest("a key needs the action publish or subscribe")
-  const { default: defaultEffect, rules } = yield* show(tenantId)
+  const { default: defaultEffect } = yield* show(tenantId)
   const image = (yield* Metadata).image()
   const user = asked.user === undefined ? undefined : userOf(image, tenantId, asked.user)
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
   const clock = new ValidityClock(Date.now())
   const external = user === undefined ? { provider: "", groups: asked.groups ?? [], roles: asked.roles ?? [] } : undefined
   const held = rolesOf(image, { tenant: tenantId, user: asked.user, external }, clock)
-  return ok(
-    judge(asked, { rules: rules.filter(({ validity }) => clock.holds(validity)), defaultEffect }, user, virtualHost, held)
-  )
+  const rules = rulesForAction(asked, aclOf(image, tenantId), held, clock)
+  return ok(judge(asked, { rules, defaultEffect }, user, virtualHost, held))
 })
 
 const tryRule = Effect.gen(function* () {
   const tenantId = yield* tenant
   const { id, position, ...wished } = yield* body(TryRuleBody)
-  const { default: defaultEffect, rules } = yield* show(tenantId)
+  const { default: defaultEffect } = yield* show(tenantId)
   const image = (yield* Metadata).image()
-  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionFor(rules, id, "last"), ...wished }
+  const acl = aclOf(image, tenantId)
+  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionIn(acl, id, "last"), ...wished }
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
-  // The others count as they are now, and the tried rule as it will when it is in force.
   const clock = new ValidityClock(Date.now())
   const trial: RuleTrial = {
-    ...trialOf({ rules: rules.filter(({ validity }) => clock.holds(validity)), defaultEffect }, rule, isSuperuser),
+    ...trialIn({ acl, clock, defaultEffect }, rule, isSuperuser),
     rolesOf: ({ external, user }) => rolesOf(image, { tenant: tenantId, user, external }, clock)
   }
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])

@@ -1,6 +1,8 @@
 /**
  * What rules say before anybody does it, and what a rule would change before it holds. Nothing here changes anything.
  */
+import type { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
+import type { ValidityClock } from "@effectmq/security/core/ValidityClock"
 import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
 import type { AclVerdict, ShutOut, ShutOutClient, TryAclBody } from "@effectmq/schemas/admin/Acl"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
@@ -10,12 +12,14 @@ import { filterOfKey, sharedExchange, topicOfKey } from "@effectmq/schemas/Routi
 import type { User } from "@effectmq/schemas/metadata/User"
 import {
   AclRules,
+  type AclSubject,
   deliveredFilter,
   judgeName,
   judgeOtherSide,
   judgePublish,
   judgeSubscribe,
   publishedTopic,
+  rulesOfSubject,
   type SubjectRule,
   type Verdict
 } from "@effectmq/security/core/AclRules"
@@ -60,6 +64,17 @@ const verdictWithKey = (
   return verdict.allowed && ofKey.rule !== undefined ? ofKey : verdict
 }
 
+const clientIdOf = ({ clientId, user }: TryAclBody): string => clientId ?? user ?? "client"
+
+/** The rules in force that may concern the client of a tried action. The rules of other clients are not read. */
+export const rulesForAction = (
+  asked: TryAclBody,
+  acl: TenantAcl,
+  roles: ReadonlyArray<string>,
+  clock: ValidityClock
+): ReadonlyArray<AclRule> =>
+  acl.candidatesFor({ user: asked.user, clientId: clientIdOf(asked), roles }).filter(({ validity }) => clock.holds(validity))
+
 /** `user`: as it is in the metadata; undefined where there is none. */
 export const judge = (
   asked: TryAclBody,
@@ -68,10 +83,11 @@ export const judge = (
   virtualHost?: string,
   roles?: ReadonlyArray<string>
 ): AclVerdict => {
-  const { address = thisMachine, clientId = asked.user ?? "client" } = asked
+  const { address = thisMachine } = asked
+  const clientId = clientIdOf(asked)
   const whom = { user: asked.user ?? null, clientId, address, userExists: user !== undefined }
   if (user?.superuser === true) return { allowed: true, by: "superuser", rule: null, ...whom }
-  const ofSubject = new AclRules(rules).of({ user: asked.user, clientId, address, roles })
+  const ofSubject = rulesOfSubject(rules, { user: asked.user, clientId, address, roles })
   const { allowed, rule } = verdictWithKey(asked, ofSubject, defaultEffect === "allow", {
     user: asked.user,
     clientId,
@@ -105,6 +121,32 @@ export const trialOf = (
 ): RuleTrial => ({
   before: new AclRules(rules),
   after: new AclRules(withRule(rules, rule)),
+  isAllowed: defaultEffect === "allow",
+  isSuperuser
+})
+
+/** Asks the tenant's own index instead of building one. */
+class IndexedRules extends AclRules {
+  constructor(
+    private readonly acl: TenantAcl,
+    private readonly counts: (rule: AclRule) => boolean
+  ) {
+    super([])
+  }
+
+  override of(subject: AclSubject, clock?: ValidityClock): ReadonlyArray<SubjectRule> {
+    return rulesOfSubject(this.acl.candidatesFor(subject).filter(this.counts), subject, clock)
+  }
+}
+
+/** As `trialOf`, without reading all rules. The others count as they are now, and the tried rule as it will when it is in force. */
+export const trialIn = (
+  { acl, clock, defaultEffect }: { readonly acl: TenantAcl; readonly clock: ValidityClock; readonly defaultEffect: AclEffect },
+  rule: AclRule,
+  isSuperuser: RuleTrial["isSuperuser"]
+): RuleTrial => ({
+  before: new IndexedRules(acl, ({ validity }) => clock.holds(validity)),
+  after: new IndexedRules(acl.put(rule), (one) => one === rule || clock.holds(one.validity)),
   isAllowed: defaultEffect === "allow",
   isSuperuser
 })

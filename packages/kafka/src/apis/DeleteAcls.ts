@@ -2,6 +2,7 @@
  * DeleteAcls: removes the rules that DescribeAcls shows for each filter.
  */
 import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
@@ -9,15 +10,16 @@ import { array, int16, int32, int8, nullable, optional, string } from "../codec/
 import { Administration, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
 import {
   type BindingFilter,
-  boundRules,
+  type BoundRule,
   filterFields,
   isUnknownFilter,
   matchesBinding,
-  unknownFilter
+  unknownFilter,
+  visitBoundRules
 } from "../internal/admin/aclBindings.js"
 import { answerList } from "../internal/answerList.js"
 import { logged } from "../internal/logged.js"
-import { charge } from "../internal/turns.js"
+import { charge, forEachInTurns } from "../internal/turns.js"
 
 const table = new ApiTable({
   key: 31,
@@ -49,10 +51,11 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
   Effect.flatMap(admin.freshImage, (image) => {
     const { tenant } = call.client.principal
     const isAllowed = admin.mayAdministerTenant(call.client, "alter")
-    const rules = isAllowed ? boundRules(aclRulesOf(image, tenant)) : []
+    const rules: Array<BoundRule> = []
+    const collect = visitBoundRules(isAllowed ? aclRulesOf(image, tenant) : [], (rule) => rules.push(rule))
     // Several filters may match one rule.
     const outcomesById = new Map<string, Outcome>()
-    const remove = Effect.fnUntraced(function* ({ binding, id }: (typeof rules)[number]) {
+    const remove = Effect.fnUntraced(function* ({ binding, id }: BoundRule) {
       const outcome =
         outcomesById.get(id) ??
         (yield* admin.submit(call, { _tag: "DeleteAcl", tenant, id }, { change: "acl-delete", target: id }))
@@ -62,9 +65,12 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
     const each = Effect.fnUntraced(function* (filter: BindingFilter) {
       if (!isAllowed || isUnknownFilter(filter)) return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
       yield* charge(call, rules.length)
-      const matching = rules.filter(({ binding }) => matchesBinding(filter, binding))
-      return { ...succeeded, matchingAcls: yield* Effect.forEach(matching, remove, { concurrency: 64 }) }
+      const matching: Array<BoundRule> = []
+      yield* visitInSteps(rules, (rule) => {
+        if (matchesBinding(filter, rule.binding)) matching.push(rule)
+      })
+      return { ...succeeded, matchingAcls: yield* forEachInTurns(call, matching, remove, 64) }
     })
-    return answerList(call, table, { field: "filterResults", rest: {}, items: filters, each })
+    return Effect.zipRight(collect, answerList(call, table, { field: "filterResults", rest: {}, items: filters, each }))
   })
 )

@@ -9,12 +9,13 @@ import { array, int16, int32, int8, nullable, optional, string } from "../codec/
 import { Administration, notAdministrator, succeeded } from "../internal/admin/Administration.js"
 import {
   type Binding,
-  boundRules,
   filterFields,
   isUnknownFilter,
   matchesBinding,
-  unknownFilter
+  unknownFilter,
+  visitBoundRules
 } from "../internal/admin/aclBindings.js"
+import { answerList } from "../internal/answerList.js"
 import { logged } from "../internal/logged.js"
 
 export const table = new ApiTable({
@@ -39,15 +40,17 @@ export const table = new ApiTable({
 export const describeAcls = apiWith(table, Administration, (filter, call, admin) => {
   if (!admin.mayAdministerTenant(call.client, "describe")) return { ...logged(call, table, notAdministrator), resources: [] }
   if (isUnknownFilter(filter)) return { ...logged(call, table, unknownFilter), resources: [] }
-  return Effect.map(admin.freshImage, (image) => {
+  return Effect.flatMap(admin.freshImage, (image) => {
     const byResource = new Map<string, Binding & { readonly acls: Array<Binding> }>()
-    for (const { binding } of boundRules(aclRulesOf(image, call.client.principal.tenant))) {
-      if (!matchesBinding(filter, binding)) continue
+    const collect = visitBoundRules(aclRulesOf(image, call.client.principal.tenant), ({ binding }) => {
+      if (!matchesBinding(filter, binding)) return
       const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`
       const resource = byResource.get(key) ?? { ...binding, acls: [] }
       byResource.set(key, resource)
       resource.acls.push(binding)
-    }
-    return { ...succeeded, resources: [...byResource.values()] }
+    })
+    return Effect.flatMap(collect, () =>
+      answerList(call, table, { field: "resources", rest: succeeded, items: byResource.values(), each: (resource) => resource })
+    )
   })
 })

@@ -12,6 +12,8 @@
  */
 import { createHash } from "node:crypto"
 import type { AclAction, AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import type * as Effect from "effect/Effect"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { int8, nullable, optional, type Received, string } from "../../codec/Field.js"
 import { clusterTarget } from "../../topics/rights.js"
@@ -217,8 +219,14 @@ export const matchesBinding = (filter: BindingFilter, binding: Binding): boolean
   (filter.operation === any || filter.operation === binding.operation) &&
   (filter.permissionType === any || filter.permissionType === binding.permissionType)
 
-export const boundRules = (rules: ReadonlyArray<AclRule>): ReadonlyArray<{ readonly id: string; readonly binding: Binding }> =>
-  rules.flatMap((rule) => {
+export interface BoundRule {
+  readonly id: string
+  readonly binding: Binding
+}
+
+/** Visits the rules that Kafka can express, in steps. */
+export const visitBoundRules = (rules: ReadonlyArray<AclRule>, visit: (rule: BoundRule) => void): Effect.Effect<void> =>
+  visitInSteps(rules, (rule) => {
     const binding = bindingOf(rule)
-    return binding === undefined ? [] : [{ id: rule.id, binding }]
+    if (binding !== undefined) visit({ id: rule.id, binding })
   })
