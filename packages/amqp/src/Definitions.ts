@@ -53,6 +53,8 @@ export interface DefinitionsService {
   isCutOff?(): boolean
   /** The definition that is stored under the name of this one, with its id. */
   find?(tenant: string, definition: Definition): Definition | undefined
+  /** Whether the exchange is the source of a stored binding. */
+  isSource?(tenant: string, exchange: string): boolean
   /**
    * Answers when the changes are durable, and `onChange` has told them.
    *

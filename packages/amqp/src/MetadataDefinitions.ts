@@ -15,6 +15,7 @@ import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { bindersSince } from "@effectmq/schemas/metadata/Forms"
+import { partition } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { type FieldTable, isInteger } from "./codec/FieldTable.js"
@@ -156,6 +157,10 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const stored = metadata.image().amqpByKey.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
+    isSource: (tenant, exchange) => {
+      const prefix = nameKey(tenant, `binding/[${JSON.stringify(exchange)},`)
+      return metadata.image().amqpByKey.withPrefix(prefix).next().done !== true
+    },
     submit: (tenant, changes, objects = []) =>
       Effect.gen(function* () {
         const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))
@@ -196,18 +201,14 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           }
         }
         for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
+        const [updated, replaced] = partition(amqp.changed, ([, { after, before }]) => amqpIdOf(after) !== amqpIdOf(before))
+        const versions = (entries: typeof updated, version: "before" | "after") =>
+          entries.map(([key, change]) => [key, change[version]] as const)
         add("deleted", amqp.removed)
-        add(
-          "deleted",
-          [...amqp.changed].flatMap(([key, { after, before }]) =>
-            amqpIdOf(after) === amqpIdOf(before) ? [] : [[key, before] as const]
-          )
-        )
-        add("put", amqp.added)
-        add(
-          "put",
-          [...amqp.changed].map(([key, { after }]) => [key, after] as const)
-        )
+        add("deleted", versions(replaced, "before"))
+        // A successor is sorted with the new definitions, because its bindings are among them.
+        add("put", [...amqp.added, ...versions(replaced, "after")])
+        add("put", versions(updated, "after"))
         for (const [tenant, changes] of changesByTenant) listener(tenant, changes, tenants.removed.has(tenant))
       })
   }

@@ -182,7 +182,8 @@ export class VirtualHosts {
       const opening = this.openingByTenant.get(tenant)
       if (opening !== undefined) return Deferred.await(opening)
       const open = this.hostsByTenant.get(tenant)
-      if (open !== undefined) return Effect.succeed(open)
+      // A host that is behind may still have the queues of a deleted tenant of the same name.
+      if (open !== undefined) return Effect.as(this.backlog.whenApplied(open), open)
       return Effect.flatMap(Deferred.make<VirtualHost>(), (deferred) => {
         this.openingByTenant.set(tenant, deferred)
         // Others wait for it, so it goes on when the first who asked has gone.
@@ -319,6 +320,8 @@ export class VirtualHosts {
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
       keep: (changes, kept, expected) => {
+        if (expected !== undefined && this.backlog.isPrematureDeletion(tenant, expected, definitions))
+          return kept(new AmqpError("preconditionFailed", "the exchange is in use"))
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []
         )
@@ -329,12 +332,11 @@ export class VirtualHosts {
         const completed = this.backlog.completed(host, { tenant, changes, object: expected?.[0] }, definitions)
         const submit = Effect.forEach(changes, prepare, { discard: true }).pipe(
           Effect.zipRight(completed),
-          Effect.flatMap((all) => definitions.submit(tenant, all, expected)),
-          Effect.zipRight(this.backlog.whenApplied(host))
+          Effect.flatMap((all) => definitions.submit(tenant, all, expected))
         )
         run(
           Effect.match(actingAs(callingActor(), submit), {
-            onSuccess: () => done(undefined),
+            onSuccess: () => this.backlog.afterApplied(host, () => done(undefined)),
             onFailure: (error) => done(failureToKeep(error, run, this.backlog.whenApplied(host)))
           })
         )

@@ -2,9 +2,10 @@
  * A node that catches up with very many changes of definitions at once.
  */
 import { Controller } from "@effectmq/metadata/Controller"
-import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
+import { type Delta, snapshotDeltaInSteps } from "@effectmq/metadata/core/Delta"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -65,7 +66,7 @@ const start = async () => {
     isCutOff = true
     await writes()
     isCutOff = false
-    return deltaOf(before, metadata.image())
+    return finishAtOnce(snapshotDeltaInSteps(before, metadata.image()))
   }
   const show = (delta: Delta) => {
     // Every look at the clock takes 0.1 ms, so that a step has a fixed number of items.
@@ -151,4 +152,74 @@ it("deletes a queue with the bindings that its virtual host has yet to apply", a
   show(await missed(() => write("put", bindingsOf(many))))
   expect(await new Promise((resolve) => host.deleteQueue(host.queueNamed("jobs", undefined), resolve))).toBeUndefined()
   expect([definitions.count?.("default"), host.topology.bindingCount]).toEqual([0, 0])
+})
+
+const exchangeOf = (autoDelete: boolean): Definition => ({
+  kind: "exchange",
+  exchange: { name: "orders", type: "direct", durable: true, autoDelete, internal: false, arguments: emptyTable }
+})
+const fromOrders: Definition = { kind: "binding", binding: { ...bindingOf("kept"), source: "orders" } }
+
+it.each([
+  { replaced: "queue", autoDelete: false, others: 0 },
+  { replaced: "queue", autoDelete: false, others: many },
+  { replaced: "queue", autoDelete: true, others: 0 },
+  { replaced: "queue", autoDelete: true, others: many },
+  { replaced: "exchange", autoDelete: false, others: 0 },
+  { replaced: "exchange", autoDelete: true, others: many }
+])("keeps the equal binding of a replaced $replaced (auto-delete $autoDelete, $others other changes)", async (given) => {
+  const { definitions, missed, open, show, write } = await start()
+  const exchange = exchangeOf(given.autoDelete)
+  await write("put", [exchange, fromOrders])
+  const { topology } = await open()
+  const ends = () => [topology.queuesByName.get("jobs"), topology.exchange("orders")]
+  const [oldQueue, oldExchange] = ends()
+  const object = given.replaced === "queue" ? queue : exchange
+  const writes = async () => {
+    await write("deleted", [object, fromOrders])
+    await write("put", [object, fromOrders, ...bindingsOf(given.others)])
+  }
+  show(await missed(writes))
+  await open()
+  // This write follows any deletion that the virtual host has asked for.
+  await new Promise(setImmediate)
+  await write("put", [queue])
+  await vi.waitFor(() => expect(topology.bindingCount).toBe(given.others + 1))
+  expect([oldQueue?.isDeleted, oldExchange?.isDeleted]).toEqual([object === queue, object === exchange])
+  expect(definitions.count?.("default")).toBe(given.others + 3)
+})
+
+it("deletes an auto-delete exchange whose last binding goes in a large delta", async () => {
+  const { missed, open, show, write } = await start()
+  await write("put", [exchangeOf(true), fromOrders])
+  const { topology } = await open()
+  show(await missed(() => write("deleted", [fromOrders]).then(() => write("put", bindingsOf(many)))))
+  await open()
+  await vi.waitFor(() => expect(topology.exchange("orders")).toBeUndefined())
+})
+
+it("lets a new client wait until the virtual host has caught up", async () => {
+  const { missed, open, show, write } = await start()
+  await open()
+  show(await missed(() => write("put", bindingsOf(many))))
+  expect((await open()).topology.bindingCount).toBe(many)
+})
+
+it("does not let a delayed answer undo a later change", async () => {
+  const { definitions, missed, open, show, write } = await start()
+  const host = await open()
+  show(await missed(() => write("put", bindingsOf(many))))
+  const policy = { name: "p", pattern: ".*", appliesTo: "all", priority: 0 } as const
+  const limited = { ...policy, definition: new Map([["alternate-exchange", { type: "S", value: "other" } as const]]) }
+  const stored: Definition = { kind: "policy", policy: limited }
+  const answered = new Promise((resolve) => host.putPolicy(limited, resolve))
+  await eachTurn(
+    () => 0,
+    () => definitions.find?.("default", stored) !== undefined
+  )
+  await new Promise(setImmediate)
+  await write("deleted", [stored])
+  expect(host.router.mayDropUnroutable).toBe(false)
+  await Promise.all([answered, open()])
+  expect(host.policies).toEqual([])
 })

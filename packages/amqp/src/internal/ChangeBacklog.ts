@@ -23,6 +23,8 @@ export class ChangeBacklog<Host> {
   /** The queues and exchanges that writes named while their host was behind. All writes of one deletion name the same object. */
   private readonly namedWhileBehind = new WeakSet<Definition>()
   private isStopped = false
+  /** True while a change is being applied that new bindings may follow. */
+  private mayBindingsFollow = false
 
   constructor(
     private readonly apply: (host: Host, change: DefinitionChange) => void,
@@ -34,10 +36,13 @@ export class ChangeBacklog<Host> {
   }
 
   /** Applies the changes at once, unless the host is behind. */
-  add(host: Host, changes: Changes): void {
+  add(host: Host, changes: ReadonlyArray<DefinitionChange>): void {
     const jobs = this.jobsByHost.get(host)
     if (jobs !== undefined) jobs.push(this.applyInSteps(host, changes))
-    else for (const change of changes) this.apply(host, change)
+    else {
+      const hasNewBindings = changes.some(({ change, definition }) => change === "put" && definition.kind === "binding")
+      for (const change of changes) this.applyOne(host, change, hasNewBindings)
+    }
   }
 
   addLarge(host: Host, read: Effect.Effect<Changes | undefined>): void {
@@ -61,15 +66,26 @@ export class ChangeBacklog<Host> {
     )
   }
 
+  /** Calls back when the host has applied the changes that were added so far, and before it applies a later one. */
+  afterApplied(host: Host, callback: () => void): void {
+    if (this.jobsByHost.get(host)?.push(Effect.sync(callback)) === undefined) callback()
+  }
+
   /** Waits until the host has applied the changes that were added so far. */
   whenApplied(host: Host): Effect.Effect<void> {
-    return Effect.suspend(() => {
-      const jobs = this.jobsByHost.get(host)
-      if (jobs === undefined) return Effect.void
-      const applied = Effect.unsafeMakeLatch()
-      jobs.push(applied.open)
-      return applied.await
-    })
+    return Effect.suspend(() =>
+      this.isBehind(host) ? Effect.async<void>((resume) => this.afterApplied(host, () => resume(Effect.void))) : Effect.void
+    )
+  }
+
+  /**
+   * Whether a write for these objects is the automatic deletion of an exchange that only looks unused, because the host has applied the
+   * removal of its old bindings and not yet its new ones. This must be called when the host asks for the write.
+   */
+  isPrematureDeletion(tenant: string, objects: ReadonlyArray<Definition>, definitions: DefinitionsService): boolean {
+    const [object] = objects
+    if (!this.mayBindingsFollow || objects.length > 1 || object?.kind !== "exchange") return false
+    return object.exchange.autoDelete && definitions.isSource?.(tenant, object.exchange.name) === true
   }
 
   /**
@@ -112,7 +128,16 @@ export class ChangeBacklog<Host> {
   private *applyEach(host: Host, changes: Changes): Generator<void, void> {
     for (const change of changes) {
       if (this.isStopped) return
-      yield this.apply(host, change)
+      yield this.applyOne(host, change, true)
+    }
+  }
+
+  private applyOne(host: Host, change: DefinitionChange, mayBindingsFollow: boolean): void {
+    this.mayBindingsFollow = mayBindingsFollow
+    try {
+      this.apply(host, change)
+    } finally {
+      this.mayBindingsFollow = false
     }
   }
 }

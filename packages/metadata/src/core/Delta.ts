@@ -3,7 +3,7 @@
  */
 import { sameData } from "@effectmq/schemas/config/Live"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { type AmqpDefinition, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
 import type { Definition } from "@effectmq/schemas/metadata/Definition"
 import type { ConfigValue } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -23,7 +23,10 @@ export interface TableDelta<V> {
   readonly removed: ReadonlyMap<string, V>
 }
 
-/** A topic or tenant that was deleted and created again is in `removed` (its old self) and in `added`. */
+/**
+ * A topic or tenant that was deleted and created again is in `removed` (its old self) and in `added`. After a snapshot, so is an unchanged
+ * binding of a queue or exchange that was replaced.
+ */
 export interface Delta {
   readonly before: Image
   readonly after: Image
@@ -171,12 +174,18 @@ const keysPerStep = 1024
 
 type Lookup<V> = Pick<Table<V>, "get">
 
+/** A delta that is still being computed. */
+interface OpenDelta<V> extends TableDelta<V> {
+  readonly added: Map<string, V>
+  readonly removed: Map<string, V>
+}
+
 function* comparedInSteps<V>(
   before: Lookup<V>,
   after: Lookup<V>,
   keys: Iterable<string>,
   reborn: (before: V, after: V) => boolean = () => false
-): Generator<undefined, TableDelta<V>> {
+): Generator<undefined, OpenDelta<V>> {
   const delta = {
     added: new Map<string, V>(),
     changed: new Map<string, { before: V; after: V }>(),
@@ -203,6 +212,33 @@ function* keysOfEach<V>(before: Table<V>, after: Table<V>): Generator<string> {
   yield* after.keys()
 }
 
+/** A binding ends with its queue or exchange. An equal binding of the successor is a new one, although the tables show no difference. */
+function* withRenewedBindings(
+  delta: OpenDelta<AmqpDefinition>,
+  after: Table<AmqpDefinition>
+): Generator<undefined, TableDelta<AmqpDefinition>> {
+  const replaced = new Set<string>()
+  const tenants = new Set<string>()
+  let count = 0
+  for (const [key, change] of delta.changed) {
+    if (++count % keysPerStep === 0) yield undefined
+    if (amqpIdOf(change.before) === amqpIdOf(change.after)) continue
+    replaced.add(key)
+    tenants.add(key.slice(0, key.indexOf("/")))
+  }
+  for (const tenant of tenants) {
+    for (const [key, binding] of after.withPrefix(nameKey(tenant, "binding/"))) {
+      if (++count % keysPerStep === 0) yield undefined
+      if (binding.kind !== "binding" || delta.added.has(key) || delta.changed.has(key)) continue
+      const ends = [`exchange/${binding.source}`, `${binding.destinationKind}/${binding.destination}`]
+      if (!ends.some((end) => replaced.has(nameKey(tenant, end)))) continue
+      delta.removed.set(key, binding)
+      delta.added.set(key, binding)
+    }
+  }
+  return delta
+}
+
 /**
  * The delta to an image that was read from a snapshot, and so shares no object with the earlier one. The large tables are compared by
  * value, so that listeners hear only of real changes. It yields where the caller may pause.
@@ -218,7 +254,7 @@ export function* snapshotDeltaInSteps(before: Image, after: Image): Generator<un
     topics: yield* compared((image) => image.topicsByName, isAnotherTopic),
     users: yield* compared((image) => image.usersByName),
     bans: yield* compared((image) => image.bansByKey),
-    amqp: yield* compared((image) => image.amqpByKey),
+    amqp: yield* withRenewedBindings(yield* compared((image) => image.amqpByKey), amqpByKey),
     definitions: yield* comparedInSteps<Definition>(
       before.definitions,
       definitions,
