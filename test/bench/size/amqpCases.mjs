@@ -6,7 +6,7 @@ import { connect } from "amqplib"
 import { Connection } from "../amqp/Connection.mjs"
 import * as frames from "../amqp/frames.mjs"
 import { sleep } from "../processes.mjs"
-import { pooled } from "../scale/tasks.mjs"
+import { pooled, range } from "../scale/tasks.mjs"
 import { retried, slices } from "./Run.mjs"
 
 const payload = Buffer.alloc(64, "a")
@@ -163,6 +163,25 @@ const backlog = async (run, count) => {
   await run.memory("purged", count)
 }
 
+/** One connection has all the queues. Its first queue has four times as many bindings from one transient exchange. */
+const transient = async (run, count) => {
+  await withChannel(run, (channel) => channel.assertExchange("events", "topic", { durable: false }))
+  const owner = await connect(`amqp://127.0.0.1:${run.nodes[0].amqp}`, { noDelay: true })
+  owner.on("error", () => {})
+  const channels = await Promise.all(range(50).map(() => owner.createChannel()))
+  const each = (total, act) => pooled(total, channels.length, (at) => act(channels[at % channels.length], at))
+  await run.step("declare", () => each(count, (channel, at) => channel.assertQueue(`q-${at}`, { exclusive: true })))
+  await run.step("bind", () => each(4 * count, (channel, at) => channel.bindQueue("q-0", "events", `device.${at}`)))
+  await run.memory("filled", count)
+  await channelStep(run, "delete the exchange", (channel) => channel.deleteExchange("events"))
+  await run.step("the connection closes", async () => {
+    await owner.close()
+    await retried(async () => assert.equal((await run.api("GET", "/amqp/queues?limit=1")).length, 0))
+  })
+  await run.settleAndIdle()
+  await run.memory("closed", count)
+}
+
 /** The memory of the second half shows what a client leaves behind. */
 const churn = async (run, count) => {
   const request = async (channel) => {
@@ -183,5 +202,6 @@ export const amqpCases = {
   deep: { size: 10_000, objects: "queues of 300 KB", run: deep },
   bindings: { size: 1_000_000, objects: "bindings", run: bindings },
   backlog: { size: 20_000_000, objects: "messages in one queue", run: backlog },
+  transient: { size: 100_000, objects: "exclusive queues of one connection", run: transient },
   churn: { size: 100_000, objects: "short connections with a reply queue", run: churn }
 }
