@@ -35,6 +35,7 @@ const begin = () => {
       isRestored: true,
       routeNumber: 0,
       namedTenants: [],
+      uptimeMs: () => 0,
       tenants: () => [],
       feedFor: () => new Set()
     }
