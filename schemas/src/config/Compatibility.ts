@@ -108,13 +108,13 @@ const changesByName = {
   "shared-tails": {
     level: 6,
     description:
-      "A node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.7.1 refuse a data directory with that file.",
+      "A node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.8.0 refuse a data directory with that file.",
     defaultsBefore: { "storage.sharedTails": false }
   },
   "shared-objects": {
     level: 6,
     description:
-      "Small partitions in S3 and HDFS are merged into shared objects, which takes far fewer requests. Releases before 0.7.1 can then no longer read these partitions."
+      "Small partitions in S3 and HDFS are merged into shared objects, which takes far fewer requests. Releases before 0.8.0 can then no longer read these partitions."
   },
   "upsert-deletes": {
     level: 6,

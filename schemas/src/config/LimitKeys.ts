@@ -28,19 +28,19 @@ export const limitKeys = {
     fallback: 1_000_000,
     min: 1,
     max: 5_000_000,
-    doc: "Maximum number of users of a tenant, including devices. At most 100,000 are allowed while a node runs a release before 0.7.1. The value on the metadata leader applies."
+    doc: "Maximum number of users of a tenant, including devices. At most 100,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
   }),
   "limits.tenant.aclRulesMax": integer({
     fallback: 100_000,
     min: 1,
     max: 1_000_000,
-    doc: "Maximum number of ACL rules of a tenant. At most 10,000 are allowed while a node runs a release before 0.7.1. The value on the metadata leader applies."
+    doc: "Maximum number of ACL rules of a tenant. At most 10,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
   }),
   "limits.tenant.amqpDefinitionsMax": integer({
     fallback: 1_200_000,
     min: 1,
     max: 10_000_000,
-    doc: "Maximum number of durable exchanges, queues, bindings and policies of a virtual host, less half of those of all other virtual hosts. At most 200,000 are allowed while a node runs a release before 0.7.1. The value on the metadata leader applies."
+    doc: "Maximum number of durable exchanges, queues, bindings and policies of a virtual host, less half of those of all other virtual hosts. At most 200,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
   }),
   "limits.tenant.messagesPerSecond": rate("Maximum number of publishes per second by all clients of a tenant", "per second"),
   "limits.tenant.bytesPerSecond": rate("Maximum bytes per second received from all clients of a tenant", "bytes per second")

@@ -50,7 +50,7 @@ export const healStores = (settings: Settings) =>
         if (store === "rocksdb") {
           const groupIds = groupsWithoutSoundCopy(image, nodeId)
           if (groupIds.length > 0) return `no other node has a sound replica of shard group ${groupIds.join(", ")}`
-        } else if (!isEveryNodeAtLeast(image, "0.7.1")) return "some nodes run a release before 0.7.1"
+        } else if (!isEveryNodeAtLeast(image, "0.7.1")) return "some nodes run a release before 0.8.0"
         else if (!hasSoundMajority(image, yield* control.status, nodeId)) return "the other sound voters are not a majority"
         return mayRestart(image, nodeId) ? undefined : "some of its shard groups would lose their quorum"
       })
