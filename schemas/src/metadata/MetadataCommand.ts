@@ -34,11 +34,11 @@ const topicId = Schema.optional(Schema.Int)
 
 /**
  * A part of the metadata that a command was computed from, with its fingerprint at that time. The parts are one user, the accounts of one
- * name in all tenants, the ACL rules of one user, one role, the ACL rules of one role, one tenant,
+ * name in all tenants, one ACL rule, the ACL rules of one user, one role, the ACL rules of one role, one tenant,
  * and the whole dynamic configuration. Names that a part does not need are empty.
  */
 export const Precondition = Schema.Struct({
-  part: Schema.Literal("user", "accounts", "user-rules", "role", "role-rules", "tenant", "config"),
+  part: Schema.Literal("user", "accounts", "rule", "user-rules", "role", "role-rules", "tenant", "config"),
   tenant,
   name,
   fingerprint: Schema.String
@@ -175,7 +175,7 @@ export const PutAcl = command("PutAcl", {
   placement: Schema.optional(Schema.Literal("first", "last")),
   preconditions
 })
-export const DeleteAcl = command("DeleteAcl", { tenant, id: Schema.String })
+export const DeleteAcl = command("DeleteAcl", { tenant, id: Schema.String, preconditions })
 /** Without `effect` the broker's configuration decides again. */
 export const SetAclDefault = command("SetAclDefault", { tenant, effect: Schema.optional(AclEffect) })
 

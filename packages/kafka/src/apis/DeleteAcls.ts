@@ -1,7 +1,8 @@
 /**
  * DeleteAcls: removes the rules that DescribeAcls shows for each filter.
  */
-import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import { aclOf, aclRulesOf } from "@effectmq/metadata/core/Image"
+import { sameRule } from "@effectmq/metadata/core/preconditions"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
@@ -9,7 +10,9 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
 import { Administration, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
 import {
+  type Binding,
   type BindingFilter,
+  bindingOf,
   type BoundRule,
   filterFields,
   isUnknownFilter,
@@ -17,9 +20,21 @@ import {
   unknownFilter,
   visitBoundRules
 } from "../internal/admin/aclBindings.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList, innerList } from "../internal/answerList.js"
 import { logged } from "../internal/logged.js"
 import { charge, forEachInTurns } from "../internal/turns.js"
+
+const matchingAcls = array({
+  errorCode: int16,
+  errorMessage: nullable(string),
+  resourceType: int8,
+  resourceName: string,
+  patternType: int8,
+  principal: string,
+  host: string,
+  operation: int8,
+  permissionType: int8
+})
 
 const table = new ApiTable({
   key: 31,
@@ -32,17 +47,7 @@ const table = new ApiTable({
     filterResults: array({
       errorCode: int16,
       errorMessage: nullable(string),
-      matchingAcls: array({
-        errorCode: int16,
-        errorMessage: nullable(string),
-        resourceType: int8,
-        resourceName: string,
-        patternType: int8,
-        principal: string,
-        host: string,
-        operation: int8,
-        permissionType: int8
-      })
+      matchingAcls
     })
   }
 })
@@ -54,13 +59,24 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
     const rules: Array<BoundRule> = []
     const collect = visitBoundRules(isAllowed ? aclRulesOf(image, tenant) : [], (rule) => rules.push(rule))
     // Several filters may match one rule.
-    const outcomesById = new Map<string, Outcome>()
-    const remove = Effect.fnUntraced(function* ({ binding, id }: BoundRule) {
-      const outcome =
-        outcomesById.get(id) ??
-        (yield* admin.submit(call, { _tag: "DeleteAcl", tenant, id }, { change: "acl-delete", target: id }))
-      outcomesById.set(id, outcome)
-      return { ...binding, ...logged(call, table, outcome) }
+    const deletionsById = new Map<string, Binding & Outcome>()
+    /** Returns undefined if the rule has been deleted or replaced since it was collected, so that the filter no longer matches it. */
+    const remove = Effect.fnUntraced(function* (filter: BindingFilter, id: string) {
+      const earlier = deletionsById.get(id)
+      if (earlier !== undefined) return matchesBinding(filter, earlier) ? earlier : undefined
+      let binding: Binding | undefined
+      const outcome = yield* admin.update(call, (latest) => {
+        const rule = aclOf(latest, tenant).get(id)
+        const current = rule && bindingOf(rule)
+        binding = current !== undefined && matchesBinding(filter, current) ? current : undefined
+        if (binding === undefined) return succeeded
+        const command = { _tag: "DeleteAcl", tenant, id, preconditions: [sameRule(latest, tenant, id)] } as const
+        return { command, audited: { change: "acl-delete", target: id } }
+      })
+      if (binding === undefined) return undefined
+      const deletion = { ...binding, ...logged(call, table, outcome) }
+      deletionsById.set(id, deletion)
+      return deletion
     })
     const each = Effect.fnUntraced(function* (filter: BindingFilter) {
       if (!isAllowed || isUnknownFilter(filter)) return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
@@ -69,7 +85,9 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
       yield* visitInSteps(rules, (rule) => {
         if (matchesBinding(filter, rule.binding)) matching.push(rule)
       })
-      return { ...succeeded, matchingAcls: yield* forEachInTurns(call, matching, remove, 64) }
+      const deletions = yield* forEachInTurns(call, matching, ({ id }) => remove(filter, id), 64)
+      const deleted = deletions.filter((deletion) => deletion !== undefined)
+      return { ...succeeded, matchingAcls: yield* innerList(call, table, matchingAcls, deleted) }
     })
     return Effect.zipRight(collect, answerList(call, table, { field: "filterResults", rest: {}, items: filters, each }))
   })

@@ -15,8 +15,10 @@ import {
   unknownFilter,
   visitBoundRules
 } from "../internal/admin/aclBindings.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList, innerList } from "../internal/answerList.js"
 import { logged } from "../internal/logged.js"
+
+const acls = array({ principal: string, host: string, operation: int8, permissionType: int8 })
 
 export const table = new ApiTable({
   key: 29,
@@ -32,7 +34,7 @@ export const table = new ApiTable({
       resourceType: int8,
       resourceName: string,
       patternType: int8,
-      acls: array({ principal: string, host: string, operation: int8, permissionType: int8 })
+      acls
     })
   }
 })
@@ -50,7 +52,12 @@ export const describeAcls = apiWith(table, Administration, (filter, call, admin)
       resource.acls.push(binding)
     })
     return Effect.flatMap(collect, () =>
-      answerList(call, table, { field: "resources", rest: succeeded, items: byResource.values(), each: (resource) => resource })
+      answerList(call, table, {
+        field: "resources",
+        rest: succeeded,
+        items: byResource.values(),
+        each: (resource) => Effect.map(innerList(call, table, acls, resource.acls), (list) => ({ ...resource, acls: list }))
+      })
     )
   })
 })

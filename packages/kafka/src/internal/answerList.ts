@@ -2,6 +2,7 @@
  * Builds an answer whose list may be far larger than its request. Each element is encoded as soon as it is made, within the connection's
  * budgets for work and memory. An answer that outgrows them ends the connection: most APIs have no error code for a whole request.
  */
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import type { ApiTable } from "../codec/ApiTable.js"
@@ -13,6 +14,7 @@ import { logged } from "./logged.js"
 import { nextTurn, stepUnits } from "./turns.js"
 
 const pieceBytes = 64 * 1024
+const innerElementsAtOnceMax = 1000
 
 type ElementOf<List> = List extends ReadonlyArray<infer Element> ? Element : never
 
@@ -49,6 +51,22 @@ const encode = Effect.fnUntraced(function* <A>(
   budget.memory.give(heldBytes)
   return new EncodedArray(count, [...pieces, writer.view()])
 })
+
+/** Encodes a long list inside an element of `answerList` in steps. The result takes the place of the list in that element. */
+export const innerList = <A extends object>(
+  call: Call,
+  { flexibleSince }: { readonly flexibleSince: number },
+  field: { readonly wire: { readonly struct?: Struct | undefined } },
+  elements: ReadonlyArray<A>
+): Effect.Effect<ReadonlyArray<A>> => {
+  if (elements.length <= innerElementsAtOnceMax) return Effect.succeed(elements)
+  const writer = new WireWriter().begin(call.version, call.version >= flexibleSince)
+  const struct = field.wire.struct as Struct
+  return Effect.map(
+    visitInSteps(elements, (element) => struct.write(writer, element as Record<string, unknown>)),
+    () => new EncodedArray(elements.length, writer.takePieces()) as unknown as ReadonlyArray<A>
+  )
+}
 
 /** The answer with `rest`, and in `field` what `each` makes of the items; undefined leaves an item out. Refusals are logged. */
 export const answerList = <Req extends Fields, Res extends Fields, Name extends keyof Res & keyof Sent<Res>, A>(

@@ -15,6 +15,7 @@ type Part = Precondition["part"]
 const readByPart: { readonly [P in Part]: (image: Image, tenant: string, name: string) => unknown } = {
   user: userOf,
   accounts: (image, _, name) => [...image.tenantsById.keys()].sort().flatMap((tenant) => userOf(image, tenant, name) ?? []),
+  rule: (image, tenant, id) => aclOf(image, tenant).get(id),
   "user-rules": (image, tenant, name) => aclOf(image, tenant).ofUser(name),
   role: (image, tenant, name) => image.definitions.setOf(roles.kind, tenant).byName.get(name),
   "role-rules": (image, tenant, name) => aclRulesOf(image, tenant).filter(({ who }) => who.role === name),
@@ -44,6 +45,7 @@ export const sameUser = (tenant: string, name: string, known: User | undefined):
 })
 
 export const sameAccounts = (image: Image, name: string) => unchanged(image, "accounts", "", name)
+export const sameRule = (image: Image, tenant: string, id: string) => unchanged(image, "rule", tenant, id)
 export const sameUserRules = (image: Image, tenant: string, name: string) => unchanged(image, "user-rules", tenant, name)
 export const sameRole = (image: Image, tenant: string, name: string) => unchanged(image, "role", tenant, name)
 export const sameRoleRules = (image: Image, tenant: string, name: string) => unchanged(image, "role-rules", tenant, name)
