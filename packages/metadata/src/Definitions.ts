@@ -158,12 +158,16 @@ export interface Changed<A> {
   readonly after: Defined<A> | undefined
 }
 
-/** What a delta says of one kind. One comparison if that is nothing. */
-export const changesOf = <A>(delta: Delta, kind: DefinitionKind<A>): ReadonlyArray<Changed<A>> => {
+/** What a delta says of one kind. One comparison if that is nothing. Tenants for which `isWanted` is false are left out. */
+export const changesOf = <A>(
+  delta: Delta,
+  kind: DefinitionKind<A>,
+  isWanted: (tenant: string) => boolean = () => true
+): ReadonlyArray<Changed<A>> => {
   if (delta.before.definitions.ofKind(kind.kind) === delta.after.definitions.ofKind(kind.kind)) return []
   const changes: Array<Changed<A>> = []
   const add = ({ kind: of, name, tenant }: Definition, before: Definition | undefined, after: Definition | undefined) => {
-    if (of === kind.kind)
+    if (of === kind.kind && isWanted(tenant))
       changes.push({ tenant, name, before: before && decode(kind, before), after: after && decode(kind, after) })
   }
   for (const gone of delta.definitions.removed.values()) add(gone, gone, undefined)

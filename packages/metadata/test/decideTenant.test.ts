@@ -105,3 +105,23 @@ it.each([0, 1, 17, 600, 3000])("a table without a tenant of %i keys keeps all ot
     expect([...kept.reduce((table, key) => table.delete(key), rest.set("b/x", "")).keys()]).toEqual(["b/x"])
   }
 })
+
+it("the delta of a large deleted tenant has each of its entries once, and looks none of them up", () => {
+  const ban = (value: string) => ({ tenant: "b", kind: "user", value }) as const
+  let before = begun
+  for (let at = 0; at < 5000; at++) {
+    before = apply(before, { _tag: "BanPut", ...ban(`u${at}`), reason: "", by: "", createdAtMs: 1 }, 1)
+    before = apply(before, { _tag: "DefinitionPut", tenant: "b", kind: "note", name: `u${at}`, revision: 1, value: "1" }, 1)
+  }
+  const events: Array<MetadataEvent> = [
+    { _tag: "BanDeleted", ...ban("u7") },
+    { _tag: "TenantDeleted", tenant: "b", withContents: true }
+  ]
+  const after = events.reduce((image, event) => apply(image, event, 2), before)
+  const reads = vi.spyOn(Table.prototype, "get")
+  onTestFinished(() => reads.mockRestore())
+  const { bans, definitions } = deltaOf(before, after, touchedKeys(events))
+  expect([[...bans.removed.values()].length, [...definitions.removed.values()].length]).toEqual([5000, 5000])
+  expect(reads.mock.calls.length).toBeLessThan(100)
+  expect([bans.removed.size, definitions.removed.get("note/b/u9")?.name]).toEqual([5000, "u9"])
+})

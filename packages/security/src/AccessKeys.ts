@@ -40,7 +40,10 @@ export const find = (image: Image, id: string): { readonly user: User; readonly 
 
 export const onRemoved = (metadata: MetadataService, listener: (change: RightsChange) => void): (() => void) =>
   metadata.onChange((delta) => {
-    for (const { before, tenant } of Definitions.changesOf(delta, accessKeys)) {
+    // A deleted tenant can have very many keys, so they are not decoded, and one change stands for all of them.
+    const deleted = delta.tenants.removed
+    for (const tenant of deleted.keys()) if (Definitions.count(delta.before, accessKeys, tenant) > 0) listener({ tenant })
+    for (const { before, tenant } of Definitions.changesOf(delta, accessKeys, (one) => !deleted.has(one))) {
       if (before !== undefined) listener({ tenant, user: before.value.user })
     }
   })

@@ -106,9 +106,11 @@ const make = (options: BansOptions) =>
     yield* Effect.acquireRelease(
       Effect.sync(() => {
         for (const ban of metadata.image().bansByKey.values()) put(ban)
-        return metadata.onChange(({ bans }) => {
+        return metadata.onChange(({ after, bans, tenants }) => {
+          // The table of a deleted tenant goes at once, which leaves no work for each of its bans.
+          for (const tenant of tenants.removed.keys()) if (after.bansByKey.sizeOf(tenant) === 0) tablesByTenant.delete(tenant)
           for (const ban of bans.removed.values()) remove(ban)
-          const now = [...bans.added.values(), ...Array.from(bans.changed.values(), ({ after }) => after)]
+          const now = [...bans.added.values(), ...Array.from(bans.changed.values(), (change) => change.after)]
           for (const ban of now) put(ban)
           for (const ban of now) listeners.tell(changeBy(ban))
         })

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Timetable } from "../src/internal/Timetable.js"
 import type { RightsChange } from "../src/Rights.js"
-import { TestMetadata } from "./support/TestMetadata.js"
+import { rule, TestMetadata } from "./support/TestMetadata.js"
 
 it("decodes only grants with a validity, one in a step, and keeps what changes between steps", () => {
   const metadata = new TestMetadata()
@@ -35,4 +35,42 @@ it("decodes only grants with a validity, one in a step, and keeps what changes b
   expect(parse).toHaveBeenCalledTimes(4)
   expect(told.map(({ user }) => user)).toEqual(["b", "d"])
   expect(timetable.clock.nowMs).toBe(1000)
+})
+
+it("reads only the validities of the rules that a snapshot brings, and tells whose rule has ended", () => {
+  const metadata = new TestMetadata()
+  let nowMs = 0
+  const timetable = new Timetable(Effect.runSync(Effect.provide(Metadata, metadata.layer)), () => nowMs)
+  onTestFinished(timetable.start())
+  const validityOf = (at: number) => ({ hours: "Mon-Sun 00:00-24:00", untilMs: at === 7 ? 1000 : 5000 })
+  const rules = Array.from({ length: 50 }, (_, at) => ({
+    ...rule("allow", "all", "t", { who: { user: `u${at}` } }),
+    validity: validityOf(at)
+  }))
+  const splits = vi.spyOn(String.prototype, "split")
+  onTestFinished(() => splits.mockRestore())
+  metadata.setRules(rules)
+  expect(splits.mock.contexts.filter((text) => String(text).startsWith("mon-sun")).length).toBeLessThan(2)
+  const told: Array<RightsChange> = []
+  timetable.listeners.add((change) => told.push(change))
+  nowMs = 1000
+  metadata.setRules([...rules])
+  expect(told).toEqual([{ tenant: "default", user: "u7" }])
+})
+
+it("tells of the grants of a deleted tenant with one change", () => {
+  const metadata = new TestMetadata()
+  metadata.setDefault(undefined)
+  const grant = { tenant: "default", kind: roleGrants.kind, revision: 1, value: '[{"role":"r"}]' }
+  for (const name of ["user/a", "user/b"])
+    metadata.change(({ definitions }) => ({ definitions: definitions.put({ ...grant, name }) }))
+  const timetable = new Timetable(Effect.runSync(Effect.provide(Metadata, metadata.layer)), () => 0)
+  onTestFinished(timetable.start())
+  const told: Array<RightsChange> = []
+  timetable.listeners.add((change) => told.push(change))
+  metadata.change(({ definitions, tenantsById }) => ({
+    tenantsById: tenantsById.delete("default"),
+    definitions: definitions.withoutTenant("default")
+  }))
+  expect(told).toEqual([{ tenant: "default" }])
 })

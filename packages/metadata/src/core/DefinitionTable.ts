@@ -77,9 +77,9 @@ export class DefinitionTable {
     return table
   }
 
-  *keysOfTenant(tenant: string): Generator<string> {
+  *entriesOfTenant(tenant: string): Generator<readonly [key: string, value: Definition]> {
     for (const kind of this.byKind.keys())
-      for (const name of this.setOf(kind, tenant).byName.keys()) yield definitionKey({ kind, tenant, name })
+      for (const definition of this.setOf(kind, tenant).byName.values()) yield [definitionKey(definition), definition]
   }
 
   /** The same order for equal tables. */

@@ -12,6 +12,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { User } from "@effectmq/schemas/metadata/User"
+import { LazyRemovals } from "../internal/LazyRemovals.js"
 import { aclsOf, type Image, nameKey } from "./Image.js"
 import type { Table } from "./Table.js"
 import type { TenantAcl } from "./TenantAcl.js"
@@ -122,24 +123,45 @@ export interface TouchedByTable {
   readonly deletedTenants?: ReadonlySet<string>
 }
 
-function* keysOfTenant<V>(table: Table<V>, tenant: string): Generator<string> {
-  for (const [key] of table.withPrefix(nameKey(tenant, ""))) yield key
-}
+const listedRemovalsMax = 4096
 
-/** Adds the keys that the deleted tenants had. A key may come twice. */
-const withDeletedTenants = (
+/**
+ * The delta of a table whose entries go with their tenant. A deleted tenant can have very many, so those of a tenant that has none left are
+ * not looked up, and many of them are listed only on demand.
+ */
+const withDeletedTenants = <V>(
   touched: TouchedByTable | undefined,
   table: "bans" | "amqp" | "definitions",
-  keysOf: (tenant: string) => Iterable<string>
-): TouchedKeys => {
+  compare: (keys: TouchedKeys) => TableDelta<V>,
+  entriesOf: (tenant: string) => Iterable<readonly [string, V]>,
+  hasEntriesAfter: (tenant: string) => boolean
+): TableDelta<V> => {
   const named = touched?.[table]
   const tenants = touched?.deletedTenants
-  if (named === undefined || tenants === undefined || tenants.size === 0) return named
-  return (function* () {
-    yield* named
-    for (const tenant of tenants) yield* keysOf(tenant)
-  })()
+  if (named === undefined || tenants === undefined || tenants.size === 0) return compare(named)
+  const keys = [...named]
+  for (const tenant of tenants) if (hasEntriesAfter(tenant)) for (const [key] of entriesOf(tenant)) keys.push(key)
+  const delta = compare(keys)
+  const emptied = [...tenants].filter((tenant) => !hasEntriesAfter(tenant))
+  function* ofEmptied(): Generator<readonly [string, V]> {
+    for (const tenant of emptied) yield* entriesOf(tenant)
+  }
+  const removed = new Map(delta.removed)
+  for (const [key, value] of ofEmptied()) {
+    if (removed.size >= listedRemovalsMax) return { ...delta, removed: new LazyRemovals(delta.removed, ofEmptied) }
+    removed.set(key, value)
+  }
+  return { ...delta, removed }
 }
+
+const tenantTableDelta = <V>(before: Table<V>, after: Table<V>, touched: TouchedByTable | undefined, table: "bans" | "amqp") =>
+  withDeletedTenants(
+    touched,
+    table,
+    (keys) => tableDelta(before, after, keys),
+    (tenant) => before.withPrefix(nameKey(tenant, "")),
+    (tenant) => after.withPrefix(nameKey(tenant, "")).next().done !== true
+  )
 
 const isAnotherTopic = (before: Topic, after: Topic): boolean => before.topicId !== after.topicId
 
@@ -152,20 +174,14 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
   topics: tableDelta(before.topicsByName, after.topicsByName, touched?.topics, isAnotherTopic),
   users: tableDelta(before.usersByName, after.usersByName, touched?.users),
   ...aclDeltas(before, after, touched?.aclRules),
-  bans: tableDelta(
-    before.bansByKey,
-    after.bansByKey,
-    withDeletedTenants(touched, "bans", (tenant) => keysOfTenant(before.bansByKey, tenant))
-  ),
-  amqp: tableDelta(
-    before.amqpByKey,
-    after.amqpByKey,
-    withDeletedTenants(touched, "amqp", (tenant) => keysOfTenant(before.amqpByKey, tenant))
-  ),
-  definitions: definitionsDelta(
-    before,
-    after,
-    withDeletedTenants(touched, "definitions", (tenant) => before.definitions.keysOfTenant(tenant))
+  bans: tenantTableDelta(before.bansByKey, after.bansByKey, touched, "bans"),
+  amqp: tenantTableDelta(before.amqpByKey, after.amqpByKey, touched, "amqp"),
+  definitions: withDeletedTenants<Definition>(
+    touched,
+    "definitions",
+    (keys) => definitionsDelta(before, after, keys),
+    (tenant) => before.definitions.entriesOfTenant(tenant),
+    (tenant) => after.definitions.heldBy(tenant).size > 0
   ),
   config: tableDelta(before.configByKey, after.configByKey, touched?.config)
 })

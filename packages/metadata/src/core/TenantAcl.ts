@@ -48,6 +48,11 @@ export class TenantAcl {
     return this.listed("timed")
   }
 
+  /** The rules that deny. */
+  get denials(): ReadonlyArray<AclRule> {
+    return this.listed("deny")
+  }
+
   get(id: string): AclRule | undefined {
     return this.rulesById.get(id)
   }

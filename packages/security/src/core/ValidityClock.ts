@@ -6,7 +6,19 @@ import { parseHours, spansHold, type WeeklySpan, weekClock } from "@effectmq/sch
 
 const minuteMs = 60_000
 
+/** Many rules have the same hours, and a snapshot brings a new validity for each of them. Texts beyond the limit are kept by validity. */
+const spansByHours = new Map<string, ReadonlyArray<WeeklySpan>>()
+const sharedHoursMax = 1000
 const spansByValidity = new WeakMap<Validity, ReadonlyArray<WeeklySpan>>()
+
+const spansOf = (validity: Validity, hours: string): ReadonlyArray<WeeklySpan> => {
+  const known = spansByHours.get(hours) ?? spansByValidity.get(validity)
+  if (known !== undefined) return known
+  const spans = parseHours(hours) ?? []
+  if (spansByHours.size < sharedHoursMax) spansByHours.set(hours, spans)
+  else spansByValidity.set(validity, spans)
+  return spans
+}
 
 /** A formatter takes long to make. Only zones that exist are kept, and they are a few hundred. */
 const clocksByZone = new Map<string, (atMs: number) => number>()
@@ -30,10 +42,8 @@ export class ValidityClock {
     this.changesAt(untilMs)
     if (hours === undefined) return true
     this.changesAt((Math.floor(this.nowMs / minuteMs) + 1) * minuteMs)
-    const spans = spansByValidity.get(validity) ?? parseHours(hours) ?? []
-    spansByValidity.set(validity, spans)
     const minute = this.minuteIn(timeZone.toLowerCase())
-    return minute === undefined ? ifUnknown : spansHold(spans, minute)
+    return minute === undefined ? ifUnknown : spansHold(spansOf(validity, hours), minute)
   }
 
   private changesAt(atMs: number): void {

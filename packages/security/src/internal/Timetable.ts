@@ -19,13 +19,18 @@ import type { RightsChange } from "../Rights.js"
 
 const pollMs = 100
 
-interface Timed {
-  readonly validity: Validity
-  readonly change: RightsChange
-  holds: boolean
+/** A rule, a role or a grant. */
+interface Restricted {
+  readonly validity?: Validity | undefined
 }
 
-type Listed = readonly [Validity | undefined, RightsChange]
+/** The entries are not copied, because a tenant's whole list of timed rules is set again whenever one of them changes. */
+interface Timed {
+  readonly entries: ReadonlyArray<Restricted>
+  /** The last answer for each entry. */
+  readonly holds: Array<boolean>
+  readonly changeAt: (index: number) => RightsChange
+}
 
 const changeOfGrantee = (tenant: string, stored: string): RightsChange => {
   const { kind, name } = granteeOf(stored)
@@ -48,7 +53,7 @@ export class Timetable {
   clock: ValidityClock
   readonly listeners = new Listeners<RightsChange>()
   /** By what they are part of. */
-  private readonly timedByKey = new Map<string, ReadonlyArray<Timed>>()
+  private readonly timedByKey = new Map<string, Timed>()
   private checked: ValidityClock
   private timer: NodeJS.Timeout | undefined
 
@@ -102,39 +107,36 @@ export class Timetable {
     for (const tenant of removed.keys()) this.setRules(tenant, [])
     for (const [tenant, { timed }] of acls) this.setRules(tenant, timed)
     for (const { after, name, tenant } of ofRoles) this.setRole(tenant, name, after?.value)
-    for (const { name, tenant } of ofGrants) this.setGrants(delta.after, tenant, name)
-    this.tell([
-      ...ofRoles.map(({ tenant }) => ({ tenant })),
-      ...ofGrants.map(({ name, tenant }) => changeOfGrantee(tenant, name))
-    ])
+    const emptied = new Set<string>()
+    const ofGrantees: Array<RightsChange> = []
+    for (const stored of ofGrants) {
+      const { name, tenant } = stored
+      // A deleted tenant can have very many grants, and only those with a validity are in the timetable.
+      const isGone = delta.tenants.removed.has(tenant) && !delta.tenants.added.has(tenant)
+      if (!isGone || mayBeTimed(stored)) this.setGrants(delta.after, tenant, name)
+      if (isGone) emptied.add(tenant)
+      else ofGrantees.push(changeOfGrantee(tenant, name))
+    }
+    this.tell([...ofRoles.map(({ tenant }) => ({ tenant })), ...Array.from(emptied, (tenant) => ({ tenant })), ...ofGrantees])
   }
 
   private setRules(tenant: string, rules: ReadonlyArray<AclRule>): void {
-    this.set(
-      `rules/${tenant}`,
-      rules.flatMap((rule): Array<Listed> => (rule.validity === undefined ? [] : [[rule.validity, changeOfRule(rule)]]))
-    )
+    this.set(`rules/${tenant}`, rules, (index) => changeOfRule(rules[index] as AclRule))
   }
 
   private setRole(tenant: string, name: string, role: Role | undefined): void {
-    this.set(`role/${tenant}/${name}`, [[role?.validity, { tenant }]])
+    this.set(`role/${tenant}/${name}`, role === undefined ? [] : [role], () => ({ tenant }))
   }
 
   private setGrants(image: Image, tenant: string, name: string): void {
     const stored = image.definitions.setOf(roleGrants.kind, tenant).byName.get(name)
     const grants = mayBeTimed(stored) ? (Definitions.get(image, roleGrants, tenant, name)?.value ?? []) : []
-    this.set(
-      `grants/${tenant}/${name}`,
-      grants.map(({ validity }) => [validity, changeOfGrantee(tenant, name)])
-    )
+    this.set(`grants/${tenant}/${name}`, grants, () => changeOfGrantee(tenant, name))
   }
 
-  private set(key: string, listed: ReadonlyArray<Listed>): void {
-    const timed = listed.flatMap(([validity, change]) =>
-      validity === undefined ? [] : [{ validity, change, holds: this.clock.holds(validity) }]
-    )
-    if (timed.length === 0) this.timedByKey.delete(key)
-    else this.timedByKey.set(key, timed)
+  private set(key: string, entries: ReadonlyArray<Restricted>, changeAt: Timed["changeAt"]): void {
+    if (entries.every(({ validity }) => validity === undefined)) this.timedByKey.delete(key)
+    else this.timedByKey.set(key, { entries, holds: entries.map(({ validity }) => this.clock.holds(validity)), changeAt })
     this.checked.nextChangeMs = Math.min(this.checked.nextChangeMs, this.clock.nextChangeMs)
     if (this.timedByKey.size > 0) {
       this.timer ??= setInterval(() => this.check(), pollMs).unref()
@@ -149,11 +151,11 @@ export class Timetable {
     if (nowMs < this.checked.nextChangeMs && nowMs >= Math.max(this.checked.nowMs, this.clock.nowMs)) return
     this.checked = new ValidityClock(nowMs)
     const changes: Array<RightsChange> = []
-    for (const all of this.timedByKey.values()) {
-      for (const timed of all) {
-        const holds = this.checked.holds(timed.validity)
-        if (holds !== timed.holds) changes.push(timed.change)
-        timed.holds = holds
+    for (const { changeAt, entries, holds } of this.timedByKey.values()) {
+      for (let index = 0; index < entries.length; index++) {
+        const holdsNow = this.checked.holds(entries[index]?.validity)
+        if (holdsNow !== holds[index]) changes.push(changeAt(index))
+        holds[index] = holdsNow
       }
     }
     if (changes.length === 0 && nowMs >= this.clock.nowMs) return

@@ -3,7 +3,10 @@
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { positionIn } from "@effectmq/metadata/core/decideAccess"
-import { aclOf, aclRulesOf } from "@effectmq/metadata/core/Image"
+import { aclOf } from "@effectmq/metadata/core/Image"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
+import { Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { table as describeAcls } from "../../apis/DescribeAcls.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
@@ -19,6 +22,9 @@ const any = 1
 const literal = 3
 const deny = 2
 const changesAtOnceMax = 100
+
+type Unstamped<Tag extends "PutAcl" | "DeleteAcl"> = Omit<CommandOf<Tag>, "commandId" | "atMs">
+type ChangesByEffect = Record<AclRule["effect"], Array<Unstamped<"PutAcl"> | Unstamped<"DeleteAcl">>>
 
 const everything = {
   resourceTypeFilter: any,
@@ -40,50 +46,56 @@ export const copyAcls = async (context: MirrorContext): Promise<Findings> => {
 
   const prefix = `mirror.${identity.name}.`
   const [problems, warnings]: Array<Array<string>> = [[], []]
-  const grantedPrefixes = resources
-    .filter(({ acls, resourceType }) => resourceType === resource.topic && acls.some((acl) => acl.permissionType !== deny))
-    .flatMap(({ patternType, resourceName }) => (patternType !== literal ? [resourceName] : resourceName === "*" ? [""] : []))
-  const rules = resources.flatMap(({ acls, ...named }) => {
+  const pace = new Steps()
+  const grantedPrefixes: Array<string> = []
+  for (const { acls, patternType, resourceName, resourceType } of resources) {
+    if (pace.isDue()) await pace.pause()
+    if (resourceType !== resource.topic || acls.every((acl) => acl.permissionType === deny)) continue
+    if (patternType !== literal || resourceName === "*") grantedPrefixes.push(patternType === literal ? "" : resourceName)
+  }
+  const rulesById = new Map<string, Omit<AclRule, "tenant" | "position">>()
+  for (const { acls, ...named } of resources) {
+    if (pace.isDue()) await pace.pause()
     const { patternType, resourceName, resourceType } = named
     const isOneTopic = resourceType === resource.topic && patternType === literal && resourceName !== "*"
     const isLeftOut = isOneTopic && !choosesTopic(options, resourceName)
     // A copied grant with a wildcard or a prefix also reaches a topic that is left out, so its denials are still needed.
-    if (isLeftOut && !grantedPrefixes.some((granted) => resourceName.startsWith(granted))) return []
-    return acls.flatMap((acl) => {
-      if (isLeftOut && acl.permissionType !== deny) return []
+    if (isLeftOut && !grantedPrefixes.some((granted) => resourceName.startsWith(granted))) continue
+    for (const acl of acls) {
+      if (pace.isDue()) await pace.pause()
+      if (isLeftOut && acl.permissionType !== deny) continue
       const rule = ruleOf({ ...named, ...acl })
-      if (typeof rule !== "string")
-        return [{ ...rule, id: prefix + rule.id }]
-        // Without a denial, the copied grants would allow more than the source does.
-      ;(acl.permissionType === deny ? problems : warnings).push(
-        `the ACL of ${acl.principal} on ${resourceName} was not copied: ${rule}`
-      )
-      return []
-    })
-  })
+      // Without a denial, the copied grants would allow more than the source does.
+      const findings = acl.permissionType === deny ? problems : warnings
+      if (typeof rule === "string") findings.push(`the ACL of ${acl.principal} on ${resourceName} was not copied: ${rule}`)
+      else rulesById.set(prefix + rule.id, rule)
+    }
+  }
 
-  const image = host.metadata.image()
-  const ids = new Set(rules.map(({ id }) => id))
-  const acl = aclOf(image, tenant)
-  const missing = rules.filter(({ id }) => acl.get(id) === undefined)
-  const removed = aclRulesOf(image, tenant).filter(({ id }) => id.startsWith(prefix) && !ids.has(id))
-  const puts = (effect: "allow" | "deny", placement: "first" | "last") =>
-    missing
-      .filter((rule) => rule.effect === effect)
-      .map((rule) => ({ _tag: "PutAcl", tenant, position: positionIn(acl, rule.id, placement), placement, ...rule }) as const)
-  const deletes = (effect: "allow" | "deny") =>
-    removed.filter((rule) => rule.effect === effect).map(({ id }) => ({ _tag: "DeleteAcl", tenant, id }) as const)
+  const acl = aclOf(host.metadata.image(), tenant)
+  const puts: ChangesByEffect = { allow: [], deny: [] }
+  for (const [id, rule] of rulesById) {
+    if (pace.isDue()) await pace.pause()
+    if (acl.get(id) !== undefined) continue
+    const placement = rule.effect === "deny" ? "first" : "last"
+    puts[rule.effect].push({ _tag: "PutAcl", tenant, position: positionIn(acl, id, placement), placement, ...rule, id })
+  }
+  const deletes: ChangesByEffect = { allow: [], deny: [] }
+  for (const { effect, id } of acl.rules.toArray()) {
+    if (pace.isDue()) await pace.pause()
+    if (id.startsWith(prefix) && !rulesById.has(id)) deletes[effect].push({ _tag: "DeleteAcl", tenant, id })
+  }
   // In this order, no step allows more than the source did before or does now.
-  const steps = [puts("deny", "first"), deletes("allow"), problems.length === 0 ? puts("allow", "last") : [], deletes("deny")]
+  const steps = [puts.deny, deletes.allow, problems.length === 0 ? puts.allow : [], deletes.deny]
   for (const commands of steps) {
-    for (const chunk of inChunks<(typeof commands)[number]>(commands, changesAtOnceMax)) {
+    for (const chunk of inChunks(commands, changesAtOnceMax)) {
       if (!context.isCopying) break
       const submit = (command: (typeof chunk)[number]) =>
         Effect.flatMap(Effect.all([Controller, stamp]), ([controller, stamped]) => controller.submit({ ...command, ...stamped }))
       await host.run(Effect.forEach(chunk, submit, { concurrency: "unbounded", discard: true }))
     }
   }
-  const changeCount = steps.flat().length
+  const changeCount = steps.reduce((count, { length }) => count + length, 0)
   if (changeCount > 0) context.log("info", "a mirror has changed ACL rules", { count: changeCount })
   return { problems, warnings }
 }
