@@ -49,6 +49,19 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       }
     )
 
+    shows("limits.tenant.kafkaConfigsMax", "more are refused", async () => {
+      const client = await open()
+      const addQuota = async () => {
+        const entries = [
+          { entity: [{ entityType: "user", entityName: unique() }], ops: [{ key: "producer_byte_rate", value: 1000 }] }
+        ]
+        return (await client.call("AlterClientQuotas", 1, { entries })).entries[0].errorCode
+      }
+      expect(await addQuota()).toBe(ErrorCode.none)
+      await set("limits.tenant.kafkaConfigsMax", 1)
+      expect(await addQuota()).toBe(ErrorCode.policyViolation)
+    })
+
     shows(
       ["kafka.autoCreateTopics", "kafka.topic.partitions", "kafka.topic.retentionSeconds"],
       "topics that are made from now on",

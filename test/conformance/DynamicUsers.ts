@@ -21,6 +21,34 @@ export const dynamicUsers = ({ api, set, shows }: DynamicWorld): void => {
     await api("DELETE", `tenants/${tenant}`)
   })
 
+  shows(
+    [
+      "limits.tenantsMax",
+      "limits.tenant.topicsMax",
+      "limits.tenant.bansMax",
+      "limits.tenant.granteesMax",
+      "limits.tenant.definitionsMax"
+    ],
+    "more are refused",
+    async () => {
+      const tenant = unique()
+      await api("PUT", `tenants/${tenant}`, {})
+      await api("PUT", `roles/r?tenant=${tenant}`, {})
+      for (const [key, path, what] of [
+        ["limits.tenantsMax", "tenants", "tenants"],
+        ["limits.tenant.topicsMax", "topics", "topics in a tenant"],
+        ["limits.tenant.bansMax", "bans/user", "bans in a tenant"],
+        ["limits.tenant.granteesMax", "roles/r/grants/user", "role-grants definitions in a tenant"],
+        ["limits.tenant.definitionsMax", "roles", "definitions in a tenant"]
+      ] as const) {
+        const add = () => api("PUT", `${path}/${unique()}${path === "tenants" ? "" : `?tenant=${tenant}`}`, {})
+        await add()
+        await set(key, 1)
+        await expect(add()).rejects.toThrow(what)
+      }
+    }
+  )
+
   shows("limits.tenant.usersMax", "more are refused", async () => {
     const broker = await startBroker()
     try {

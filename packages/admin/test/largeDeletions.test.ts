@@ -73,6 +73,55 @@ it.each([
     )
 )
 
+const exchangesOf = (count: number, nameLength: number) =>
+  Array.from({ length: count }, (_, at): AmqpDefinition => {
+    return {
+      kind: "exchange",
+      name: `${at}`.padStart(nameLength, "x"),
+      type: "direct",
+      internal: false,
+      autoDelete: false,
+      arguments: ""
+    }
+  })
+
+const putAmqp = (put: ReadonlyArray<AmqpDefinition>) =>
+  Effect.flatMap(Effect.all([Controller, stamp]), ([controller, stamped]) =>
+    controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant: "acme", put, deleted: [] })
+  )
+
+it("a tenant in use is refused for its size if older nodes would not allow its deletion once it is unused", () =>
+  run(
+    Effect.gen(function* () {
+      const controller = yield* Controller
+      const oldNode = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
+      yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...oldNode })
+      yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant: "acme", quota: {} })
+      yield* putAmqp([{ kind: "queue", name: "q", autoDelete: false, arguments: "" }])
+      for (const nameLength of [1000, 1001]) yield* putAmqp(exchangesOf(600, nameLength))
+      expect(yield* Effect.flip(deleteTenantInPortions("acme"))).toMatchObject({ _tag: "UpgradeNeeded", nodeId: 2 })
+      expect((yield* Metadata).image().amqpByKey.sizeOf("acme")).toBe(1201)
+    })
+  ))
+
+it("a tenant whose deletion fails midway keeps its bans, and a repetition finishes the deletion", () =>
+  run(
+    Effect.gen(function* () {
+      const [metadata, controller, tenant] = [yield* Metadata, yield* Controller, "acme"]
+      yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
+      yield* controller.submit({ _tag: "PutBan", ...(yield* stamp), tenant, kind: "user", value: "u", reason: "", by: "" })
+      yield* putAmqp(exchangesOf(2500, 5))
+      let count = 0
+      const failing = Effect.provideService(deleteTenantInPortions(tenant), Controller, {
+        submit: (command) => (count++ === 0 ? controller.submit(command) : Effect.die("the leader is lost"))
+      })
+      yield* Effect.exit(failing)
+      expect([metadata.image().amqpByKey.size, metadata.image().bansByKey.size]).toEqual([1500, 1])
+      yield* deleteTenantInPortions(tenant)
+      expect([metadata.image().tenantsById.has(tenant), metadata.image().amqpByKey.size]).toEqual([false, 0])
+    })
+  ))
+
 it("the deletion of a role walks the grants once, and revokes only that role", () =>
   run(
     Effect.gen(function* () {

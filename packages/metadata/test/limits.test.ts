@@ -65,6 +65,29 @@ it("the configured limit of users holds for every command that creates one", () 
     expect(Either.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
 })
 
+it("the configured limit of grantees replaces that of the command, but cannot exceed it while a node runs an earlier release", () => {
+  const quota = { kind: "role-grants", countMax: limits.granteesMax, lengthMax: 20 }
+  const held = {
+    byName: { size: limits.granteesMax, get: () => undefined, set: () => ({ size: limits.granteesMax + 1 }) },
+    length: 20
+  }
+  const byKind = Table.empty().set(quota.kind, Table.empty().set(tenant, held))
+  const definitions = Object.create(emptyImage.definitions, { byKind: { value: byKind } })
+  const writes = [{ kind: quota.kind, name: "user/a", value: "[]" }]
+  const beside = (version: string, granteesMax: number) => {
+    const nodesById = Table.empty<never>()
+      .set("1", { version: "0.7.1" } as never)
+      .set("2", { version } as never)
+    const wish = command("ChangeDefinitions", { tenant, writes, conditions: [], quotas: [quota] })
+    return decide({ ...begun, nodesById, definitions }, wish, undefined, { ...limits, granteesMax })
+  }
+  expect([beside("0.7.1", 5), beside("0.7.0", 200_000), beside("0.7.1", 200_000)]).toMatchObject([
+    { left: { max: 5 } },
+    { left: { max: 100_000 } },
+    { _tag: "Right" }
+  ])
+})
+
 it("a tenant has at most 100,000 users while a node runs an earlier release", () => {
   const usersByName = Object.defineProperties(
     emptyImage.usersByName.lazyMap((value) => value),

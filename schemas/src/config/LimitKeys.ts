@@ -6,6 +6,15 @@ import { integer } from "./Key.js"
 const rate = (doc: string, unit: string, fallback = 0) =>
   integer({ fallback, min: 0, max: 1_000_000_000, unit, doc: `${doc}. 0 means no limit.` })
 
+/** Releases before 0.8.0 had the default as a fixed limit. */
+const metadataCount = (doc: string, fallback: number, max: number) =>
+  integer({
+    fallback,
+    min: 1,
+    max,
+    doc: `${doc}. A value above the default has no effect while a node runs a release before 0.8.0. The value on the metadata leader applies.`
+  })
+
 export const limitKeys = {
   "limits.connectionsMax": integer({
     fallback: 100_000,
@@ -22,6 +31,7 @@ export const limitKeys = {
     unit: "bytes",
     doc: "Maximum memory for incomplete requests, decompression and unsent responses, over all protocols. 0 means 256 MiB, or more if a protocol's own limits require it."
   }),
+  "limits.tenantsMax": metadataCount("Maximum number of tenants in the cluster", 10_000, 100_000),
   "limits.client.messagesPerSecond": rate("Maximum number of publishes per second by one client", "per second"),
   "limits.client.bytesPerSecond": rate("Maximum bytes per second received from one client", "bytes per second"),
   "limits.tenant.usersMax": integer({
@@ -42,6 +52,23 @@ export const limitKeys = {
     max: 10_000_000,
     doc: "Maximum number of durable exchanges, queues, bindings and policies of a virtual host, less half of those of all other virtual hosts. At most 200,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
   }),
+  "limits.tenant.topicsMax": metadataCount("Maximum number of stored topics of a tenant", 100_000, 1_000_000),
+  "limits.tenant.bansMax": metadataCount("Maximum number of bans of a tenant", 100_000, 1_000_000),
+  "limits.tenant.kafkaConfigsMax": metadataCount(
+    "Maximum number of Kafka quotas and groups with configs of a tenant",
+    200_000,
+    2_000_000
+  ),
+  "limits.tenant.granteesMax": metadataCount(
+    "Maximum number of users and user groups of a tenant that have grants of roles",
+    100_000,
+    2_000_000
+  ),
+  "limits.tenant.definitionsMax": metadataCount(
+    "Maximum number of roles, grantees, access keys, schemas, SQL rules, connectors and similar entries of a tenant, in total",
+    500_000,
+    5_000_000
+  ),
   "limits.tenant.messagesPerSecond": rate("Maximum number of publishes per second by all clients of a tenant", "per second"),
   "limits.tenant.bytesPerSecond": rate("Maximum bytes per second received from all clients of a tenant", "bytes per second")
 }

@@ -103,7 +103,13 @@ export const connectionLimits = (protocols: ReadonlyArray<Protocols.AnyProtocol>
 const metadataLimits = (settings: Settings) => ({
   usersMax: settings["limits.tenant.usersMax"],
   aclRulesPerTenantMax: settings["limits.tenant.aclRulesMax"],
-  amqpDefinitionsMax: settings["limits.tenant.amqpDefinitionsMax"]
+  amqpDefinitionsMax: settings["limits.tenant.amqpDefinitionsMax"],
+  tenantsMax: settings["limits.tenantsMax"],
+  topicsMax: settings["limits.tenant.topicsMax"],
+  bansMax: settings["limits.tenant.bansMax"],
+  configsMax: settings["limits.tenant.kafkaConfigsMax"],
+  granteesMax: settings["limits.tenant.granteesMax"],
+  definitionsMax: 2 * settings["limits.tenant.definitionsMax"]
 })
 
 /** Parts that take the place of the server's own, which they may use: an `Authenticator`, an `Authorizer`, `ShardEngines`... */

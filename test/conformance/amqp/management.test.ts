@@ -147,6 +147,25 @@ describe("the management API", () => {
     expect((await admin("GET", "users/device")).status).toBe(404)
   })
 
+  it("deletes nothing of a virtual host in which a stream reads a topic that is not its own", async () => {
+    await admin("PUT", "vhosts/mill")
+    const topic = (method: string) =>
+      fetch(`${broker.adminUrl}/api/v1/topics/orders?tenant=mill`, {
+        method,
+        headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+        body: "{}"
+      })
+    expect((await topic("PUT")).status).toBe(201)
+    for (const name of ["orders", "own"])
+      expect((await admin("PUT", `queues/mill/${name}`, { durable: true, arguments: { "x-queue-type": "stream" } })).status).toBe(
+        201
+      )
+    expect((await admin("DELETE", "vhosts/mill")).status).toBe(400)
+    expect((await admin("GET", "queues/mill")).body).toHaveLength(2)
+    await topic("DELETE")
+    expect((await admin("DELETE", "vhosts/mill")).status).toBe(204)
+  })
+
   it("keeps the order when it gets, and shows rates, channels and consumers", async () => {
     await userWith("c", "", all)
     const connection = await connect(`amqp://c:secret@127.0.0.1:${broker.amqpPort}`)

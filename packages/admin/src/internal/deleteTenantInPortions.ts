@@ -1,9 +1,10 @@
 /**
  * Deletes a tenant. Every node handles the removed objects of one command in one turn of its event loop, so the AMQP objects of a large
  * tenant are deleted first, in portions. If the deletion fails midway, the tenant remains with the rest of them.
+ * Its ACL rules, bans and grants go only with the tenant itself, so that no client gains a right in between.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { refusalOfDeletion } from "@effectmq/metadata/core/decideTenant"
+import { refusalOfDeletion, upgradeNeededForDeletion } from "@effectmq/metadata/core/decideTenant"
 import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
@@ -31,11 +32,13 @@ const firstPortionOf = (image: Image, tenant: string): ReadonlyArray<string> => 
 export const deleteTenantInPortions = (tenant: string): Effect.Effect<void, MetadataError, Metadata | Controller> =>
   Effect.gen(function* () {
     const [metadata, controller] = [yield* Metadata, yield* Controller]
-    while (metadata.image().amqpByKey.sizeOf(tenant) > portionCountMax) {
+    for (;;) {
       // A tenant that is in use must keep its objects, also if this node has not yet heard of that use.
       const image = yield* metadata.sync
       const refusal = refusalOfDeletion(image, tenant)
-      if (refusal !== undefined) return yield* Effect.fail(refusal)
+      // A caller that is told only of the use would empty the tenant, and then be refused for its size.
+      if (refusal !== undefined) return yield* Effect.fail(upgradeNeededForDeletion(image, tenant) ?? refusal)
+      if (image.amqpByKey.sizeOf(tenant) <= portionCountMax) break
       // With older nodes, the last command lists every rule and ban, and may be refused for its size. That refusal must remove nothing.
       if (!isEveryNodeAtLeast(image, tenantContentsSince)) break
       yield* controller.submit({ _tag: "ChangeAmqp", ...(yield* stamp), tenant, put: [], deleted: firstPortionOf(image, tenant) })

@@ -210,7 +210,7 @@ const checkBan = ({ kind, value, reason, by, untilMs }: CommandOf<"PutBan">) =>
   checkText("by", by, 0) ??
   checkInt("untilMs", untilMs, 0)
 
-export const putBan: DecideOne<"PutBan"> = (image, command, passedMs) => {
+export const putBan: DecideOne<"PutBan"> = (image, command, passedMs, configured) => {
   const wrong = checkBan(command)
   if (wrong !== undefined) return refuse(wrong)
   const { tenant } = command
@@ -218,7 +218,7 @@ export const putBan: DecideOne<"PutBan"> = (image, command, passedMs) => {
   const key = banKey(command)
   const created = !image.bansByKey.has(key)
   const reached = (growth?: TableGrowth) =>
-    created ? shareReached("bans", limits.bansMax, image.bansByKey, tenant, growth) : undefined
+    created ? shareReached("bans", limitInForce(image, "bansMax", configured), image.bansByKey, tenant, growth) : undefined
   const expired = looksForExpiredBans(image, created, reached() !== undefined) ? expiredBans(image, passedMs, key) : []
   const ownExpired = expired.filter((ban) => ban.tenant === tenant).length
   const full = reached({ own: 1 - ownExpired, others: ownExpired - expired.length })

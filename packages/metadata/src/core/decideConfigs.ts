@@ -3,12 +3,18 @@
  */
 import { LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { configsKey } from "./Image.js"
+import { limitInForce } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
 import { shareReached } from "./TenantShare.js"
 import { checkText } from "./validate.js"
 
-export const changeConfigs: DecideOne<"ChangeConfigs"> = (image, { kind, name, removed, tenant, values: given }) => {
+export const changeConfigs: DecideOne<"ChangeConfigs"> = (
+  image,
+  { kind, name, removed, tenant, values: given },
+  _passedMs,
+  configured
+) => {
   const wrong = given.reduce(
     (first, { key, value }) => first ?? checkText("key", key, 1, 256) ?? checkText("value", value, 0, 256),
     checkText("name", name, 1)
@@ -22,7 +28,7 @@ export const changeConfigs: DecideOne<"ChangeConfigs"> = (image, { kind, name, r
   if (before === undefined && valuesByKey.size === 0) return done()
   const full =
     before === undefined
-      ? shareReached("groups with configs, and quotas", limits.configsMax, image.configsByKey, tenant)
+      ? shareReached("groups with configs, and quotas", limitInForce(image, "configsMax", configured), image.configsByKey, tenant)
       : undefined
   if (full !== undefined) return refuse(full)
   if (valuesByKey.size > limits.settingsPerTopicMax) {

@@ -2,8 +2,10 @@
  * The command that writes and deletes definitions of one tenant: all or none, and only if its conditions hold.
  */
 import { DefinitionChanged, LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
-import type { DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
+import type { DefinitionQuota, DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { roleGrants } from "@effectmq/schemas/metadata/Role"
+import { limitInForce } from "./ConfiguredLimits.js"
 import type { DefinitionTable } from "./DefinitionTable.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
@@ -19,7 +21,19 @@ const checkWrite = ({ kind, name }: DefinitionWrite) =>
 const overLimit = (what: string, max: number, before: number, after: number) =>
   after > max && after > before ? new LimitReached({ what, max }) : undefined
 
-export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (image, { conditions, quotas, tenant, writes }) => {
+/** A higher limit on the count raises the limit on the characters in proportion. */
+const withCountMax = (quota: DefinitionQuota, countMax: number): DefinitionQuota => ({
+  kind: quota.kind,
+  countMax,
+  lengthMax: Math.floor(quota.lengthMax * Math.max(1, countMax / quota.countMax))
+})
+
+export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
+  image,
+  { conditions, quotas, tenant, writes },
+  _passedMs,
+  configured
+) => {
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   const before = image.definitions
   for (const { kind, name, revision: expected } of conditions) {
@@ -52,12 +66,14 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (image, { condi
   }
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
-  const sizeMax = shareOf(limits.definitionsMax / 2, before.size - held.size)
+  const sizeMax = shareOf(Math.floor(limitInForce(image, "definitionsMax", configured) / 2), before.size - held.size)
   const charactersMax = shareOf(limits.definitionsLengthMax / 2, before.length - held.length)
   let over =
     overLimit("definitions in a tenant", sizeMax, held.size, holds.size) ??
     overLimit("characters in the definitions of a tenant", charactersMax, held.length, holds.length)
-  for (const { countMax, kind, lengthMax } of quotas) {
+  for (const quota of quotas) {
+    const { countMax, kind, lengthMax } =
+      quota.kind === roleGrants.kind ? withCountMax(quota, limitInForce(image, "granteesMax", configured)) : quota
     const [was, is] = [before.setOf(kind, tenant), after.setOf(kind, tenant)]
     over ??=
       overLimit(`${kind} definitions in a tenant`, countMax, was.byName.size, is.byName.size) ??

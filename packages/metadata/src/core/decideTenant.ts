@@ -1,14 +1,14 @@
 /**
  * Commands on tenants.
  */
-import { LimitReached, TenantExists, TenantInUse, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
+import { LimitReached, TenantExists, TenantInUse, UnknownTenant, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
+import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Either from "effect/Either"
+import { limitInForce } from "./ConfiguredLimits.js"
 import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
-import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkTenant } from "./validate.js"
 
@@ -18,11 +18,17 @@ const checkQuota = (quota: TenantQuota) =>
   checkInt("quota.publishBytesPerSecondMax", quota.publishBytesPerSecondMax, 1) ??
   checkInt("quota.subscriptionsMax", quota.subscriptionsMax, 0)
 
-export const createTenant: DecideOne<"CreateTenant"> = (image, { tenant, quota, defaultQueueType, atMs }) => {
+export const createTenant: DecideOne<"CreateTenant"> = (
+  image,
+  { tenant, quota, defaultQueueType, atMs },
+  _passedMs,
+  configured
+) => {
   const wrong = checkTenant(tenant) ?? checkQuota(quota)
   if (wrong !== undefined) return refuse(wrong)
   if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
-  if (image.tenantsById.size >= limits.tenantsMax) return refuse(new LimitReached({ what: "tenants", max: limits.tenantsMax }))
+  const max = limitInForce(image, "tenantsMax", configured)
+  if (image.tenantsById.size >= max) return refuse(new LimitReached({ what: "tenants", max }))
   return done(defined({ _tag: "TenantCreated", tenant, quota: defined(quota), defaultQueueType, createdAtMs: atMs }))
 }
 
@@ -56,6 +62,27 @@ export const refusalOfDeletion = (image: Image, tenant: string): UnknownTenant |
   if (image.topicsByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has topics" })
   if (image.usersByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has users" })
   return hasQueues(image, tenant) ? new TenantInUse({ tenant, reason: "it has queues" }) : undefined
+}
+
+/** A command may have 1 MiB of events, and each event has a few more characters when it is stored. */
+const oldFormLengthMax = 1023 * 1024
+const storedEventOverhead = 32
+
+/**
+ * Older nodes need one event for each object of a deleted tenant. Returns a refusal if those events would not fit into a command even after
+ * the tenant's queues have been deleted.
+ */
+export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeNeeded | undefined => {
+  const older = [...image.nodesById.values()].find(({ version }) => !isAtLeast(version, tenantContentsSince))
+  if (older === undefined || tenant === defaultTenant) return undefined
+  let length = 0
+  for (const event of contentDeletions(image, tenant)) {
+    const object = event._tag === "AmqpDeleted" ? image.amqpByKey.get(nameKey(tenant, event.key)) : undefined
+    if (object?.kind === "queue" || (object?.kind === "binding" && object.destinationKind === "queue")) continue
+    length += JSON.stringify(event).length + storedEventOverhead
+    if (length > oldFormLengthMax) return new UpgradeNeeded({ release: "0.8.0", nodeId: older.nodeId, version: older.version })
+  }
+  return undefined
 }
 
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {

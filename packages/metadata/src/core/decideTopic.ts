@@ -18,6 +18,7 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { type Image, isEveryNodeAtLeast, topicOf, topicWithId } from "./Image.js"
+import { limitInForce } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
 import { shareReached } from "./TenantShare.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
@@ -81,7 +82,7 @@ const place = (
 const groupPut = (group: ShardGroup) => ({ _tag: "GroupPut", ...group }) as const
 
 /** The topic's id is the sequence of the event that makes it. */
-export const createTopic: DecideOne<"CreateTopic"> = (image, command) => {
+export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs, configured) => {
   const { tenant, name } = command
   const config = defined({
     partitions: command.partitions ?? 1,
@@ -101,7 +102,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command) => {
   const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (topicOf(image, tenant, name) !== undefined) return refuse(new TopicExists({ tenant, name }))
-  const full = shareReached("topics", limits.topicsMax, image.topicsByName, tenant)
+  const full = shareReached("topics", limitInForce(image, "topicsMax", configured), image.topicsByName, tenant)
   if (full !== undefined) return refuse(full)
   const topicId = image.version + placed.groups.length + 1
   const engine = command.engine ?? "file"

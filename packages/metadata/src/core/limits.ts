@@ -7,8 +7,9 @@ export const limits = {
   /** For topics that choose their replicas. Each costs its owner memory. */
   dedicatedGroupsPerNodeMax: 16,
   replicasMax: 7,
+  /** A default: see `ConfiguredLimits`. */
   tenantsMax: 10_000,
-  /** Of one tenant, at most: see `TenantShare`. */
+  /** Of one tenant, at most: see `TenantShare`. A default, too. */
   topicsMax: 100_000,
   partitionsPerTopicMax: 1_024,
   settingsPerTopicMax: 64,
@@ -18,17 +19,19 @@ export const limits = {
   usersMax: 1_000_000,
   /** A default: see `ConfiguredLimits`. */
   aclRulesPerTenantMax: 100_000,
-  /** Of one tenant, at most: see `TenantShare`. */
+  /** Of one tenant, at most: see `TenantShare`. A default, too. */
   bansMax: 100_000,
   /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. A default, too. */
   amqpDefinitionsMax: 1_200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
-  /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. */
+  /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. A default, too. */
   configsMax: 200_000,
   /** Of all kinds and tenants together, and the characters of their names and values. A tenant has its `TenantShare`, and limits for each kind. */
   definitionsMax: 1_000_000,
   definitionsLengthMax: 256 * 1024 * 1024,
+  /** The default limit on the users and groups of one tenant that have grants of roles. */
+  granteesMax: 100_000,
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,
   commandIdLengthMax: 128,

@@ -2,6 +2,7 @@
 import { badRequest } from "@effectmq/admin/AdminRequest"
 import type { AmqpQueueDetails, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import type { AmqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -79,9 +80,21 @@ const deleteHost = (request: ViewRequest) =>
     yield* request.asAdministrator
     if (host.tenant === defaultTenant || host.vhost === "/") return yield* badRequest(`vhost '${host.vhost}' cannot be deleted`)
     const queues = yield* host.all(queuesPath, ({ kind, name }: AmqpQueueDetails) => ({ kind, name }))
-    const streams = new Set(queues.filter(({ kind }) => kind === "stream").map(({ name }) => streamTopicOf(name)))
-    const topic = (yield* host.get<ReadonlyArray<{ readonly name: string }>>("/topics")).find(({ name }) => !streams.has(name))
+    const streams = new Set(queues.filter(({ kind }) => kind === "stream").map(({ name }) => name))
+    // A stream that reads an existing topic leaves that topic behind.
+    const goesWithStream = (topic: Topic): boolean => {
+      const stream = streamOfTopic(topic)
+      return stream !== undefined && streams.has(stream) && streamTopicOf(stream) === topic.name
+    }
+    const topic = (yield* host.get<ReadonlyArray<Topic>>("/topics")).find((one) => !goesWithStream(one))
     if (topic !== undefined) return yield* badRequest(`vhost '${host.vhost}' has the topic ${topic.name}: delete that first`)
+    // This deletes an unused tenant, and reports every obstacle other than its users, queues and topics.
+    const isInUse = yield* Effect.catchIf(
+      Effect.as(request.call("DELETE", pathOf(host)), false),
+      ({ error }) => error === "TenantInUse",
+      () => Effect.succeed(true)
+    )
+    if (!isInUse) return
     for (const { name, tenants } of yield* request.call<ReadonlyArray<AmqpUser>>("GET", "/amqp-users")) {
       // A user of this tenant alone goes with it: moved to the default tenant, it could connect there.
       if (tenants.some(({ tenant }) => tenant === host.tenant)) yield* host.call("DELETE", `/users/${escaped(name)}`)
@@ -89,7 +102,7 @@ const deleteHost = (request: ViewRequest) =>
     yield* Effect.forEach(queues, ({ name }) => unlessMissing(host.call("DELETE", `/amqp/queues/${escaped(name)}`)), {
       concurrency: 16
     })
-    return yield* request.call("DELETE", pathOf(host))
+    yield* request.call("DELETE", pathOf(host))
   })
 
 export const limitsOf = (request: ViewRequest) =>
