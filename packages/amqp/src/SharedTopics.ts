@@ -91,6 +91,9 @@ class Joined implements SharedTopics {
   private readonly handover: QueueHandover
   private readonly dueMessages: DueMessages
   private droppedCount = 0
+  /** This binding attracts the messages of all topics while the virtual host is behind. */
+  private readonly catchAll: StreamBinding = { topic: `${self}#expected`, filter: "#", taker: this }
+  private stopExpecting: (() => void) | undefined
   private readonly warnedAtMsByLine = new Map<string, number>()
 
   constructor(
@@ -183,6 +186,21 @@ class Joined implements SharedTopics {
     routes.watcher?.subscribed(filter, true, change)
   }
 
+  expectBindings(host: VirtualHost, areExpected: boolean): void {
+    this.host = host
+    this.stopExpecting?.()
+    this.stopExpecting = undefined
+    if (!areExpected) return
+    const { routes } = this.space
+    const { watcher } = routes
+    routes.bindStream(this.catchAll)
+    watcher?.subscribed(this.catchAll.filter, true, 1)
+    this.stopExpecting = () => {
+      routes.unbindStream(this.catchAll)
+      watcher?.subscribed(this.catchAll.filter, true, -1)
+    }
+  }
+
   take(message: Message, given: Pending): void {
     const { host } = this
     if (host === undefined || message === this.last || message.publisher === self) {
@@ -190,6 +208,21 @@ class Joined implements SharedTopics {
       return
     }
     this.last = message
+    const { gate } = host.router
+    if (gate.isOpen) this.route(host, message, given)
+    // No acknowledgement would bound the messages of QoS 0 that wait, so they go by the bindings that are there.
+    else if (given === undefined) this.routeIfBound(host, message, given)
+    else gate.pass(() => this.routeIfBound(host, message, given))
+  }
+
+  /** A message that only `catchAll` has attracted must not meet the rules of `amq.topic`. */
+  private routeIfBound(host: VirtualHost, message: Message, given: Pending): void {
+    const { streams } = this.space.routes.route(message.topic)
+    if (streams.some((binding) => binding.taker === this && binding !== this.catchAll)) this.route(host, message, given)
+    else given?.done(undefined)
+  }
+
+  private route(host: VirtualHost, message: Message, given: Pending): void {
     this.isTaking = true
     const workBefore = work.units
     this.pressure?.takeHigh()
@@ -238,6 +271,7 @@ class Joined implements SharedTopics {
         this.warn("messages are held up by a dead letter that cannot be stored", { destination: destination.name })
         time.after(firstRetryMs, () => {
           if (streams.isStopped) return
+          if (host.router.gate.isBehind) return holdUp()
           this.retryDiverted(host, source, message, diverted, (isDone) => (isDone ? done() : keep(destination, done)))
         })
       }
@@ -280,6 +314,7 @@ class Joined implements SharedTopics {
     isSynced = false
   ): void {
     const { host, metadata } = this
+    if (host?.router.gate.isBehind === true) return answered("metadata")
     work.units += workUnits.rewrite + (waiting.sizeBytes >> 8)
     // Only what `delay` has made is for an exchange.
     const given = waiting.publisher === self ? decodeDelayed(waiting.payload, this.space.time.nowMs()) : undefined

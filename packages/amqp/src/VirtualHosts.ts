@@ -31,6 +31,7 @@ import { passDeadLetter, reachOf } from "./internal/passMessage.js"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
+import { smallDeltaEntriesMax } from "./internal/largeChange.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -53,6 +54,8 @@ export interface SharedTopics {
   rewritten?(topic: string): string | undefined
   /** A binding of `amq.topic` has come or gone. */
   follow(host: VirtualHost, binding: Binding, change: 1 | -1): void
+  /** While bindings are expected, the virtual host is offered the messages of all topics, because it does not know their filters yet. */
+  expectBindings?(host: VirtualHost, areExpected: boolean): void
   /** The virtual host is whole: delayed messages may fall due. */
   start?(host: VirtualHost): void
 }
@@ -113,12 +116,14 @@ export class VirtualHosts {
   private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
   private readonly lines = new ClientLines(() => performance.now())
   private readonly backlog = new ChangeBacklog<VirtualHost>(
-    (host, change) => {
+    (host, change, done) => {
       const late = this.lateChangesByHost.get(host)
-      if (late !== undefined && change.definition.kind !== "exchange") late.push(change)
-      else host.apply(change)
+      if (late === undefined || change.definition.kind === "exchange") return host.apply(change, done)
+      late.push(change)
+      done?.()
     },
-    (effect) => this.parts.run(effect)
+    (effect) => this.parts.run(effect),
+    (host) => this.updateBehind(host)
   )
 
   constructor(protected readonly parts: VirtualHostsParts) {}
@@ -175,6 +180,13 @@ export class VirtualHosts {
   /** Drops the changes that are not yet applied, because the virtual hosts have left this node. */
   stopChanges(): void {
     this.backlog.stop()
+    for (const { router } of this.hostsByTenant.values()) router.gate.stop()
+  }
+
+  /** A virtual host that is being restored has not caught up before the restore has ended. */
+  private updateBehind(host: VirtualHost): void {
+    const isBehind = this.backlog.isBehind(host)
+    if (isBehind !== host.router.gate.isBehind && (isBehind || !this.lateChangesByHost.has(host))) host.setBehind(isBehind)
   }
 
   open(tenant: string): Effect.Effect<VirtualHost> {
@@ -204,7 +216,11 @@ export class VirtualHosts {
       const host = this.hostOf(tenant, topics, this.parts.makeHost ?? plainHost)
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
-      yield* this.restore(tenant, host)
+      if ((this.parts.definitions.count?.(tenant) ?? 0) > smallDeltaEntriesMax) host.setBehind(true)
+      yield* Effect.ensuring(
+        this.restore(tenant, host),
+        Effect.sync(() => this.updateBehind(host))
+      )
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
       yield* resume(host)
       topics.start?.(host)
@@ -375,6 +391,7 @@ export class VirtualHosts {
         )
         run(Effect.annotateLogs(line, { vhost: host.name, destination, routingKey, users: binders.map(({ user }) => user) }))
       },
+      expectBindings: (areExpected) => topics.expectBindings?.(host, areExpected),
       changed: (binding, change) => topics.follow(host, binding, change)
     }
     const host = make(hostOfTenant(tenant, defaultTenant), ports, tenant)

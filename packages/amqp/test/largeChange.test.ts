@@ -1,11 +1,14 @@
 /**
  * A node that catches up with very many changes of definitions at once.
  */
+import { RouteTable } from "@effectmq/messaging/core/RouteTable"
+import { Message } from "@effectmq/messaging/Message"
 import { Controller } from "@effectmq/metadata/Controller"
 import { type Delta, snapshotDeltaInSteps } from "@effectmq/metadata/core/Delta"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -16,7 +19,9 @@ import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.
 import { smallDeltaEntriesMax } from "../src/internal/largeChange.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
+import { openTopics } from "../src/SharedTopics.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
+import { messageOf } from "./QueueWorld.js"
 
 const many = smallDeltaEntriesMax + 1
 const queue: Definition = { kind: "queue", queue: { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } }
@@ -42,12 +47,16 @@ const start = async () => {
   const node = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, ports))
   onTestFinished(() => node.dispose())
   const definitions = await node.runPromise(Definitions)
+  const routes = new RouteTable(1)
+  const watcher = { subscribed: vi.fn(), grouped: () => {} }
+  routes.watcher = watcher
+  const space = { routes, time: new ManualTime(), streams: {}, delayed: { startExchanges: () => {} } }
   const hosts = new VirtualHosts({
     definitions,
     defaultTenant: "default",
     run: (effect) => void Effect.runFork(effect),
     random: () => 0,
-    topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
+    topics: () => openTopics({ space: () => Effect.succeed(space) } as never, "default"),
     queues
   })
   definitions.onChange(
@@ -76,7 +85,7 @@ const start = async () => {
     for (const listener of listeners) listener(delta)
   }
   await write("put", [queue])
-  return { definitions, missed, open: () => Effect.runPromise(hosts.open("default")), show, write }
+  return { definitions, missed, open: () => Effect.runPromise(hosts.open("default")), routes, show, watcher, write }
 }
 
 /** Returns the value of `look` in each turn of the event loop until `isDone`. */
@@ -222,4 +231,51 @@ it("does not let a delayed answer undo a later change", async () => {
   expect(host.router.mayDropUnroutable).toBe(false)
   await Promise.all([answered, open()])
   expect(host.policies).toEqual([])
+})
+
+it("refuses a publisher and holds a dead letter while a binding waits to be applied", async () => {
+  const { missed, open, show, write } = await start()
+  const host = await open()
+  const message = messageOf(1).withProperties(Buffer.alloc(2), "amq.direct", "k999")
+  show(await missed(() => write("put", bindingsOf(many))))
+  const settled = vi.fn()
+  host.publish(host.exchangeNamed("amq.direct"), message, false, { settled }, 1)
+  host.deadLetter({ message, routingKeys: ["k999"], mayEnter: () => true }, { settled }, 2)
+  await vi.waitFor(() => expect(settled).toHaveBeenCalledTimes(2))
+  expect(settled.mock.calls.map(([tag, isAccepted]) => [tag, isAccepted])).toEqual([
+    [1, false],
+    [2, true]
+  ])
+})
+
+it.each(["applied", "restored"])("routes an MQTT message by a binding that waits to be %s", async (how) => {
+  const { missed, open, routes, show, watcher, write } = await start()
+  if (how === "applied") await open()
+  const late: Definition = { kind: "queue", queue: { name: "late", durable: true, autoDelete: false, arguments: emptyTable } }
+  const binding: Definition = { kind: "binding", binding: { ...bindingOf("a.b"), source: "amq.topic", destination: "late" } }
+  show(await missed(() => write("put", [...bindingsOf(many), late, binding])))
+  const opening = open()
+  await new Promise(setImmediate)
+  expect(watcher.subscribed.mock.calls).toEqual([["#", true, 1]])
+  const message = new Message("a/b", Buffer.from("x"), 0, 1, 1, false, undefined, 0, 0, "device", undefined)
+  const takes = routes.route("a/b").streams.map(({ taker }) => new Promise((done) => taker?.take(message, { done })))
+  expect(await Promise.all(takes)).toEqual([undefined])
+  expect((await opening).topology.queue("late")?.counts().ready).toBe(1)
+  expect([routes.route("other").streams, watcher.subscribed.mock.lastCall]).toEqual([[], ["#", true, -1]])
+})
+
+it("removes the changed bindings of a replaced queue in steps", async () => {
+  const { missed, open, show, write } = await start()
+  await write("put", bindingsOf(many))
+  const { router, topology } = await open()
+  const again = Array.from({ length: many }, (_, at): Definition => {
+    return { kind: "binding", binding: { ...bindingOf(`k${at}`), binders: [{ clientId: "other" }] } }
+  })
+  show(await missed(() => write("deleted", [queue, ...bindingsOf(many)]).then(() => write("put", [queue, ...again]))))
+  let countAtDeletion: number | undefined
+  topology.observer = ({ change, definition }) => {
+    if (change === "deleted" && definition.kind === "queue") countAtDeletion = topology.bindingCount
+  }
+  await vi.waitUntil(() => router.gate.isOpen, { timeout: 10_000 })
+  expect([countAtDeletion, topology.bindingCount]).toEqual([0, many])
 })

@@ -19,7 +19,7 @@ import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
 import type { PlacingPorts } from "../src/internal/spread/PlacingHost.js"
 import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
-import { QueueWorld } from "./QueueWorld.js"
+import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const many = bindingsAtOnceMax + 1
 
@@ -111,7 +111,7 @@ const start = async () => {
       )
       const wire: ReturnType<MirrorHost["connected"]> = mirror.connected(linkTo(1, () => session.wire))
     })
-  return { connect, home, locator, shared }
+  return { connect, home, locator, shared, time }
 }
 
 /** A mirror of an older release removes all bindings together with their queue or exchange. */
@@ -192,4 +192,43 @@ it.each([
   home.clear()
   expect(home.mirrorsByGroup.size).toBe(mirrorCount)
   expect((await connect()).topology.queuesByName.size).toBe(0)
+})
+
+it("abandons the exclusive queues of a lost mirror, and lets the next mirror declare their names", async () => {
+  const { connect, home } = await start()
+  const lost = await connect()
+  const count = 600
+  for (let at = 0; at < count; at++) await declareQueue(lost, `q${at}`, {})
+  lost.close("the test ends it")
+  expect([home.topology.queuesByName.size, home.topology.hosted("q0")]).toEqual([count, undefined])
+  const successor = await declareQueue(await connect(), "q0", {})
+  await vi.waitUntil(() => home.topology.queuesByName.size === 1, { interval: 1, timeout: 10_000 })
+  expect(home.topology.hosted("q0")?.id).toBe(successor.id)
+})
+
+it("lets no mirror confirm a message while the home is behind", async () => {
+  const { connect, home } = await start()
+  await declareQueue(home, "jobs")
+  const early = await connect()
+  home.setBehind(true)
+  const mirrors = [early, await connect()]
+  const message = messageOf(1).withProperties(Buffer.alloc(2), "", "jobs")
+  const publish = (mirror: MirrorHost) =>
+    new Promise((resolve) =>
+      mirror.publish(mirror.exchangeNamed(""), message, false, { settled: (_, isAccepted) => resolve(isAccepted) }, 0)
+    )
+  expect(await Promise.all(mirrors.map(publish))).toEqual([false, false])
+  home.setBehind(false)
+  await declareQueue(home, "later")
+  expect(await Promise.all(mirrors.map(publish))).toEqual([true, true])
+})
+
+it("drops the mirror of an older release when the home falls behind", async () => {
+  const { home, time } = await start()
+  const link = linkTo(2, () => ({ onClose: () => {}, onFrame: () => {} }))
+  const session = new MirrorSession(link, { time, open: (_, done) => done(home), reply: () => {} })
+  session.control({ is: "hello", tenant: "default" }, undefined)
+  expect(home.mirrorsByGroup.size).toBe(1)
+  home.setBehind(true)
+  expect(home.mirrorsByGroup.size).toBe(0)
 })

@@ -35,7 +35,8 @@ const endIds = { sourceId: SeenId, destinationId: SeenId }
 export const FromMirror = orLaterKinds(
   Schema.Union(
     HostReply,
-    kind("hello", { tenant: Schema.String }),
+    /** `knowsBehind`: the mirror understands `behind`. Releases before 0.7.1 omit it. */
+    kind("hello", { tenant: Schema.String, knowsBehind: Schema.optional(Schema.Boolean) }),
     kind("put", { call, definition: SentDefinition, owner: Schema.optional(Schema.Number), ...endIds }),
     kind("unbind", { call, definition: SentDefinition, ...endIds }),
     kind("delete-exchange", { call, name: Schema.String, id: SeenId, ifUnused: Schema.Boolean }),
@@ -75,6 +76,8 @@ export const FromHome = orLaterKinds(
     kind(["put", "deleted"], { definition: SentDefinition, queue: Schema.optional(SentQueue) }),
     /** All that there was at `hello` has been put. */
     kind("ready", {}),
+    /** While the home is behind, the changes that it sends are parts of a large one, and the mirror must confirm no message. */
+    kind("behind", { isBehind: Schema.Boolean }),
     kind("mark", { mark: Schema.Number }),
     kind("answer", { call, error: Schema.optional(Schema.Struct({ code: Schema.String, text: Schema.String })) })
   )

@@ -69,6 +69,8 @@ export interface HostPorts extends RouterPorts {
   readonly onSuspended?: ((binding: Binding) => void) | undefined
   /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
   readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
+  /** As `SharedTopics.expectBindings`. */
+  readonly expectBindings?: ((areExpected: boolean) => void) | undefined
   /** A binding of `amq.topic` has come or gone. */
   readonly changed: (binding: Binding, change: 1 | -1) => void
 }

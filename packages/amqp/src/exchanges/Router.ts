@@ -15,6 +15,7 @@ import { work, workUnits } from "../internal/Work.js"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Forwarding, type ForwardingPorts, type Origin } from "../internal/Forwarding.js"
 import { PacedTasks } from "../internal/PacedTasks.js"
+import { RoutingGate } from "../internal/RoutingGate.js"
 
 export interface PublisherRights extends TopicRights {
   /** The same without a trace in the audit log. */
@@ -51,6 +52,7 @@ const keptWeightMax = 2_000_000
 const wideRouteMin = 100
 
 export class Router {
+  readonly gate = new RoutingGate()
   private readonly keepers = new Set<Exchange>()
   private keptWeight = 0
   private readonly replays = new PacedTasks(systemTime)
@@ -121,6 +123,11 @@ export class Router {
     tag: number,
     rights: PublisherRights | undefined
   ): number {
+    // Connections wait while the virtual host is behind. Any other publisher is refused, and may try again.
+    if (this.gate.isBehind && publisher !== undefined) {
+      publisher.settled(tag, false)
+      return 1
+    }
     if (hasHeaders) return this.publishByHeaders(exchange, message, publisher, tag, rights)
     return this.deliverAs(rights, message, this.publishedRoute(exchange, message, rights), publisher, tag)
   }

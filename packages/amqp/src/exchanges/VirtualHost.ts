@@ -87,6 +87,12 @@ export class VirtualHost implements QueueHost {
     this.removals.removeExchanges([...exchangesByName.values()].filter(({ declaration }) => !declaration.durable))
   }
 
+  /** The virtual host begins to apply a large change, or has caught up. */
+  setBehind(isBehind: boolean): void {
+    this.ports.expectBindings?.(isBehind)
+    this.router.gate.setBehind(isBehind)
+  }
+
   mayPublish(actor: Binder, exchange: string): boolean {
     return this.ports.mayPublish?.(actor, exchange) !== false
   }
@@ -333,7 +339,7 @@ export class VirtualHost implements QueueHost {
     this.topology.forgetOwner(connection)
   }
 
-  private deleteQueues(queues: ReadonlyArray<HostedQueue>): void {
+  protected deleteQueues(queues: ReadonlyArray<HostedQueue>): void {
     if (!this.removals.abandon(queues)) for (const hosted of queues) this.deleteQueue(hosted, () => {})
   }
 
@@ -362,7 +368,8 @@ export class VirtualHost implements QueueHost {
   }
 
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {
-    if (this.ports.deadLetter === undefined) this.router.deadLetter(letter, publisher, tag)
+    if (publisher !== undefined && this.router.gate.isBehind) this.router.gate.pass(() => this.deadLetter(letter, publisher, tag))
+    else if (this.ports.deadLetter === undefined) this.router.deadLetter(letter, publisher, tag)
     else this.ports.deadLetter(letter, publisher, tag)
   }
 

@@ -16,6 +16,16 @@ const isBoundTo = ({ destination, destinationKind, source }: Binding, object: De
     : object.kind === "exchange" &&
       (source === object.exchange.name || (destinationKind === "exchange" && destination === object.exchange.name))
 
+/** Adds a latch to the set. The returned function opens and removes it. */
+const track = (latches: Set<Effect.Latch>): (() => void) => {
+  const latch = Effect.unsafeMakeLatch()
+  latches.add(latch)
+  return () => {
+    latches.delete(latch)
+    latch.unsafeOpen()
+  }
+}
+
 export class ChangeBacklog<Host> {
   private readonly jobsByHost = new Map<Host, Array<Effect.Effect<void>>>()
   /** Hosts apply their large changes one after the other, so that the length of a turn does not grow with their number. */
@@ -27,8 +37,10 @@ export class ChangeBacklog<Host> {
   private mayBindingsFollow = false
 
   constructor(
-    private readonly apply: (host: Host, change: DefinitionChange) => void,
-    private readonly run: (effect: Effect.Effect<void>) => void
+    private readonly apply: (host: Host, change: DefinitionChange, done?: () => void) => void,
+    private readonly run: (effect: Effect.Effect<void>) => void,
+    /** Is called when a host has fallen behind or has caught up. */
+    private readonly onBehindChange: (host: Host) => void
   ) {}
 
   isBehind(host: Host): boolean {
@@ -46,14 +58,17 @@ export class ChangeBacklog<Host> {
   }
 
   addLarge(host: Host, read: Effect.Effect<Changes | undefined>): void {
-    const job = Effect.flatMap(read, (changes) =>
-      changes === undefined
-        ? Effect.void
-        : this.largeChanges.withPermits(1)(Effect.zipRight(nextTurn, this.applyInSteps(host, changes)))
-    )
+    const job = Effect.gen(this, function* () {
+      const changes = yield* read
+      if (changes === undefined) return
+      const openings = new Set<Effect.Latch>()
+      yield* this.largeChanges.withPermits(1)(Effect.zipRight(nextTurn, this.applyInSteps(host, changes, openings)))
+      for (const opened of openings) yield* opened.await
+    })
     if (this.jobsByHost.get(host)?.push(job) !== undefined) return
     const jobs = [job]
     this.jobsByHost.set(host, jobs)
+    this.onBehindChange(host)
     this.run(
       Effect.gen(this, function* () {
         const pause = makePause()
@@ -62,6 +77,7 @@ export class ChangeBacklog<Host> {
           yield* pause
         }
         this.jobsByHost.delete(host)
+        this.onBehindChange(host)
       })
     )
   }
@@ -121,21 +137,22 @@ export class ChangeBacklog<Host> {
     this.isStopped = true
   }
 
-  private applyInSteps(host: Host, changes: Changes): Effect.Effect<void> {
-    return inSteps(() => this.applyEach(host, changes))
+  /** `openings` has a latch for each new queue that is still opening. The bindings of such a queue take effect when it is open. */
+  private applyInSteps(host: Host, changes: Changes, openings?: Set<Effect.Latch>): Effect.Effect<void> {
+    return inSteps(() => this.applyEach(host, changes, openings))
   }
 
-  private *applyEach(host: Host, changes: Changes): Generator<void, void> {
+  private *applyEach(host: Host, changes: Changes, openings: Set<Effect.Latch> | undefined): Generator<void, void> {
     for (const change of changes) {
       if (this.isStopped) return
-      yield this.applyOne(host, change, true)
+      yield this.applyOne(host, change, true, openings && change.definition.kind === "queue" ? track(openings) : undefined)
     }
   }
 
-  private applyOne(host: Host, change: DefinitionChange, mayBindingsFollow: boolean): void {
+  private applyOne(host: Host, change: DefinitionChange, mayBindingsFollow: boolean, done?: () => void): void {
     this.mayBindingsFollow = mayBindingsFollow
     try {
-      this.apply(host, change)
+      this.apply(host, change, done)
     } finally {
       this.mayBindingsFollow = false
     }

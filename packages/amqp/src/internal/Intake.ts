@@ -1,6 +1,6 @@
 /**
- * Decides when a connection's frames are taken. They wait while a method is being answered, while the work budget is spent, and while a
- * publisher is ahead of storage, its rate or an alarm.
+ * Decides when a connection's frames are taken. They wait while a method is being answered, while the work budget is spent, while the
+ * virtual host applies a large change, and while a publisher is ahead of storage, its rate or an alarm.
  *
  * Invariant: while there is any reason to wait, the socket is paused and the splitter stops after the frame at hand.
  */
@@ -12,12 +12,14 @@ import type { ConnectionContext, OpenedHost } from "../connection/ConnectionCont
 import type { WritePressure } from "../queue/WritePressure.js"
 
 /** One bit each. */
-export const waitsFor = { answer: 1, alarm: 2, pressure: 4, rate: 8, topics: 16, turn: 32, drain: 64 } as const
+export const waitsFor = { answer: 1, alarm: 2, pressure: 4, rate: 8, topics: 16, turn: 32, drain: 64, host: 128 } as const
 
 /** How often a waiting publisher checks whether storage has caught up. */
 const storageWaitMs = 10
 /** The same for the alarm of another node. */
 const alarmWaitMs = 100
+/** The same for a virtual host that is behind. All of its connections may be waiting. */
+const hostWaitMs = 100
 
 interface IntakeOwner {
   readonly output: Connection
@@ -51,6 +53,7 @@ export class Intake {
     const { owner, splitter } = this
     const { changes, counters, pressure } = owner.context
     changes?.catchUp(owner)
+    if (this.isHostCatchingUp) return this.holdForHost(chunk)
     const { published, publishedBytes } = counters
     const load = owner.opened?.host.topicsLoad
     const givenBefore = load?.givenCount
@@ -100,8 +103,9 @@ export class Intake {
   later(task: () => void): void {
     const { budget, context } = this.owner
     const high = context.pressure.takeHigh()
-    if (high === undefined) budget.yield(task)
-    else high.wait(() => budget.yield(task))
+    const proceed = (): void => (this.isHostCatchingUp ? void context.after(hostWaitMs, () => this.later(task)) : task())
+    if (high === undefined) budget.yield(proceed)
+    else high.wait(() => budget.yield(proceed))
   }
 
   pause(reason: number): void {
@@ -127,6 +131,26 @@ export class Intake {
       () => this.take(),
       (error) => context.log("warn", "a request of an AMQP client failed", { error })
     )
+  }
+
+  private get isHostCatchingUp(): boolean {
+    return this.owner.opened?.host.router.gate.isCatchingUp === true
+  }
+
+  private holdForHost(chunk: Buffer | undefined): void {
+    this.isStopped = true
+    this.splitter.stop()
+    if (chunk !== undefined) this.splitter.feed(chunk)
+    if ((this.reasons & waitsFor.host) === 0) this.waitForHost()
+  }
+
+  private waitForHost(): void {
+    const { owner } = this
+    this.pause(waitsFor.host)
+    owner.context.after(hostWaitMs, () => {
+      if (!owner.isClosed && this.isHostCatchingUp) this.waitForHost()
+      else owner.budget.yield(() => this.resume(waitsFor.host))
+    })
   }
 
   private waitForAlarm(link: WritePressure): void {

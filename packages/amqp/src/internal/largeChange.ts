@@ -55,12 +55,16 @@ function* sortByTenant({ added, changed, removed }: Delta["amqp"], decode: Decod
     }
     yield add(key, `put ${after.kind}`, after)
   }
-  const goesLast = (key: string, stored: AmqpDefinition): boolean => {
-    if (stored.kind !== "binding" || added.size === 0) return false
+  const hasLostEnd = (key: string, stored: AmqpDefinition): boolean => {
+    if (stored.kind !== "binding") return false
     const ends = [`exchange/${stored.source}`, `${stored.destinationKind}/${stored.destination}`]
-    const hasLostEnd = ends.map((end) => nameKey(tenantOfKey(key), end)).some((end) => removed.has(end) || replaced.has(end))
-    return !hasLostEnd && !addedBindings.has(identityOf(key, stored))
+    return ends.map((end) => nameKey(tenantOfKey(key), end)).some((end) => removed.has(end) || replaced.has(end))
   }
+  const goesLast = (key: string, stored: AmqpDefinition): boolean =>
+    stored.kind === "binding" && added.size > 0 && !hasLostEnd(key, stored) && !addedBindings.has(identityOf(key, stored))
+  // A binding that was made again for a successor can appear as changed.
+  if (replaced.size > 0)
+    for (const [key, { before }] of changed) yield hasLostEnd(key, before) ? add(key, "deleted binding", before) : undefined
   for (const [key, stored] of removed) yield add(key, goesLast(key, stored) ? "deleted last" : `deleted ${stored.kind}`, stored)
   return listsByTenant
 }

@@ -21,12 +21,13 @@ import type { DeleteConditions } from "../ConditionalDeletions.js"
 import { canSpread } from "./canSpread.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { deleteStreamTopic, recordLeftover } from "./Leftovers.js"
-import { PlacingHost, type PlacingPorts } from "./PlacingHost.js"
+import { MirrorClient, PlacingHost, type PlacingPorts } from "./PlacingHost.js"
 
 export interface Mirror {
   changed(change: DefinitionChange, hosted?: HostedQueue): void
   /** Calls back when it has all changes so far, or is dropped. */
   whenApplied(callback: () => void): void
+  setBehind(isBehind: boolean): void
   reply(message: AmqpMessage): void
   close(reason: string): void
 }
@@ -116,6 +117,21 @@ export class HomeHost extends PlacingHost {
 
   closeMirrors(): void {
     for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host has moved")
+  }
+
+  /** Ends the exclusive queues of all released clients of mirrors together, so that very many are abandoned and removed in steps. */
+  endReleasedQueues(): void {
+    const ended: Array<HostedQueue> = []
+    for (const hosted of this.topology.queuesByName.values()) {
+      const { isAbandoned, owner } = hosted
+      if (owner instanceof MirrorClient && owner.isReleased && isAbandoned !== true) ended.push(hosted)
+    }
+    this.deleteQueues(ended)
+  }
+
+  override setBehind(isBehind: boolean): void {
+    for (const mirror of this.mirrorsByGroup.values()) mirror.setBehind(isBehind)
+    super.setBehind(isBehind)
   }
 
   /** Mirrors do not know which queues are abandoned, and would offer them to a later tenant of the name. */

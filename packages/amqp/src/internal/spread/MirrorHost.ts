@@ -70,7 +70,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
 
   connected(stream: NodeLink): Wire<FromMirror, FromHome> {
     this.wire = new Wire(stream, this.mirror.group.time, this, FromHome)
-    this.wire.control({ is: "hello", tenant: this.tenant })
+    this.wire.control({ is: "hello", tenant: this.tenant, knowsBehind: true })
     this.mirror.group.server.localUsers.add(this)
     return this.wire
   }
@@ -142,6 +142,8 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
       case "ready":
         this.isReady = true
         return this.mirror.ready()
+      case "behind":
+        return this.router.gate.setBehind(received.isBehind)
       case "mark": {
         const { ports, wire } = this
         const marked = () => wire?.control({ is: "marked", mark: received.mark })
@@ -158,6 +160,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
 
   closed(): void {
+    this.router.gate.stop()
     this.mirror.group.server.localUsers.delete(this)
     this.mirror.ended()
     for (const done of this.calls.values()) done(this.moved())

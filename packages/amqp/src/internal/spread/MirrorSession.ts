@@ -49,6 +49,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   /** While the mirror is getting the definitions that existed when it connected: the changes since then. */
   private later: Array<FromHome> | undefined
   private whenDrained: (() => void) | undefined
+  private knowsBehind = false
   private changeCount = 0
   private appliedCount = 0
   private readonly waiting = new Fifo<{ readonly mark: number; readonly callback: () => void; readonly stop: () => void }>()
@@ -62,7 +63,16 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   changed({ change, definition }: DefinitionChange, hosted?: HostedQueue): void {
-    const sent = this.messageOf(change, definition, hosted)
+    this.sendInOrder(this.messageOf(change, definition, hosted))
+  }
+
+  /** The mirror of an older release would go on confirming messages, so it is dropped, and its clients connect again. */
+  setBehind(isBehind: boolean): void {
+    if (this.knowsBehind) this.sendInOrder({ is: "behind", isBehind })
+    else if (isBehind) this.close("the virtual host applies a large change")
+  }
+
+  private sendInOrder(sent: FromHome): void {
     if (this.later === undefined) this.send(sent)
     else if (this.later.push(sent) > laterChangesMax) this.close("a new mirror cannot keep up with the changes")
   }
@@ -100,7 +110,10 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
 
   control(received: FromMirror, message: AmqpMessage | undefined): void {
     const { host } = this
-    if (received.is === "hello") return this.ports.open(received.tenant, (opened) => this.greet(opened))
+    if (received.is === "hello") {
+      this.knowsBehind = received.knowsBehind === true
+      return this.ports.open(received.tenant, (opened) => this.greet(opened))
+    }
     if (host === undefined) return this.close("a mirror speaks before it is ready")
     switch (received.is) {
       case "marked":
@@ -129,7 +142,11 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   closed(): void {
     if (this.host?.mirrorsByGroup.get(this.group) === this) this.host.mirrorsByGroup.delete(this.group)
     this.applied(Number.POSITIVE_INFINITY)
-    for (const number of this.ownersByNumber.keys()) this.release(number)
+    if (this.ownersByNumber.size === 0) return
+    // The names are free at once, so the clients can declare their queues again through the next mirror.
+    for (const owner of this.ownersByNumber.values()) owner.isReleased = true
+    this.ownersByNumber.clear()
+    this.host?.endReleasedQueues()
   }
 
   /** The mirror uses the queues of its own group directly if they are open when it hears of them. */
@@ -155,6 +172,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     host.mirrorsByGroup.set(this.group, this)
     this.host = host
     this.later = []
+    if (host.router.gate.isBehind) this.setBehind(true)
     const [messages, steps] = [this.firstMessages(host, this.later), new Steps()]
     const sendMore = (): void => {
       while (!this.wire.isClosed) {
