@@ -183,6 +183,30 @@ it("a transaction that compaction has removed with its marker is not open", asyn
   ])
 })
 
+it.each([
+  ["in the middle of the log", 1],
+  ["at the end of the log", 0]
+])("a snapshot from a compacted replica does not call an aborted transaction %s committed", async (_, laterCount) => {
+  await append(transactional(1))
+  end(1, true)
+  store.flush()
+  await append(transactional(2))
+  end(2, false)
+  if (laterCount > 0) await append(transactional(3))
+  const whole = shard
+  const readWhole = whole.read.bind(whole)
+  const isKept = (batch: Uint8Array) => ![2, 3].includes(batchBaseOffset(batch))
+  await restart({
+    read: (...given) => Effect.map(readWhole(...given), (found) => ({ ...found, batches: found.batches.filter(isKept) }))
+  })
+  store.flush()
+  // A replica that has not compacted yet takes the partition over.
+  shard = whole
+  await restart()
+  expect([table.transactions.outcomeOf(2, 2), table.transactions.startOffset]).toEqual([undefined, 4])
+  expect(table.firstUnstableOffset).toBe(laterCount > 0 ? 4 : none)
+})
+
 it.each(["its own snapshot", "the snapshot in the store"])(
   "a shared partition finds an old open transaction in %s",
   async (source) => {

@@ -4,6 +4,7 @@
  * The log may have changed since the snapshot was taken:
  * - Retention or DeleteRecords may have removed batches behind the snapshot, and the tier that has them may be unreachable.
  * - Compaction may have removed a transaction that the snapshot lists as open, together with its marker.
+ * - Compaction may have removed an aborted transaction that another replica still has. That replica can get this one's next snapshot.
  * - A topic that does not wait for its disk may have lost its last batches, and one in memory may have lost all of them.
  */
 import { batchBaseOffset, batchEndOffset, batchIsTransactional, batchProducerId } from "@effectmq/schemas/record/RecordBatch"
@@ -126,15 +127,20 @@ const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, 
         ? Timeouts.timeoutFail(shard.read(offset, options), { duration: tierReadMsMax, onTimeout: () => slowTier })
         : shard.read(offset, options)
     let endOffset = from
-    let hasGaps = false
+    let lastGapEnd: number | undefined
     const end = shard.committedOffset()
     yield* replayShard({ read, committedOffset: () => shard.committedOffset() }, from, (batch) => {
-      hasGaps ||= batchBaseOffset(batch) > endOffset
+      if (batchBaseOffset(batch) > endOffset) lastGapEnd = batchBaseOffset(batch)
       endOffset = batchEndOffset(batch)
       transactions.take(batch)
       if (batchBaseOffset(batch) >= snapshot.offset) sequences.replay(batch, nowMs)
     })
-    if (hasGaps || endOffset < end) yield* closeCompacted(shard, transactions)
+    if (endOffset < end) lastGapEnd = end
+    if (lastGapEnd !== undefined) {
+      yield* closeCompacted(shard, transactions)
+      // The index does not know which of the missing batches were aborted, so it must not claim to cover them.
+      transactions.forgetBefore(lastGapEnd)
+    }
     return { sequences, transactions, endOffset: Math.max(endOffset, end) }
   })
 
