@@ -3,6 +3,7 @@
  */
 import { batchBaseOffset, batchMaxTimestampMs, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
+import { denseBatches } from "@effectmq/storage/denseBatches"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
@@ -184,28 +185,41 @@ it("a transaction that compaction has removed with its marker is not open", asyn
 })
 
 it.each([
-  ["in the middle of the log", 1],
-  ["at the end of the log", 0]
-])("a snapshot from a compacted replica does not call an aborted transaction %s committed", async (_, laterCount) => {
-  await append(transactional(1))
-  end(1, true)
-  store.flush()
-  await append(transactional(2))
-  end(2, false)
-  if (laterCount > 0) await append(transactional(3))
-  const whole = shard
-  const readWhole = whole.read.bind(whole)
-  const isKept = (batch: Uint8Array) => ![2, 3].includes(batchBaseOffset(batch))
-  await restart({
-    read: (...given) => Effect.map(readWhole(...given), (found) => ({ ...found, batches: found.batches.filter(isKept) }))
-  })
-  store.flush()
-  // A replica that has not compacted yet takes the partition over.
-  shard = whole
-  await restart()
-  expect([table.transactions.outcomeOf(2, 2), table.transactions.startOffset]).toEqual([undefined, 4])
-  expect(table.firstUnstableOffset).toBe(laterCount > 0 ? 4 : none)
-})
+  { hasLaterBatch: true, isCopy: false },
+  { hasLaterBatch: false, isCopy: false },
+  { hasLaterBatch: true, isCopy: true },
+  { hasLaterBatch: false, isCopy: true }
+])(
+  "a snapshot from a compacted replica does not call an aborted transaction committed: %o",
+  async ({ hasLaterBatch, isCopy }) => {
+    await append(transactional(1))
+    end(1, true)
+    await append(transactional(2))
+    store.flush()
+    await append(transactional(3))
+    end(2, false)
+    end(3, false)
+    if (hasLaterBatch) await append(transactional(4))
+    const whole = shard
+    const read: Shard["read"] = (offset, options) =>
+      Effect.map(whole.read(offset, options), ({ batches, nextOffset }) => {
+        const kept = batches.filter((batch) => ![2, 3, 4, 5].includes(batchBaseOffset(batch)))
+        return { batches: isCopy ? denseBatches(kept, offset, nextOffset) : kept, nextOffset }
+      })
+    await restart({ read })
+    expect(table.firstUnstableOffset).toBe(hasLaterBatch ? 6 : none)
+    store.flush()
+    // A replica that has not compacted yet takes the partition over.
+    shard = whole
+    await restart()
+    const { transactions } = table
+    expect([transactions.outcomeOf(2, 2), transactions.outcomeOf(3, 3), transactions.startOffset]).toEqual([
+      undefined,
+      undefined,
+      6
+    ])
+  }
+)
 
 it.each(["its own snapshot", "the snapshot in the store"])(
   "a shared partition finds an old open transaction in %s",

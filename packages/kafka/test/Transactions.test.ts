@@ -1,7 +1,7 @@
 /**
  * Transactions by single requests, with both protocols.
  */
-import { transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { readBatchHeader, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
@@ -189,6 +189,9 @@ it("leaves out what was aborted where the index does not reach", async () => {
   }
   await client.produce("t", ["behind"])
   expect([await readCommitted(client, "t"), await readCommitted(client, "t", 4)]).toEqual([["yes"], []])
+  // kafkajs moves past a marker, but not past an empty batch.
+  const [{ records }] = (await client.call("Fetch", 11, fetchRequest("t", 2))).responses[0].partitions
+  expect(readBatchHeader(records)).toMatchObject({ baseOffset: 3, control: true })
 })
 
 it("ends a transaction whose topic was deleted", async () => {

@@ -1,7 +1,7 @@
 /**
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
-import { batchBaseOffset, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
@@ -81,11 +81,23 @@ const before = (limit: number, result: ReadResult): ReadResult =>
     ? result
     : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < limit), nextOffset: limit }
 
+/** If a read has passed over everything up to a marker, the marker is returned, because kafkajs does not move past an empty batch. */
+const orLastMarker = (shard: Shard, offset: number, result: ReadResult): Reading => {
+  const { batches, nextOffset } = result
+  if (batches.length > 0 || nextOffset <= offset) return Effect.succeed(result)
+  return Effect.map(shard.read(nextOffset - 1, { bytesMax: 1 }), (last) => ({
+    batches: last.batches.filter((batch) => batchIsControl(batch) && batchBaseOffset(batch) === nextOffset - 1),
+    nextOffset
+  }))
+}
+
 /** Where the index reaches, the client drops what was aborted, as with Kafka. Before that, it is left out here. */
 const readStable = (partition: Partition, offset: number, limit: number, bytesMax: number, call: Call): Reading => {
   const { transactions } = partition.producers
   const sifted = () =>
-    Effect.map(readRecords(partition.committed, offset, limit, bytesMax, call), (result) => before(limit, result))
+    Effect.flatMap(readRecords(partition.committed, offset, limit, bytesMax, call), (result) =>
+      orLastMarker(partition.shard, offset, before(limit, result))
+    )
   if (offset < transactions.startOffset) return sifted()
   return Effect.flatMap(readRecords(partition.shard, offset, limit, bytesMax, call), (result) => {
     if (offset < transactions.startOffset) return sifted()

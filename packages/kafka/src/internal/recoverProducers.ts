@@ -7,7 +7,13 @@
  * - Compaction may have removed an aborted transaction that another replica still has. That replica can get this one's next snapshot.
  * - A topic that does not wait for its disk may have lost its last batches, and one in memory may have lost all of them.
  */
-import { batchBaseOffset, batchEndOffset, batchIsTransactional, batchProducerId } from "@effectmq/schemas/record/RecordBatch"
+import {
+  batchBaseOffset,
+  batchEndOffset,
+  batchIsTransactional,
+  batchProducerId,
+  batchRecordCount
+} from "@effectmq/schemas/record/RecordBatch"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -117,6 +123,9 @@ const closeCompacted = (shard: Shard, { firstOffsetsByProducer }: TransactionInd
       firstOffsetsByProducer.set(producerId, offset)
   })
 
+/** A copy of a compacted shard has empty batches without a producer in place of the gaps. */
+const fillsGap = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0 && batchProducerId(batch) < 0
+
 const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, Failure> =>
   Effect.gen(function* () {
     const { nowMs, shard, snapshot } = recovery
@@ -132,6 +141,7 @@ const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, 
     yield* replayShard({ read, committedOffset: () => shard.committedOffset() }, from, (batch) => {
       if (batchBaseOffset(batch) > endOffset) lastGapEnd = batchBaseOffset(batch)
       endOffset = batchEndOffset(batch)
+      if (fillsGap(batch)) lastGapEnd = endOffset
       transactions.take(batch)
       if (batchBaseOffset(batch) >= snapshot.offset) sequences.replay(batch, nowMs)
     })
