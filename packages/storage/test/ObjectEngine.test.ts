@@ -6,6 +6,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
+import type { ObjectShard } from "../src/internal/objects/ObjectShard.js"
 import { reopenWaitMs } from "../src/internal/objects/reopenWait.js"
 import { suite } from "@effectmq/testing/EngineSuite"
 import { engineOver, faultyStore, keysOf, type StoreFault, storeFaults } from "./ObjectSupport.js"
@@ -38,6 +39,26 @@ it("the next owner of a shard finds its last snapshot, and all its batches", asy
   expect([String(taken.snapshotSlot?.()?.read()), await valuesOf(taken)]).toEqual(["last", ["v"]])
   await next.close()
   await former.close()
+})
+
+it("a released shard opens again only with the batches that were still on their way", async () => {
+  const inner = Effect.runSync(MemoryObjectStore.make)
+  const logWrites = Effect.unsafeMakeLatch(true)
+  const put: typeof inner.put = (key, ...rest) =>
+    key.includes("manifest") ? inner.put(key, ...rest) : logWrites.whenOpen(inner.put(key, ...rest))
+  const running = await start(engineOver({ ...inner, put }))
+  const shard = await running.open("a")
+  const revisionOf = () => (shard as ObjectShard).manifest.revision
+  const revision = revisionOf()
+  logWrites.unsafeClose()
+  const appended = append(shard, [{ key: "k", value: "late" }])
+  running.engine.release?.(idOf("a"))
+  const committedAtOpen = running.open("a").then((again) => again.committedOffset())
+  await until(() => revisionOf() > revision)
+  await new Promise((resolve) => setImmediate(resolve))
+  logWrites.unsafeOpen()
+  expect([await appended, await committedAtOpen]).toEqual([0, 1])
+  await running.close()
 })
 
 describe("object engine over a store that fails", () => {

@@ -269,6 +269,8 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     if (known?.isReleased === true) {
       // Storing its manifest shows whether another node has had it.
       await this.store(known, () => known.nextManifest())
+      // The next user rebuilds its state from the committed batches, so none of the former user's may still be on their way.
+      if (known.fault === undefined && known.endOffset() > known.committedOffset()) await known.settleAppends()
       known.isReleased = false
     }
     // One that another owner has taken is taken back.

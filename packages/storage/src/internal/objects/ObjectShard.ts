@@ -208,6 +208,15 @@ export class ObjectShard extends BaseShard implements Shard {
     this.host.log({ shard: this, batch: undefined, baseOffset: to, endOffset: to, maxTimestampMs: 0, done })
   }
 
+  /** Resolves once the appends so far are stored, or the shard is lost. Rejects if their outcome stays open. */
+  settleAppends(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const done: AppendCallback = (error) => (error === undefined || this.fault !== undefined ? resolve() : reject(error))
+      // An entry that leaves the start where it is passes through the log behind the appends.
+      this.host.log({ shard: this, batch: undefined, baseOffset: this.start, endOffset: this.start, maxTimestampMs: 0, done })
+    })
+  }
+
   /** That the shard begins at `startOffset` is stored: what lies before it can go. */
   forgetBefore(startOffset: number): void {
     const count = runIndexOf(this.runs, startOffset)
