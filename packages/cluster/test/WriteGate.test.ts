@@ -24,3 +24,24 @@ it("a partition that was handed to another group takes no append until it is giv
     gate.departed.clear()
     expect(yield* append(moved)).toBe(0)
   }).pipe(Effect.provide(MemoryEngine.layer()), Effect.runPromise))
+
+it("a group stores no snapshot in a shard that it has lost", () =>
+  Effect.gen(function* () {
+    const gate = new WriteGate()
+    const memory = yield* ShardEngine
+    const written: Array<string> = []
+    const snapshotSlot = () => ({ read: () => undefined, write: (bytes: Uint8Array) => void written.push(String(bytes)) })
+    const engine = gate.guard({
+      ...memory,
+      open: (id, options) => Effect.map(memory.open(id, options), (shard) => Object.assign(shard, { snapshotSlot }))
+    })
+    const shard = yield* engine.open({ tenant: "default", topic: "t", partition: 0 }, { durability: "os", cleanup: "delete" })
+    const slot = shard.snapshotSlot?.()
+    gate.departed.add(shardIdToString(shard.id))
+    slot?.write(Buffer.from("departed"))
+    gate.departed.clear()
+    slot?.write(Buffer.from("returned"))
+    gate.close()
+    slot?.write(Buffer.from("closed"))
+    expect(written).toEqual(["returned"])
+  }).pipe(Effect.provide(MemoryEngine.layer()), Effect.runPromise))

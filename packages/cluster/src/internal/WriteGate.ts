@@ -4,7 +4,7 @@
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { passBorrowing } from "@effectmq/storage/BorrowedRead"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
-import type { AppendCallback, ReadOptions, Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, ReadOptions, Shard, SnapshotSlot } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -35,6 +35,17 @@ class GatedShard extends ForwardingShard {
       this.gate.onTraffic?.(result.batches.reduce((bytes, batch) => bytes + batch.length, 0))
       return result
     })
+  }
+
+  override snapshotSlot(): SnapshotSlot | undefined {
+    const slot = super.snapshotSlot()
+    if (slot === undefined) return undefined
+    return {
+      read: () => slot.read(),
+      write: (snapshot) => {
+        if (!this.isRefusing) slot.write(snapshot)
+      }
+    }
   }
 
   override trim(offset: number): Effect.Effect<void, StorageError> {

@@ -125,7 +125,7 @@ export class ProducerStore implements ProducerTableHost {
     private limits: ProducerLimits,
     firstProducerId: number
   ) {
-    this.urgent = new UrgentSnapshots(time, (tables, done) => this.save(tables.filter(this.isCurrent), done))
+    this.urgent = new UrgentSnapshots(time, (tables, done) => this.save(tables, done))
     this.nextId = firstProducerId
     this.idsEnd = firstProducerId
   }
@@ -232,12 +232,12 @@ export class ProducerStore implements ProducerTableHost {
         entries += sequences.size
       }
       if (++entries < entriesPerStep) continue
-      this.save(due.filter(this.isCurrent))
+      this.save(due)
       due = []
       entries = 0
       yield
     }
-    this.save(due.filter(this.isCurrent))
+    this.save(due)
   }
 
   private nextIdle(count: number): ReadonlyArray<ProducerTable> {
@@ -312,6 +312,17 @@ export class ProducerStore implements ProducerTableHost {
     return encodeProducerSnapshot(
       unfinished === undefined ? takeSnapshot(table, snapshotBytesMax) : { ...unfinished.snapshot, topicId: table.topicId }
     )
+  }
+
+  /** Another shard group has the partition, so its table would miss batches. If it returns, the rebuild can start from the state of now. */
+  release(topic: string, partition: number): void {
+    const key = keyOf(topic, partition)
+    const table = this.keptByKey.get(key)?.table
+    if (table === undefined) return
+    const snapshot = table.isKept || table.sequences.size > 0 ? this.snapshotOf(topic, partition) : undefined
+    if (snapshot !== undefined) this.snapshotsByKey.set(key, Buffer.from(snapshot))
+    table.cover(Number.POSITIVE_INFINITY)
+    this.keptByKey.delete(key)
   }
 
   /** Replaces what is known of a partition that is not open. */
@@ -436,7 +447,7 @@ export class ProducerStore implements ProducerTableHost {
     for (const table of tables) {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
-      if (table.unrecoveredOffset !== undefined) continue
+      if (table.unrecoveredOffset !== undefined || !this.isCurrent(table)) continue
       const snapshot = takeSnapshot(table, bytesMax)
       const value = encodeProducerSnapshot(snapshot)
       if (this.builder.sizeBytes + value.length > bytesMax) append()

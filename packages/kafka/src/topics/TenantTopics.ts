@@ -8,7 +8,7 @@ import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
+import { leaderEpochOf, ownerOf } from "@effectmq/metadata/core/Placement"
 import type { PartitionGroup } from "../internal/PartitionGroup.js"
 import { TopicList } from "../internal/TopicList.js"
 import type { Delta } from "@effectmq/metadata/core/Delta"
@@ -148,9 +148,25 @@ export class TenantTopics {
     }
   }
 
-  /** Keeps the list of topics up to date without sorting it again. */
+  /** Keeps the list of topics up to date without sorting it again, and drops the producer tables of partitions that have changed their group. */
   follow(delta: Delta): void {
     this.listed.follow(delta)
+    for (const { after, before } of delta.topics.changed.values()) {
+      if (after.tenant !== this.tenant || after.owners === before.owners) continue
+      for (let index = 0; index < before.partitions; index++) {
+        if (after.owners?.[index] !== before.owners?.[index]) this.releaseProducers(after, index)
+      }
+    }
+  }
+
+  /** Only the owner keeps a partition's table. It does so during the seal of a move too, because the new group asks for its snapshot. */
+  private releaseProducers(topic: Topic, index: number): void {
+    const image = this.metadata.image()
+    const ownerId = sharesPartitions(image) ? ownerOf(image, topic, index) : undefined
+    if (ownerId === undefined) return
+    const owner = this.groups.get(ownerId)
+    for (const group of this.groups.all())
+      if (group !== owner) group.producersByTenant.get(this.tenant)?.release(topic.name, index)
   }
 
   /** undefined where it is not open yet, or not there. */
@@ -283,7 +299,10 @@ export class TenantTopics {
     const store = yield* group.producers(this.tenant)
     const producers = yield* store.table(topic.topicId, shard, engine.isShared, engine.name === "memory")
     const latest = this.latest(topic)
-    if (latest === undefined || this.groupOf(latest, index) !== group) return yield* Effect.fail(moved)
+    if (latest === undefined || this.groupOf(latest, index) !== group) {
+      if (latest !== undefined) this.releaseProducers(latest, index)
+      return yield* Effect.fail(moved)
+    }
     producers.retention = latest
     const partition = new Partition(topic, index, shard, producers, batchEpochOf(this.leaderEpoch(topic, index), engine))
     partition.leaderEpoch = this.leaderEpoch(topic, index)
