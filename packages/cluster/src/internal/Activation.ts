@@ -115,7 +115,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       this.provide(Scope.Scope, yield* Effect.scope)
       this.provideMetadata()
       const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
-      for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId), own)
+      for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId, gate), own)
       for (const one of host.registrations) {
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
       }

@@ -6,6 +6,7 @@ import { has, isOnLostNode, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
@@ -13,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
 import type { SharedEngine } from "../SharedEngine.js"
+import type { WriteGate } from "./WriteGate.js"
 
 const partitionsAtOnce = 16
 
@@ -22,8 +24,11 @@ const partitionsOf = ({ partitions }: Topic): ReadonlyArray<number> => Array.fro
 
 const idOf = ({ name, tenant }: Topic, partition: number) => ({ tenant, topic: name, partition })
 
-/** Opens what this group is given, releases what it loses, and removes its part of deleted topics, until the scope ends. */
-export const followOwners = (shared: SharedEngine, groupId: number) =>
+/**
+ * Opens what this group is given, releases what it loses, and removes its part of deleted topics, until the scope ends.
+ * The store does not fence two groups of one node against each other, so `gate` refuses the appends to a lost partition.
+ */
+export const followOwners = (shared: SharedEngine, groupId: number, gate?: Pick<WriteGate, "departed">) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const engine = yield* Effect.orDie((yield* ShardEngines).engine(shared.service.name))
@@ -43,7 +48,11 @@ export const followOwners = (shared: SharedEngine, groupId: number) =>
         const isTaken = former !== 0 && former !== groupId
         // Of a topic that was moved, only partitions that are found in the store can be taken over: so empty ones are made too.
         const isNew = after.formerEngines !== undefined && !shared.wasOpened(after, partition)
-        if (!has(image, groupId, after, partition)) shared.service.release?.(id)
+        const isServed = has(image, groupId, after, partition)
+        const isLost = !isTaken && (ownerOf(image, after, partition) ?? groupId) !== groupId
+        if (isServed) gate?.departed.delete(shardIdToString(id))
+        else if (isLost && shared.wasOpened(after, partition)) gate?.departed.add(shardIdToString(id))
+        if (!isServed) shared.service.release?.(id)
         else if (after.engine === engine.name && (isTaken || isNew)) {
           // A later change may have come while this one waited for its turn.
           const open = Effect.suspend(() => {
@@ -58,6 +67,7 @@ export const followOwners = (shared: SharedEngine, groupId: number) =>
 
     const deleted = (image: Image, topic: Topic) => {
       for (const partition of partitionsOf(topic)) {
+        gate?.departed.delete(shardIdToString(idOf(topic, partition)))
         const isOthers = (ownerOf(image, topic, partition) ?? groupId) !== groupId && !isOnLostNode(image, topic, partition)
         if (isOthers && !shared.wasOpened(topic, partition)) continue
         const close = Effect.when(engine.remove(idOf(topic, partition)), () => shared.wasOpened(topic, partition))
