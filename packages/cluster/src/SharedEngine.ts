@@ -52,10 +52,15 @@ export const groupOfStored = (image: Image, id: ShardId): number | undefined => 
 export const notOwner = ({ partition, topic }: ShardId): StorageError =>
   definiteError({ reason: "not-owner", message: `this node does not have partition ${partition} of ${topic}` })
 
+/** All groups of a node get the same shard objects from an engine. A group holds a shard from its open until its release. */
+const holdersByEngine = new WeakMap<ShardEngineService, Map<string, number>>()
+
 export class SharedEngine {
   readonly service: ShardEngineService
   /** Partitions that were opened here: what the store calls each, by the name that the broker uses. */
   private readonly storedByName = new Map<string, ShardId>()
+  /** The group that holds each shard, by the name in the store. All views of the engine share this map. */
+  private readonly holders: Map<string, number>
   private readonly ownPrefix: string
 
   constructor(
@@ -64,6 +69,8 @@ export class SharedEngine {
     private readonly image: () => Image
   ) {
     this.ownPrefix = `__node-${groupId}.`
+    this.holders = holdersByEngine.get(engine) ?? new Map()
+    holdersByEngine.set(engine, this.holders)
     this.service = {
       ...engine,
       isShared: true,
@@ -72,6 +79,9 @@ export class SharedEngine {
           const stored = this.toStored(id)
           if (stored === undefined) return Effect.fail(notOwner(id))
           this.storedByName.set(shardIdToString(id), stored)
+          // The former group may not have heard of the change yet. Only the open of a released shard waits for its appends.
+          if ((this.holders.get(shardIdToString(stored)) ?? groupId) !== groupId) engine.release?.(stored)
+          this.holders.set(shardIdToString(stored), groupId)
           return engine.open(stored, options)
         }),
       list: Effect.map(engine.list, (ids) => ids.flatMap((id) => this.fromStored(id) ?? [])),
@@ -79,18 +89,30 @@ export class SharedEngine {
         Effect.suspend(() => {
           const stored = this.storedByName.get(shardIdToString(id)) ?? this.toStored(id)
           this.storedByName.delete(shardIdToString(id))
-          return stored === undefined ? Effect.void : engine.remove(stored)
+          return stored === undefined ? Effect.void : this.remove(stored)
         }),
       release: (id) => {
         const stored = this.storedByName.get(shardIdToString(id))
-        if (stored !== undefined) engine.release?.(stored)
+        if (stored !== undefined) this.release(stored)
       }
     }
   }
 
   /** The next owner may take what was opened here. */
   releaseAll(): void {
-    for (const stored of this.storedByName.values()) this.engine.release?.(stored)
+    for (const stored of this.storedByName.values()) this.release(stored)
+  }
+
+  private release(stored: ShardId): void {
+    const name = shardIdToString(stored)
+    if (this.holders.get(name) !== this.groupId) return
+    this.holders.delete(name)
+    this.engine.release?.(stored)
+  }
+
+  private remove(stored: ShardId): Effect.Effect<void, StorageError> {
+    this.holders.delete(shardIdToString(stored))
+    return this.engine.remove(stored)
   }
 
   wasOpened(topic: Topic, partition: number): boolean {
@@ -114,7 +136,7 @@ export class SharedEngine {
   /** Removes a partition of a deleted topic, whichever node wrote it, unless the topic was opened again. */
   removeDeleted(topic: Topic, partition: number): Effect.Effect<void, StorageError> {
     const id = storedId(topic, partition)
-    return Effect.suspend(() => (topicOfStored(this.image(), id) === undefined ? this.engine.remove(id) : Effect.void))
+    return Effect.suspend(() => (topicOfStored(this.image(), id) === undefined ? this.remove(id) : Effect.void))
   }
 
   /** A node that was alone keeps what it has open until the cluster has given out the partitions. */

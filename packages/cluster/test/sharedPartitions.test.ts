@@ -91,3 +91,19 @@ it("a group's gate refuses a partition from its failover until it returns or is 
     expect(departedAfter([2, 2])).toEqual([shardIdToString(id)])
     expect(departedAfter()).toEqual([])
   }).pipe(run))
+
+it.each([
+  [1, 2],
+  [2, 1]
+])("a shard is released once, before the new owner opens it, if group %i hears of the failover before group %i", (...groupIds) =>
+  Effect.gen(function* () {
+    const { calls, groups, place } = yield* start(groupIds)
+    place([2, 1])
+    yield* Effect.promise(() => expect.poll(() => calls.length).toBeGreaterThanOrEqual(3))
+    place([2, 1])
+    groups[0].view.releaseAll()
+    expect(calls).toEqual(["open", "release", "open"])
+    groups[1].view.releaseAll()
+    expect(calls.slice(3)).toEqual(["release"])
+  }).pipe(run)
+)

@@ -127,10 +127,7 @@ const service = (
         await log.remove(id)
         await names?.note(id, false)
       }),
-    release: (id) => {
-      const shard = log.shardsByName.get(shardIdToString(id))
-      if (shard !== undefined) shard.isReleased = true
-    },
+    release: (id) => log.releaseShard(id),
     clean: attempt("cleaning", () => upkeep.clean("all")),
     unsupported: ({ durability }) =>
       durability === "fsync" ? undefined : `acknowledges only stored writes: durability ${durability} is not supported`,

@@ -61,6 +61,22 @@ it("a released shard opens again only with the batches that were still on their 
   await running.close()
 })
 
+it.each(["first", "second"])("a release during the %s open of a shard holds until the next open", async (which) => {
+  const inner = Effect.runSync(MemoryObjectStore.make)
+  let onPut = () => {}
+  const put: typeof inner.put = (...given) => Effect.tap(inner.put(...given), () => onPut())
+  const running = await start(engineOver({ ...inner, put }))
+  const release = () => running.engine.release?.(idOf("a"))
+  if (which === "second") await running.open("a").then(release)
+  onPut = release
+  const shard = (await running.open("a")) as ObjectShard
+  expect(shard.isReleased).toBe(true)
+  onPut = () => {}
+  await running.open("a")
+  expect(shard.isReleased).toBe(false)
+  await running.close()
+})
+
 describe("object engine over a store that fails", () => {
   /** Appends, cleans, trims and starts again; then all that was acknowledged must be there, once and in order. */
   const live = async (fault: (call: number) => StoreFault | undefined): Promise<number> => {

@@ -80,6 +80,8 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
   readonly endedLogs: EndedLogs
   private readonly reader: ShardReader
   private readonly opening = new Map<string, Promise<ObjectShard>>()
+  /** The shards in `opening` that were released after their last open. */
+  private readonly releasedEarly = new Set<string>()
   /** Shards that were removed here, but whose manifests may still be stored. */
   private readonly removing = new Map<string, ObjectShard>()
   private writer: GroupWriter
@@ -267,11 +269,12 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     if (this.removing.has(name)) await this.remove(id)
     const known = this.shardsByName.get(name)
     if (known?.isReleased === true) {
+      const { releaseCount } = known
       // Storing its manifest shows whether another node has had it.
       await this.store(known, () => known.nextManifest())
       // The next user rebuilds its state from the committed batches, so none of the former user's may still be on their way.
       if (known.fault === undefined && known.endOffset() > known.committedOffset()) await known.settleAppends()
-      known.isReleased = false
+      if (known.releaseCount === releaseCount) known.isReleased = false
     }
     // One that another owner has taken is taken back.
     const shard = known !== undefined && known.fault === undefined ? known : await this.openNow(name, id, options)
@@ -279,7 +282,17 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     return shard
   }
 
+  releaseShard(id: ShardId): void {
+    const name = shardIdToString(id)
+    if (this.opening.has(name)) this.releasedEarly.add(name)
+    const shard = this.shardsByName.get(name)
+    if (shard === undefined) return
+    shard.isReleased = true
+    shard.releaseCount++
+  }
+
   private openNow(name: string, id: ShardId, options: ShardOptions): Promise<ObjectShard> {
+    this.releasedEarly.delete(name)
     const known = this.opening.get(name)
     if (known !== undefined) return known
     const opening = this.claim(id, options).finally(() => this.opening.delete(name))
@@ -316,6 +329,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
       // Ended meanwhile: what is appended now would be in no log that the manifest names.
       if (this.writer.log !== log) continue
       const shard = new ObjectShard(this, id, options, manifest, version)
+      shard.isReleased = this.releasedEarly.delete(shardIdToString(id))
       this.shardsByName.set(shardIdToString(id), shard)
       return shard
     }

@@ -51,6 +51,8 @@ export class ObjectShard extends BaseShard implements Shard {
   runs: Array<Run>
   /** Another node may have taken it over: it is left alone until it is opened again. */
   isReleased = false
+  /** Lets an open notice a release that came while it waited. */
+  releaseCount = 0
   /** Set once another owner has taken the shard over. */
   fault: StorageError | undefined
   /** Why the manifest that names the node's new log could not be stored. Appends wait meanwhile, and trims are refused. */
