@@ -4,7 +4,10 @@ import { join } from "node:path"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
+import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
 import type { ObjectShard } from "../src/internal/objects/ObjectShard.js"
 import { reopenWaitMs } from "../src/internal/objects/reopenWait.js"
@@ -74,6 +77,31 @@ it.each(["first", "second"])("a release during the %s open of a shard holds unti
   onPut = () => {}
   await running.open("a")
   expect(shard.isReleased).toBe(false)
+  await running.close()
+})
+
+it("a shard stays released, and its open fails, if the store does not take its earlier batches in time", async () => {
+  const inner = Effect.runSync(MemoryObjectStore.make)
+  const logWrites = Effect.unsafeMakeLatch(true)
+  const put: typeof inner.put = (key, ...rest) =>
+    key.includes("manifest") ? inner.put(key, ...rest) : logWrites.whenOpen(inner.put(key, ...rest))
+  const real = Clock.make()
+  const sleep: Clock.Clock["sleep"] = (duration) =>
+    Duration.toMillis(duration) === 5000 && isHurried ? Effect.void : real.sleep(duration)
+  let isHurried = false
+  const clock: Clock.Clock = Object.assign(Clock.make(), { sleep })
+  const running = await start(Layer.provide(engineOver({ ...inner, put }), Layer.setClock(clock)))
+  const shard = (await running.open("a")) as ObjectShard
+  logWrites.unsafeClose()
+  const appended = append(shard, [{ key: "k", value: "late" }])
+  running.engine.release?.(idOf("a"))
+  isHurried = true
+  await expect(running.open("a")).rejects.toMatchObject({ reason: "io" })
+  isHurried = false
+  logWrites.unsafeOpen()
+  await appended
+  expect(shard.isReleased).toBe(true)
+  expect([(await running.open("a")).committedOffset(), shard.isReleased]).toEqual([1, false])
   await running.close()
 })
 

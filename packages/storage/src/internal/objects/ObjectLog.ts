@@ -63,6 +63,7 @@ export interface Replacement {
 
 /** A log that was not written for so long is not written again: its seal, if it has one, is swept after a month. */
 const idleMsMax = 7 * 24 * 60 * 60 * 1000
+const settleMsMax = 5000
 
 export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
   readonly shardsByName = new Map<string, ObjectShard>()
@@ -273,13 +274,20 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
       // Storing its manifest shows whether another node has had it.
       await this.store(known, () => known.nextManifest())
       // The next user rebuilds its state from the committed batches, so none of the former user's may still be on their way.
-      if (known.fault === undefined && known.endOffset() > known.committedOffset()) await known.settleAppends()
+      if (known.fault === undefined && known.endOffset() > known.committedOffset()) await this.settle(known)
       if (known.releaseCount === releaseCount) known.isReleased = false
     }
     // One that another owner has taken is taken back.
     const shard = known !== undefined && known.fault === undefined ? known : await this.openNow(name, id, options)
     shard.options = options
     return shard
+  }
+
+  /** Callers open their shards in turn, so an outage of the store must not keep them waiting. */
+  private async settle(shard: ObjectShard): Promise<void> {
+    const deadline = this.calls.sleep(settleMsMax + this.options().gatherMs).then(() => true)
+    if (await Promise.race([shard.settleAppends(), deadline]))
+      throw definiteError({ reason: "io", message: `earlier appends to ${shardIdToString(shard.id)} are not stored yet` })
   }
 
   releaseShard(id: ShardId): void {
