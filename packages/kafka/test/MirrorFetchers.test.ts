@@ -4,7 +4,7 @@
 import { expect, it } from "vitest"
 import { Fetchers } from "../src/internal/mirror/Fetchers.js"
 import type { MirrorContext } from "../src/internal/mirror/MirrorContext.js"
-import type { PartitionCopy } from "../src/internal/mirror/PartitionCopy.js"
+import { PartitionCopy } from "../src/internal/mirror/PartitionCopy.js"
 import type { SourceTopic } from "../src/internal/mirror/source/SourceCluster.js"
 
 const assign = (remote: ReadonlyArray<SourceTopic>) => {
@@ -39,4 +39,12 @@ it("does not count a partition as verified before it is open, or if the source's
   expect(areAllVerified(orders)).toBe(false)
   fetchers.copiesByKey.set("1/0", { isVerified: true } as unknown as PartitionCopy)
   expect([areAllVerified(orders), areAllVerified()]).toEqual([true, false])
+})
+
+it("does not count a partition as verified once its connection has ended, even before the next fetch", () => {
+  const connection = { isUsable: true }
+  const copy: PartitionCopy = Object.assign(Object.create(PartitionCopy.prototype), { link: { connection, isVerified: true } })
+  expect(copy.isVerified).toBe(true)
+  connection.isUsable = false
+  expect(copy.isVerified).toBe(false)
 })

@@ -29,6 +29,7 @@ import { askOperator } from "./history/undecided.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
 import type { EpochEnd } from "./source/epochEndOf.js"
+import type { SourceConnection } from "./source/SourceConnection.js"
 
 export interface FetchedPartition {
   readonly highWatermark: number
@@ -44,7 +45,7 @@ export interface SourceLog {
 }
 
 interface Link {
-  readonly connection: object
+  readonly connection: Pick<SourceConnection, "isUsable">
   readonly leaderEpoch: number
   /** The end of the last batch that the source has returned and that the copy has too. */
   commonEnd: number
@@ -134,13 +135,13 @@ export class PartitionCopy {
     return Math.max(0, (this.contact?.endOffset ?? 0) - this.partition.shard.committedOffset())
   }
 
-  /** The source has shown over the current connection that it has the copied history. */
+  /** The source has shown over a connection that is still open that it has the copied history. The next fetch may not have noticed its end yet. */
   get isVerified(): boolean {
-    return this.link?.isVerified === true
+    return this.link?.isVerified === true && this.link.connection.isUsable
   }
 
   /** The offset for the next fetch over this connection. */
-  async nextOffset(connection: object, leaderEpoch: number): Promise<number> {
+  async nextOffset(connection: Link["connection"], leaderEpoch: number): Promise<number> {
     const { shard } = this.partition
     if (shard.endOffset() !== shard.committedOffset()) throw new Error("earlier writes to the partition are not durable yet")
     if (isAtReserve(shard)) throw reserveReached
