@@ -210,7 +210,7 @@ class Joined implements SharedTopics {
     this.last = message
     const { gate } = host.router
     if (gate.isOpen) this.route(host, message, given)
-    // No acknowledgement would bound the messages of QoS 0 that wait, so they go by the bindings that are there.
+    // Messages of QoS 0 could pile up without a limit, so they are routed at once with the current bindings.
     else if (given === undefined) this.routeIfBound(host, message, given)
     else gate.pass(() => this.routeIfBound(host, message, given))
   }

@@ -36,7 +36,7 @@ export const deleteTenantInPortions = (tenant: string): Effect.Effect<void, Meta
       // A tenant that is in use must keep its objects, also if this node has not yet heard of that use.
       const image = yield* metadata.sync
       const refusal = refusalOfDeletion(image, tenant)
-      // A caller that is told only of the use would empty the tenant, and then be refused for its size.
+      // A needed upgrade is reported first. Otherwise the caller would empty the tenant and still be unable to delete it.
       if (refusal !== undefined) return yield* Effect.fail(upgradeNeededForDeletion(image, tenant) ?? refusal)
       if (image.amqpByKey.sizeOf(tenant) <= portionCountMax) break
       // With older nodes, the last command lists every rule and ban, and may be refused for its size. That refusal must remove nothing.

@@ -314,7 +314,7 @@ export class ProducerStore implements ProducerTableHost {
     )
   }
 
-  /** Another shard group has the partition, so its table would miss batches. If it returns, the rebuild can start from the state of now. */
+  /** Drops the table of a partition that another shard group now owns. A snapshot is kept in case the partition returns. */
   release(topic: string, partition: number): void {
     const key = keyOf(topic, partition)
     const table = this.keptByKey.get(key)?.table

@@ -9,7 +9,7 @@ export const limits = {
   replicasMax: 7,
   /** A default: see `ConfiguredLimits`. */
   tenantsMax: 10_000,
-  /** Of one tenant, at most: see `TenantShare`. A default, too. */
+  /** This is the default limit for one tenant. See `ConfiguredLimits` and `TenantShare`. */
   topicsMax: 100_000,
   partitionsPerTopicMax: 1_024,
   settingsPerTopicMax: 64,
@@ -19,13 +19,13 @@ export const limits = {
   usersMax: 1_000_000,
   /** A default: see `ConfiguredLimits`. */
   aclRulesPerTenantMax: 100_000,
-  /** Of one tenant, at most: see `TenantShare`. A default, too. */
+  /** This is the default limit for one tenant. See `ConfiguredLimits` and `TenantShare`. */
   bansMax: 100_000,
   /** Durable exchanges, queues, bindings and policies of one tenant, at most: see `TenantShare`. A default, too. */
   amqpDefinitionsMax: 1_200_000,
   /** Of the arguments of one of them, as text. */
   amqpArgumentsLengthMax: 65_536,
-  /** Kafka's groups that have configs, and quotas, of one tenant, at most: see `TenantShare`. A default, too. */
+  /** This is the default limit on one tenant's Kafka quotas and groups with configs. See `TenantShare`. */
   configsMax: 200_000,
   /** Of all kinds and tenants together, and the characters of their names and values. A tenant has its `TenantShare`, and limits for each kind. */
   definitionsMax: 1_000_000,

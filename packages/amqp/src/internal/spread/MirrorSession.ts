@@ -66,7 +66,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     this.sendInOrder(this.messageOf(change, definition, hosted))
   }
 
-  /** The mirror of an older release would go on confirming messages, so it is dropped, and its clients connect again. */
+  /** A mirror of an older release cannot pause its confirms. Its session is closed instead, and its clients reconnect. */
   setBehind(isBehind: boolean): void {
     if (this.knowsBehind) this.sendInOrder({ is: "behind", isBehind })
     else if (isBehind) this.close("the virtual host applies a large change")
