@@ -220,6 +220,20 @@ it("copied topics and decoded values keep their form until level 6", async () =>
   expect(await formsIn("after")).toEqual(["compact", true, '{"n":7}'])
 })
 
+it("the JSON columns of an export keep their form until level 6", async () => {
+  const { clients, raise } = await start("0.7.0")
+  const days = { name: "days", type: { type: "map", values: { type: "int", logicalType: "date" } } }
+  const schema = JSON.stringify({ type: "record", name: "Visit", fields: [days] })
+  await clients.api("PUT", "topics/visits", {})
+  await clients.api("POST", "schemas/visits-value/versions", { type: "AVRO", schema })
+  // The payload has the schema id 1, and the map { a: 3 }.
+  await (await clients.producer()).send({ topic: "visits", messages: [{ value: Buffer.from("00000000010202610600", "hex") }] })
+  const exported = async () => (await clients.api("GET", "topics/visits/export?format=jsonl")).days
+  expect(await exported()).toEqual({ a: 3 })
+  expect(await raise(6)).toBe(200)
+  expect(await exported()).toEqual({ a: "1970-01-04" })
+})
+
 it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {
   const settings = { "cluster.rpc.port": await freePort(), "node.warmUp": false }
   const dataDir = await directoryOf("0.6.0")

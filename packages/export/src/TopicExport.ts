@@ -7,7 +7,8 @@
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
 import { decodedSizeOf, shardOf, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
-import type { Metadata } from "@effectmq/metadata/Metadata"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
+import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -89,13 +90,18 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
   )
 }
 
+const encoderOf = (options: FileEncoder.FileOptions) =>
+  Effect.flatMap(Metadata, (metadata) =>
+    FileEncoder.make({ ...options, keepsBaseForms: !hasChange(metadata.image(), "logical-types") })
+  )
+
 export const stream = (
   topic: Topic,
   ranges: ReadonlyArray<PartitionRange>,
   options: { readonly format: ExportFormat } & Pick<FileEncoder.ColumnOptions, "subject" | "version">
 ): Stream.Stream<Uint8Array, FileEncoder.ExportError, Metadata | ShardEngines> =>
   Stream.unwrapScoped(
-    Effect.map(FileEncoder.make({ ...options, tenant: topic.tenant, topic: topic.name }), (encoder) => {
+    Effect.map(encoderOf({ ...options, tenant: topic.tenant, topic: topic.name }), (encoder) => {
       const group: Array<TopicRecord> = []
       let bytes = 0
       const fullGroups = (records: ReadonlyArray<TopicRecord>) =>

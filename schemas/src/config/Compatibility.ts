@@ -150,7 +150,7 @@ const changesByName = {
   "logical-types": {
     level: 6,
     description:
-      "schema_decode and the JSON columns of a Parquet connector give a Protobuf wrapper or Struct as its content, and every date or time other than a timestamp-millis as ISO 8601 text. The argument 'base-types' keeps the earlier output of schema_decode."
+      "schema_decode and the JSON columns of exports and Parquet connectors give a Protobuf wrapper or Struct as its content, and every date or time other than a timestamp-millis as ISO 8601 text. The argument 'base-types' keeps the earlier output of schema_decode."
   }
 } satisfies Readonly<Record<string, Change>>
 
