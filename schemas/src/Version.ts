@@ -5,3 +5,11 @@
  * release. The checks for features of 0.7.0 on other nodes therefore compare with 0.6.1, and those for features of 0.8.0 with 0.7.1.
  */
 export const version = "0.8.0"
+
+const releasesByDevelopmentVersion = new Map([
+  ["0.6.1", "0.7.0"],
+  ["0.7.1", "0.8.0"]
+])
+
+/** The release that an operator installs to pass a check for `since`. Messages use it, because development builds were never published. */
+export const releasedVersionOf = (since: string): string => releasesByDevelopmentVersion.get(since) ?? since

@@ -7,6 +7,7 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { roleGrants, roles } from "@effectmq/schemas/metadata/Role"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
@@ -18,6 +19,12 @@ import * as RolesResource from "../src/RolesResource.js"
 
 const run = <E>(test: Effect.Effect<void, E, Metadata | Controller>) =>
   Effect.runPromise(Effect.provide(test, MetadataStore.layerMemory()))
+
+const addOldNode = Effect.gen(function* () {
+  yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 2 })])
+  const node = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
+  yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
+})
 
 const grant = (user: string, ...names: Array<string>) =>
   Definitions.put(
@@ -49,8 +56,7 @@ it.each([
         const change = (put: Array<AmqpDefinition>, deleted: Array<string> = []) =>
           Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put, deleted }))
         const common = { autoDelete: false, arguments: "" }
-        const oldNode = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
-        if (hasOldNode) yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...oldNode })
+        if (hasOldNode) yield* addOldNode
         yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
         yield* change(
           Array.from({ length: 2500 }, (_, at) => ({
@@ -94,8 +100,7 @@ it("a tenant in use is refused for its size if older nodes would not allow its d
   run(
     Effect.gen(function* () {
       const controller = yield* Controller
-      const oldNode = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
-      yield* controller.submit({ _tag: "RegisterNode", ...(yield* stamp), ...oldNode })
+      yield* addOldNode
       yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant: "acme", quota: {} })
       yield* putAmqp([{ kind: "queue", name: "q", autoDelete: false, arguments: "" }])
       for (const nameLength of [1000, 1001]) yield* putAmqp(exchangesOf(600, nameLength))

@@ -5,6 +5,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { version } from "@effectmq/schemas/Version"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { claimStored } from "../src/internal/claimStored.js"
@@ -15,7 +16,7 @@ it.live.each([
 ] as const)("a delayed message for %s gives its virtual host to the group %s", ([topic, groupId]) =>
   Effect.gen(function* () {
     for (const nodeId of [2, 3]) {
-      const node = { nodeId, name: `node-${nodeId}`, version: "0.7.0", addresses: [], roles: ["meta", "broker"] } as const
+      const node = { nodeId, name: `node-${nodeId}`, version, addresses: [], roles: ["meta", "broker"] } as const
       yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
     }
     const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")

@@ -128,9 +128,10 @@ export const restore = (
     const forgotten = [...image.nodesById.values()].flatMap(({ nodeId }) =>
       returns(nodeId) ? [] : forgetEncryption(image, nodeId)
     )
-    const level = keepLevel(image, { ...image, nodesById }, image.version)
-    const events = [...forgotten, ...forgetDeletions(image), ...recordHistories(image), recordRewind(image), ...level]
-    const kept = events.reduce((after, event) => apply(after, event, image.version), image)
+    const applyAll = (start: Image, events: ReadonlyArray<MetadataEvent>) =>
+      events.reduce((after, event) => apply(after, event, image.version), start)
+    const restored = applyAll(image, [...forgotten, ...forgetDeletions(image), ...recordHistories(image), recordRewind(image)])
+    const kept = applyAll(restored, keepLevel(image, { ...restored, nodesById }, image.version))
     // Members that were given the files of different backups may choose different replicas. Their hashes then differ, which stops them.
     const sources = [...groupsById.values()].map(({ groupId, primary }) => `${groupId}:${primary}`).sort()
     const hash = backupNodeIds.length === 0 ? point.hash : chainAfter(point.hash, point.index, Buffer.from(sources.join()))

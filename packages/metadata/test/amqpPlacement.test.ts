@@ -1,4 +1,5 @@
 /** Where the metadata say that a queue is. */
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { formOf } from "@effectmq/schemas/metadata/Forms"
 import { streamSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -6,6 +7,7 @@ import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
 import { decide } from "../src/core/decide.js"
 import { implicitGroup } from "../src/core/Groups.js"
+import * as Definitions from "../src/Definitions.js"
 import { Metadata } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"
 import { command, tenant } from "./commands.js"
@@ -50,6 +52,7 @@ it.each([
 ])("beside a node of release %s, a new queue is written in form %i", (version, form) =>
   Effect.gen(function* () {
     const [metadata, controller] = [yield* Metadata, yield* Controller]
+    yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 2 })])
     for (const nodeId of [2, 3]) {
       const node = { nodeId, name: `node-${nodeId}`, addresses: [], roles: ["broker"] } as const
       yield* controller.submit(command("RegisterNode", { ...node, version: nodeId === 2 ? "0.7.1" : version }))

@@ -9,7 +9,8 @@ import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
-import { levelOf, upgradeNeededFor } from "../src/core/compatibility.js"
+import { levelOf, recordLevel, upgradeNeededFor } from "../src/core/compatibility.js"
+import { recordHistories } from "../src/core/histories.js"
 import { emptyImage, type Image } from "../src/core/Image.js"
 import { recoveredImage } from "../src/core/recoveredImage.js"
 import { writeSnapshot } from "../src/core/SnapshotFormat.js"
@@ -17,7 +18,7 @@ import { Metadata } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"
 import * as SnapshotRestore from "../src/SnapshotRestore.js"
 import { command, tenant } from "./commands.js"
-import { after } from "./deciding.js"
+import { after, refusal } from "./deciding.js"
 
 const node = (nodeId: number, release: string) => ({
   nodeId,
@@ -39,9 +40,63 @@ const clusterOf = (...releases: ReadonlyArray<string>) =>
     after(emptyImage, command("CreateCluster", { clusterId: "old" }), command("CreateTenant", { tenant, quota: {} }))
   )
 
-it("a new cluster has the newest level, also after an older node has joined", () => {
-  const image = after(emptyImage, command("CreateCluster", { clusterId: "new", release: version }), register(1, version))
-  expect([image, after(image, register(2, "0.6.0"))].map(levelOf)).toEqual([newestLevel, newestLevel])
+const created = after(emptyImage, command("CreateCluster", { clusterId: "new", release: version }))
+
+it("a new cluster has the newest level, also if its first node is older", () => {
+  expect([version, "0.6.0"].map((release) => levelOf(after(created, register(1, release))))).toEqual([newestLevel, newestLevel])
+})
+
+describe("a node that is added or rolled back", () => {
+  const atLevel = (level: number) => apply(clusterOf(version, version), recordLevel(level, 10), 10)
+  const withDefinition = (kind: string, options: object) =>
+    apply(
+      atLevel(1),
+      { _tag: "DefinitionPut", tenant: "acme", kind, name: "a", revision: 11, value: JSON.stringify({ options }) },
+      11
+    )
+
+  it.each([
+    ["level 2", atLevel(2), "0.6.0", "0.7.0"],
+    ["level 3", atLevel(3), "0.7.0", "0.8.0"],
+    ["level 6", atLevel(6), "0.6.0", "0.8.0"],
+    ["a mirror", withDefinition("cluster-mirror", {}), "0.7.0", "0.8.0"],
+    ["an Iceberg connector", withDefinition("connector", { type: "parquet", iceberg: {} }), "0.7.0", "0.8.0"],
+    ["a PostgreSQL connector", withDefinition("connector", { type: "postgres" }), "0.6.0", "0.7.0"]
+  ])("needs the release that knows %s", (_, image, older, release) => {
+    for (const nodeId of [2, 3]) {
+      expect(refusal(image, register(nodeId, older))).toMatchObject({ _tag: "UpgradeNeeded", nodeId, version: older, release })
+      expect(after(image, register(nodeId, release)).nodesById.get(String(nodeId))).toMatchObject({ version: release })
+    }
+  })
+
+  it.each([
+    ["the cluster uses nothing newer", withDefinition("connector", { type: "parquet" }), "0.6.0"],
+    ["it is registered with that version", underOldLeader(atLevel(6), 3, "0.7.0"), "0.7.0"],
+    ["it is the only node", after(created, register(3, version)), "0.7.0"],
+    ["a composition has chosen its version", atLevel(6), "0.1.0"],
+    ["it is a development build of 0.8.0", atLevel(6), "0.7.1"]
+  ])("is accepted if %s", (_, image, release) => {
+    expect(after(image, register(3, release)).nodesById.get("3")).toMatchObject({ version: release })
+  })
+})
+
+it.each([
+  ["0.6.0", 1],
+  ["0.7.0", 2]
+])("an export that %s has restored keeps level %i at its first start", (release, level) => {
+  const old = clusterOf(release)
+  const histories = release === "0.7.0" ? recordHistories(old) : []
+  const restored = {
+    ...histories.reduce((image, event) => apply(image, event, old.version), old),
+    nodesById: emptyImage.nodesById
+  }
+  expect([restored, after(restored, register(7, version))].map(levelOf)).toEqual([level, level])
+})
+
+it("a dead node from before 0.6.0 does not keep the level from being recorded, but a running one does", () => {
+  const old = clusterOf("0.7.0", "0.5.0")
+  expect(levelOf(after(old, command("FenceNode", { nodeId: 2 }), register(1, version)))).toBe(2)
+  expect(after(old, register(1, version)).definitions.size).toBe(0)
 })
 
 it.each(["0.1.0", "my-broker"])("a new composition whose node has the version %s has the newest level", async (given) => {
@@ -110,6 +165,6 @@ it("an older node does not lower the level of a cluster that has run 0.7.0", () 
 it("a level needs its release on every node", () => {
   const mixed = clusterOf(version, "0.7.0")
   expect(upgradeNeededFor(mixed, 2)).toBeUndefined()
-  expect(upgradeNeededFor(mixed, 3)).toMatchObject({ nodeId: 2, version: "0.7.0", release: "0.7.1" })
+  expect(upgradeNeededFor(mixed, 3)).toMatchObject({ nodeId: 2, version: "0.7.0", release: "0.8.0" })
   expect(upgradeNeededFor(clusterOf("my-broker"), newestLevel)).toBeUndefined()
 })

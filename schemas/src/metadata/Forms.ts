@@ -95,7 +95,9 @@ const amqpForm = ({ binders, id, kind, placement }: AmqpLike): number =>
 const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definition }) => amqpForm(definition))
 const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)
-const definitions = kind(["0.6.0"], () => 1)
+/** The release that first had definitions, such as connectors and the compatibility level. */
+export const definitionsSince = "0.6.0"
+const definitions = kind([definitionsSince], () => 1)
 const groups = kind([shardGroupsSince], () => 1)
 
 const node = kind<Pick<Node, "storeId" | "rpcAddress" | "isStoreless">>([firstRelease, firstRelease, shardGroupsSince], (one) =>

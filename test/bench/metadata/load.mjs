@@ -21,6 +21,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
 import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -28,7 +29,7 @@ import * as Logger from "effect/Logger"
 const options = JSON.parse(process.argv[2])
 const { clients, kind, warmUpMs, durationMs } = options
 
-const node = (nodeId, roles) => ({ nodeId, name: `load-${nodeId}`, version: "0.7.0", addresses: [], roles })
+const node = (nodeId, roles) => ({ nodeId, name: `load-${nodeId}`, version, addresses: [], roles })
 
 const alone = () =>
   MetadataStore.layer({ node: node(1, ["meta"]) }).pipe(

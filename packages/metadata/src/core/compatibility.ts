@@ -9,17 +9,17 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { unrecordedLevel } from "../legacy/unrecordedLevel.js"
 import type { Image } from "./Image.js"
 
-const recordOf = ({ definitions }: Image) =>
-  definitions.setOf(compatibilityLevel.kind, defaultTenant).byName.get(compatibilityLevelName)
-
-const readLevel = (image: Image): number => {
-  const record = recordOf(image)
-  if (record !== undefined) return JSON.parse(record.value).level
-  return image.cluster === undefined ? newestLevel : unrecordedLevel(image)
+export const recordedLevelOf = ({ definitions }: Image): number | undefined => {
+  const record = definitions.setOf(compatibilityLevel.kind, defaultTenant).byName.get(compatibilityLevelName)
+  return record && JSON.parse(record.value).level
 }
+
+const readLevel = (image: Image): number =>
+  recordedLevelOf(image) ?? (image.cluster === undefined ? newestLevel : unrecordedLevel(image))
 
 /** Rules ask for the level while they process messages. */
 const levelsByImage = new WeakMap<Image, number>()
@@ -40,12 +40,15 @@ export const hasChange = (image: Image, name: ChangeName): boolean => levelOf(im
 export const newestLevelOf = (version: string): number =>
   laterLevels.findLast(({ release }) => isAtLeast(version, release))?.level ?? oldestLevel
 
+/** The first release that knows the level. It is undefined for the oldest level, and for one that this release does not know. */
+export const releaseOfLevel = (level: number): string | undefined => laterLevels.find((later) => later.level === level)?.release
+
 /** Names a registered node whose release does not know the level, if there is one. A single node knows every level that it accepts. */
 export const upgradeNeededFor = ({ nodesById }: Image, level: number): UpgradeNeeded | undefined => {
-  const release = laterLevels.find((later) => later.level === level)?.release
+  const release = releaseOfLevel(level)
   if (release === undefined || nodesById.size < 2) return undefined
   const old = [...nodesById.values()].find(({ version }) => !isAtLeast(version, release))
-  return old && new UpgradeNeeded({ release, nodeId: old.nodeId, version: old.version })
+  return old && new UpgradeNeeded({ release: releasedVersionOf(release), nodeId: old.nodeId, version: old.version })
 }
 
 export const recordLevel = (level: number, revision: number): MetadataEvent => ({
@@ -60,11 +63,14 @@ export const recordLevel = (level: number, revision: number): MetadataEvent => (
 /**
  * The event that records the level of `before`, if that level is not recorded yet and would be different with the nodes of `after`.
  * In a rolling upgrade this is due when the last old node registers again. By then the leader runs the new release, and all nodes can read the event.
+ *
+ * A fenced node that cannot read the event does not hold it back, because there is no later chance. If that node returns, it stops until it is upgraded.
  */
 export const keepLevel = (before: Image, after: Image, revision: number): ReadonlyArray<MetadataEvent> => {
-  if (before.nodesById.size === 0 || levelOf(after) === levelOf(before)) return []
+  if (levelOf(after) === levelOf(before)) return []
   const event = recordLevel(levelOf(before), revision)
   const release = releaseOf(event)
-  const isReadable = release === undefined || [...after.nodesById.values()].every(({ version }) => isAtLeast(version, release))
+  const running = [...after.nodesById.values()].filter(({ fencedAtMs }) => fencedAtMs === undefined)
+  const isReadable = release === undefined || running.every(({ version }) => isAtLeast(version, release))
   return isReadable ? [event] : []
 }

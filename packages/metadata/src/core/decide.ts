@@ -11,6 +11,7 @@ import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Either from "effect/Either"
 import { apply } from "./apply.js"
 import { keepLevel } from "./compatibility.js"
@@ -70,7 +71,7 @@ const upgradeNeeded = (image: Image, events: ReadonlyArray<MetadataEvent>): Upgr
     const release = releaseOf(event)
     if (release === undefined) continue
     for (const { nodeId, version } of image.nodesById.values()) {
-      if (!isAtLeast(version, release)) return new UpgradeNeeded({ release, nodeId, version })
+      if (!isAtLeast(version, release)) return new UpgradeNeeded({ release: releasedVersionOf(release), nodeId, version })
     }
   }
   return undefined

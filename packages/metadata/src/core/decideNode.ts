@@ -7,14 +7,15 @@ import { groupsReducedWithout } from "./decideGroups.js"
 import { recordReduction } from "./histories.js"
 import { groupsOf } from "./Groups.js"
 import { InvalidMembership, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
-import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { LimitReached, NodeIdTaken, UnknownNode } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import { stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { limits } from "./limits.js"
 import { type DecideOne, done, fieldsOf, put, refuse } from "./Outcome.js"
+import { releaseNeededToJoin } from "./releaseNeededToJoin.js"
 import { checkInt, checkText, invalid } from "./validate.js"
 
 const checkRpcAddress = (address: string) =>
@@ -60,8 +61,9 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   if (known?.storeId !== undefined && known.storeId !== (replacesStoreId ?? command.storeId)) {
     return refuse(new NodeIdTaken({ nodeId, storeId: known.storeId }))
   }
-  if (image.groupsById.size > 0 && !isAtLeast(command.version, shardGroupsSince)) {
-    return refuse(new UpgradeNeeded({ release: shardGroupsSince, nodeId, version: command.version }))
+  const needed = releaseNeededToJoin(image, command)
+  if (needed !== undefined) {
+    return refuse(new UpgradeNeeded({ release: releasedVersionOf(needed), nodeId, version: command.version }))
   }
   if (command.isStoreless === true && groupsOf(image).some(({ replicas }) => replicas.includes(nodeId))) {
     const reason = "it stores data, so it needs the role journal: drain it first, or start an empty node with a new id"

@@ -6,6 +6,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Either from "effect/Either"
 import { limitInForce } from "./ConfiguredLimits.js"
 import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
@@ -75,12 +76,13 @@ const storedEventOverhead = 32
 export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeNeeded | undefined => {
   const older = [...image.nodesById.values()].find(({ version }) => !isAtLeast(version, tenantContentsSince))
   if (older === undefined || tenant === defaultTenant) return undefined
+  const release = releasedVersionOf(tenantContentsSince)
   let length = 0
   for (const event of contentDeletions(image, tenant)) {
     const object = event._tag === "AmqpDeleted" ? image.amqpByKey.get(nameKey(tenant, event.key)) : undefined
     if (object?.kind === "queue" || (object?.kind === "binding" && object.destinationKind === "queue")) continue
     length += JSON.stringify(event).length + storedEventOverhead
-    if (length > oldFormLengthMax) return new UpgradeNeeded({ release: "0.8.0", nodeId: older.nodeId, version: older.version })
+    if (length > oldFormLengthMax) return new UpgradeNeeded({ release, nodeId: older.nodeId, version: older.version })
   }
   return undefined
 }

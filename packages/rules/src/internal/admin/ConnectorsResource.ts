@@ -22,6 +22,7 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
@@ -103,7 +104,9 @@ const putConnector = Effect.gen(function* () {
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
   const release = releaseNeededBy(options)
   if (release !== undefined && !isEveryNodeAtLeast((yield* Metadata).image(), release)) {
-    return yield* conflict(`an older node could not read this connector: upgrade all nodes to ${release} first`)
+    return yield* conflict(
+      `an older node could not read this connector: upgrade all nodes to ${releasedVersionOf(release)} first`
+    )
   }
   const engine = yield* (yield* NodeRules).load
   yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))

@@ -25,6 +25,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, clusterMirrorsSince, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
@@ -109,7 +110,7 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
       return yield* badRequest(`there is no user ${user} in tenant ${tenantId}`)
     if (!isEveryNodeAtLeast((yield* Metadata).image(), clusterMirrorsSince))
       return yield* conflict(
-        `an older node would let clients write to mirrored topics: upgrade all nodes to ${clusterMirrorsSince} first`
+        `an older node would let clients write to mirrored topics: upgrade all nodes to ${releasedVersionOf(clusterMirrorsSince)} first`
       )
     const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
     yield* update({ tenant: tenantId, name }, (current, version) => {
