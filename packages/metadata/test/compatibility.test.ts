@@ -74,6 +74,7 @@ describe("a node that is added or rolled back", () => {
     ["it is registered with that version", underOldLeader(atLevel(6), 3, "0.7.0"), "0.7.0"],
     ["it is the only node", after(created, register(3, version)), "0.7.0"],
     ["a composition has chosen its version", atLevel(6), "0.1.0"],
+    ["all nodes report its version", after(created, register(1, "0.7.0"), register(2, "0.7.0")), "0.7.0"],
     ["it is a development build of 0.8.0", atLevel(6), "0.7.1"]
   ])("is accepted if %s", (_, image, release) => {
     expect(after(image, register(3, release)).nodesById.get("3")).toMatchObject({ version: release })

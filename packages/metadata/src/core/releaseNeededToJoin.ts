@@ -25,9 +25,10 @@ export const releaseNeededToJoin = (image: Image, { nodeId, version }: Pick<Node
   // A release without definitions stops at the first one, before it registers. If such a version meets one, a composition has chosen it.
   if (!isAtLeast(version, definitionsSince)) return image.groupsById.size > 0 ? shardGroupsSince : undefined
   if (isAtLeast(version, ownVersion)) return undefined
-  const known = image.nodesById.get(String(nodeId))
-  // A registered node may always restart, and a single node decides on its own registration.
-  if (known?.version === version || image.nodesById.size === (known === undefined ? 0 : 1)) return undefined
+  // A registered node may always restart.
+  if (image.nodesById.get(String(nodeId))?.version === version) return undefined
+  // If all other nodes report this version too, their composition has chosen it. This also accepts a single node.
+  if ([...image.nodesById.values()].every((other) => other.nodeId === nodeId || other.version === version)) return undefined
   let needed = version
   for (const release of releasesOfFeatures(image)) if (release !== undefined && !isAtLeast(needed, release)) needed = release
   return needed === version ? undefined : needed
