@@ -287,17 +287,17 @@ export class Broker extends Site {
 }
 
 /**
- * The `sh` blocks below a heading of the manual, each as a function that runs its commands and returns their output. A comment such as
- * `# At site B:` chooses the broker. Only the texts in `replacements` are changed.
+ * The `sh` blocks below a heading of the manual, or of the whole page without a heading, each as a function that runs its commands and returns
+ * their output. A comment such as `# At site B:` chooses the broker. Only the texts in `replacements` are changed.
  */
 export const stepsOf = (
   page: string,
-  heading: string,
+  heading: string | undefined,
   brokers: Readonly<Record<string, Broker>>,
   replacements: Readonly<Record<string, string>>
 ) => {
   const text = readFileSync(new URL(`../../${page}`, import.meta.url), "utf8")
-  const section = text.split(/^## /m).find((one) => one.startsWith(`${heading}\n`)) ?? ""
+  const section = heading === undefined ? text : (text.split(/^## /m).find((one) => one.startsWith(`${heading}\n`)) ?? "")
   return Array.from(section.matchAll(/^```sh\n([\s\S]*?)^```/gm), ([, block = ""]) => async (): Promise<string> => {
     let [broker] = Object.values(brokers)
     let output = ""

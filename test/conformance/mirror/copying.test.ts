@@ -297,10 +297,10 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
       "site-b.example.com:9092": b.address,
       "/mnt/backups": a.process.dataDir
     }
-    const page = "docs/how-to/second-site.md"
-    const headings = ["Follow the first site", "Switch sites on purpose", "Fail over", "Bring the lost site back"]
-    const [follow, switchSites, failOver, comeBack, report, copyAgain, ...others] = headings.flatMap((heading) =>
-      stepsOf(page, heading, { "site A": a, "site B": b }, replacements)
+    const returnPage = "docs/how-to/restore-site.md"
+    const pages = ["docs/how-to/second-site.md", "docs/how-to/switch-sites.md", "docs/how-to/fail-over.md", returnPage]
+    const [follow, switchSites, failOver, comeBack, report, copyAgain, ...others] = pages.flatMap((page) =>
+      stepsOf(page, undefined, { "site A": a, "site B": b }, replacements)
     )
     expect(others).toEqual([])
     for (const topic of ["orders", "payments"]) await a.createTopic(topic)
@@ -328,7 +328,7 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     await b.process.start()
     await comeBack()
     await b.shows("from-a", /"state":"stopped"/)
-    const text = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8")
+    const text = readFileSync(new URL(`../../../${returnPage}`, import.meta.url), "utf8")
     const [, line = "the page shows no report"] = /```text\n(.*)\n/.exec(text) ?? []
     expect(await report()).toContain(line)
     await expectEqualLogs(a, b, "payments")
