@@ -20,6 +20,8 @@ export interface Wire<A, W = A> {
   /** What is read where a version does not have the field. */
   readonly zero: A
   read(reader: WireReader): A
+  /** Does the same, and yields after each element of an array. A type without it is read at once. */
+  readInSteps?(reader: WireReader): Generator<void, A>
   write(writer: WireWriter, value: W): void
 }
 
@@ -184,6 +186,16 @@ export const array: ArrayOf = (element: Fields | Field<unknown, unknown>) => {
       for (let index = 0; index < count; index++) values.push(wire.read(reader))
       return values as Array<never>
     },
+    *readInSteps(reader) {
+      const count = reader.arrayLength()
+      if (count < 0) return nullNotAllowed("an array")
+      const values: Array<unknown> = []
+      for (let index = 0; index < count; index++) {
+        values.push(wire.readInSteps === undefined ? wire.read(reader) : yield* wire.readInSteps(reader))
+        yield
+      }
+      return values as Array<never>
+    },
     write: (writer, values) => {
       if (values instanceof EncodedArray) {
         writer.length32(values.count)
@@ -204,6 +216,7 @@ export const struct = <F extends Fields>(fields: F): Type<Received<F>, Sent<F>> 
     struct: inner,
     zero: inner.zero as Received<F>,
     read: (reader) => inner.read(reader) as Received<F>,
+    readInSteps: (reader) => inner.readInSteps(reader) as Generator<void, Received<F>>,
     write: (writer, value) => inner.write(writer, value as Readonly<Record<string, unknown>>)
   })
 }

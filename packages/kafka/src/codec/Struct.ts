@@ -33,7 +33,19 @@ export class Struct {
     const { plain, tagged } = this.#layout(reader.version)
     const values: Record<string, unknown> = { ...this.zero }
     for (const { name, wire } of plain) values[name] = wire.read(reader)
-    if (!reader.flexible) return values
+    return reader.flexible ? this.#readTagged(reader, tagged, values) : values
+  }
+
+  /** Does the same, and yields where the caller may pause. Tagged and nullable fields are read at once. */
+  *readInSteps(reader: WireReader): Generator<void, Values> {
+    const { plain, tagged } = this.#layout(reader.version)
+    const values: Record<string, unknown> = { ...this.zero }
+    for (const { name, wire } of plain)
+      values[name] = wire.readInSteps === undefined ? wire.read(reader) : yield* wire.readInSteps(reader)
+    return reader.flexible ? this.#readTagged(reader, tagged, values) : values
+  }
+
+  #readTagged(reader: WireReader, tagged: Layout["tagged"], values: Record<string, unknown>): Values {
     for (let left = reader.tagCount(); left > 0; left--) {
       const tag = reader.unsignedVarint()
       const size = reader.unsignedVarint()

@@ -41,7 +41,8 @@ export const copyAcls = async (context: MirrorContext): Promise<Findings> => {
   const { tenant } = identity
   const refusal = context.refusalTo("change ACLs", (permissions) => permissions.operation?.("alter", clusterTarget) === true)
   if (refusal !== undefined) throw new Error(refusal)
-  const { errorCode, resources } = await (await context.source.anyConnection()).call(describeAcls, [1, 3], everything)
+  const connection = await context.source.anyConnection()
+  const { errorCode, resources } = await connection.call(describeAcls, [1, 3], everything, { inSteps: true })
   if (errorCode !== ErrorCode.none) throw sourceError(describeAcls.name, errorCode)
 
   const prefix = `mirror.${identity.name}.`

@@ -4,6 +4,7 @@
  * Invariant: after any failure the connection is closed, and all its requests are rejected.
  */
 import type { Dial, DialTarget, OutboundStream } from "@effectmq/network/Dial"
+import { finishInSteps } from "@effectmq/schemas/Ticks"
 import { table as apiVersions } from "../../../apis/ApiVersions.js"
 import type { ApiTable } from "../../../codec/ApiTable.js"
 import { ErrorCode } from "../../../codec/ErrorCode.js"
@@ -76,11 +77,15 @@ export class SourceConnection {
     return Math.min(last, this.versionsByKey.get(key)?.[1] ?? last)
   }
 
-  /** Bytes in the result are views of the response, which belongs to the caller. */
+  /**
+   * Bytes in the result are views of the response, which belongs to the caller. With `inSteps`, a long response is decoded in several turns
+   * of the event loop, so a later call may return first.
+   */
   async call<Req extends Fields, Res extends Fields>(
     table: ApiTable<Req, Res>,
     versions: Versions,
-    request: Sent<Req>
+    request: Sent<Req>,
+    { inSteps = false } = {}
   ): Promise<Received<Res>> {
     if (this.failure !== undefined) throw this.failure
     const version = this.versionOf(table, versions)
@@ -105,7 +110,7 @@ export class SourceConnection {
       const reader = new WireReader(frame, 4).begin(version, isFlexible)
       reader.elementsMax = 10_000_000
       if (isFlexible) reader.skipTags()
-      return table.response.read(reader) as Received<Res>
+      return (inSteps ? await finishInSteps(table.response.readInSteps(reader)) : table.response.read(reader)) as Received<Res>
     } catch (error) {
       this.close(`the answer to ${table.name} is malformed: ${messageOf(error)}`)
       throw this.failure
