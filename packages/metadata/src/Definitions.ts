@@ -13,6 +13,7 @@ import { Controller, stamp } from "./Controller.js"
 import type { Delta } from "./core/Delta.js"
 import type { Image } from "./core/Image.js"
 import { invalid, invalidBecause } from "./core/validate.js"
+import { LazyRemovals } from "./internal/LazyRemovals.js"
 import { Metadata, type MetadataService } from "./Metadata.js"
 import { retryOnConflict } from "./retryOnConflict.js"
 
@@ -158,6 +159,19 @@ export interface Changed<A> {
   readonly after: Defined<A> | undefined
 }
 
+/** Yields the removed definitions of one kind without decoding them. It reads no other kind of a large deleted tenant. */
+export function* removedOf(
+  delta: Delta,
+  { kind }: DefinitionQuota,
+  isWanted: (tenant: string) => boolean = () => true
+): Generator<Definition> {
+  const { removed } = delta.definitions
+  const lazy: LazyRemovals<Definition> | undefined = removed instanceof LazyRemovals ? removed : undefined
+  for (const gone of (lazy?.others ?? removed).values()) if (gone.kind === kind && isWanted(gone.tenant)) yield gone
+  for (const tenant of lazy?.tenants ?? [])
+    if (isWanted(tenant)) yield* delta.before.definitions.setOf(kind, tenant).byName.values()
+}
+
 /** What a delta says of one kind. One comparison if that is nothing. Tenants for which `isWanted` is false are left out. */
 export const changesOf = <A>(
   delta: Delta,
@@ -170,7 +184,7 @@ export const changesOf = <A>(
     if (of === kind.kind && isWanted(tenant))
       changes.push({ tenant, name, before: before && decode(kind, before), after: after && decode(kind, after) })
   }
-  for (const gone of delta.definitions.removed.values()) add(gone, gone, undefined)
+  for (const gone of removedOf(delta, kind, isWanted)) add(gone, gone, undefined)
   for (const { after, before } of delta.definitions.changed.values()) add(after, before, after)
   for (const added of delta.definitions.added.values()) add(added, undefined, added)
   return changes

@@ -1,5 +1,7 @@
+import { definitionKind } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Either from "effect/Either"
+import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
@@ -7,6 +9,8 @@ import { deltaOf } from "../src/core/Delta.js"
 import type { Image } from "../src/core/Image.js"
 import { Table } from "../src/core/Table.js"
 import { touchedKeys } from "../src/core/touchedKeys.js"
+import * as Definitions from "../src/Definitions.js"
+import { UnreadChanges } from "../src/internal/UnreadChanges.js"
 import { command } from "./commands.js"
 import { begun } from "./deciding.js"
 
@@ -124,4 +128,39 @@ it("the delta of a large deleted tenant has each of its entries once, and looks 
   expect([[...bans.removed.values()].length, [...definitions.removed.values()].length]).toEqual([5000, 5000])
   expect(reads.mock.calls.length).toBeLessThan(100)
   expect([bans.removed.size, definitions.removed.get("note/b/u9")?.name]).toEqual([5000, "u9"])
+})
+
+it("the entries of a large deleted tenant are not read to count them, to find one, or to follow another kind", () => {
+  const put = (tenant: string, kind: string, name: string): MetadataEvent => ({
+    _tag: "DefinitionPut",
+    tenant,
+    kind,
+    name,
+    revision: 1,
+    value: "1"
+  })
+  const notes = Array.from({ length: 5000 }, (_, at) => put("b", "note", `n${at}`))
+  const replay = (image: Image, events: ReadonlyArray<MetadataEvent>) =>
+    events.reduce((now, event) => apply(now, event, 2), image)
+  const before = replay(begun, [...notes, put("b", "tag", "own"), put("c", "tag", "gone"), put("c", "tag", "stays")])
+  const events: Array<MetadataEvent> = [
+    { _tag: "DefinitionDeleted", tenant: "b", kind: "tag", name: "own" },
+    { _tag: "DefinitionDeleted", tenant: "c", kind: "tag", name: "gone" },
+    { _tag: "TenantDeleted", tenant: "b", withContents: true }
+  ]
+  const unread = new UnreadChanges(before)
+  unread.take()
+  const walks = vi.spyOn(before.definitions.setOf("note", "b").byName, "values")
+  const first = deltaOf(before, replay(before, events), touchedKeys(events))
+  unread.add(first)
+  for (const delta of [first, unread.take()]) {
+    const { removed } = delta.definitions
+    const found = ["note/b/n9", "note/b/other", "tag/c/gone", "tag/c/stays"].map((key) => removed.has(key))
+    expect([removed.size, found]).toEqual([5002, [true, false, true, false]])
+    const changes = Definitions.changesOf(delta, definitionKind("tag", Schema.Int, { countMax: 10 }))
+    expect(changes.map(({ name }) => name).sort()).toEqual(["gone", "own"])
+  }
+  expect(walks).not.toHaveBeenCalled()
+  const keys = [...first.definitions.removed.keys()]
+  expect([keys.length, new Set(keys).size]).toEqual([5002, 5002])
 })

@@ -74,3 +74,24 @@ it("tells of the grants of a deleted tenant with one change", () => {
   }))
   expect(told).toEqual([{ tenant: "default" }])
 })
+
+it("reads no grant of a deleted tenant, and stops the timer of its timed grants", () => {
+  const metadata = new TestMetadata()
+  metadata.setDefault(undefined)
+  const timetable = new Timetable(Effect.runSync(Effect.provide(Metadata, metadata.layer)), () => 0)
+  onTestFinished(timetable.start())
+  const value = '[{"role":"r","validity":{"untilMs":1000}}]'
+  const readValue = vi.fn(() => value)
+  const grant = { tenant: "default", kind: roleGrants.kind, name: "user/a", revision: 1, value }
+  Object.defineProperty(grant, "value", { get: readValue })
+  metadata.change(({ definitions }) => ({ definitions: definitions.put(grant) }))
+  const stops = vi.spyOn(globalThis, "clearInterval")
+  onTestFinished(() => stops.mockRestore())
+  readValue.mockClear()
+  metadata.change(({ definitions, tenantsById }) => ({
+    tenantsById: tenantsById.delete("default"),
+    definitions: definitions.withoutTenant("default")
+  }))
+  expect(readValue).not.toHaveBeenCalled()
+  expect(stops).toHaveBeenCalledWith(expect.anything())
+})

@@ -70,7 +70,8 @@ export class Topology implements Routes {
   bindingCount = 0
   /** Of all objects, by `argumentBytesOf`. */
   argumentBytes = 0
-  private readonly transientCounts = { queue: 0, exchange: 0 }
+  private transientQueueCount = 0
+  readonly transientExchanges = new Set<Exchange>()
   private readonly transientBindingKeys = new Set<string>()
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
@@ -147,7 +148,7 @@ export class Topology implements Routes {
   addExchange(declaration: ExchangeDeclaration): Exchange {
     const exchange = new Exchange(declaration, this.random)
     this.exchangesByName.set(declaration.name, exchange)
-    if (!declaration.durable) this.transientCounts.exchange++
+    if (!declaration.durable) this.transientExchanges.add(exchange)
     this.argumentBytes += argumentBytesOf(declaration.arguments)
     this.epoch++
     this.announce({ change: "put", definition: { kind: "exchange", exchange: declaration } })
@@ -156,7 +157,7 @@ export class Topology implements Routes {
 
   addQueue(hosted: HostedQueue): void {
     this.queuesByName.set(hosted.definition.name, hosted)
-    if (!isKept(hosted)) this.transientCounts.queue++
+    if (!isKept(hosted)) this.transientQueueCount++
     queueChanges.count++
     this.argumentBytes += argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
@@ -180,7 +181,10 @@ export class Topology implements Routes {
     const { argumentBytesMax = limits.argumentBytesMax, transientQueuesMax = limits.transientQueuesMax } = this.limits?.() ?? {}
     if (given.size > 0) checkLimit(this.argumentBytes + argumentBytesOf(given), argumentBytesMax, "bytes of arguments in a vhost")
     if (isDurable) return
-    const count = kind === "binding" ? this.transientBindingKeys.size : this.transientCounts[kind]
+    const count =
+      kind === "queue"
+        ? this.transientQueueCount
+        : (kind === "binding" ? this.transientBindingKeys : this.transientExchanges).size
     checkLimit(count + 1, transientQueuesMax * (kind === "binding" ? 5 : 1), `transient ${kind}s in a vhost`)
   }
 
@@ -194,7 +198,7 @@ export class Topology implements Routes {
     if (exchange.bindingsByKey.size > 0) this.removedByName.set(name, exchange)
     this.exchangesByName.delete(name)
     exchange.isDeleted = true
-    if (!exchange.declaration.durable) this.transientCounts.exchange--
+    this.transientExchanges.delete(exchange)
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
     this.announce({ change: "deleted", definition: { kind: "exchange", exchange: exchange.declaration } })
@@ -207,7 +211,7 @@ export class Topology implements Routes {
     if (hosted === undefined) return []
     this.queuesByName.delete(name)
     hosted.isDeleted = true
-    if (!isKept(hosted)) this.transientCounts.queue--
+    if (!isKept(hosted)) this.transientQueueCount--
     this.argumentBytes -= argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
     const owned = owner && this.queuesByOwner.get(owner)

@@ -8,6 +8,7 @@
 import type { Delta } from "@effectmq/metadata/core/Delta"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { type AmqpDefinition, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { definitionKey, type LargeChange } from "../Definitions.js"
@@ -76,9 +77,11 @@ function* changesIn(lists: ListsByPhase, decode: Decode): Generator<DefinitionCh
   }
 }
 
-const tenantsIn = ({ added, changed, removed }: Delta["amqp"]): ReadonlySet<string> => {
+/** It reads the events instead of the entries, because the one event of a deleted tenant can remove a million entries. */
+const tenantsIn = (events: ReadonlyArray<MetadataEvent>): ReadonlySet<string> => {
   const tenants = new Set<string>()
-  for (const entries of [added, changed, removed]) for (const key of entries.keys()) tenants.add(tenantOfKey(key))
+  for (const event of events)
+    if (event._tag === "AmqpPut" || event._tag === "AmqpDeleted" || event._tag === "TenantDeleted") tenants.add(event.tenant)
   return tenants
 }
 
@@ -89,7 +92,7 @@ const makeLargeChange = ({ amqp, events, tenants }: Delta, decode: Decode): Larg
   return {
     wasTenantDeleted: (tenant) => tenants.removed.has(tenant),
     // A delta of events was computed in this turn, so one more pass adds little. It spares the other tenants of a healthy node any wait.
-    mayChange: (tenant) => events === undefined || (changedTenants ??= tenantsIn(amqp)).has(tenant),
+    mayChange: (tenant) => events === undefined || (changedTenants ??= tenantsIn(events)).has(tenant),
     changesOf: (tenant) =>
       Effect.map(sorted, (listsByTenant) => {
         const lists = listsByTenant.get(tenant)

@@ -12,7 +12,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { User } from "@effectmq/schemas/metadata/User"
-import { LazyRemovals } from "../internal/LazyRemovals.js"
+import { LazyRemovals, type TenantEntries } from "../internal/LazyRemovals.js"
 import { aclsOf, type Image, nameKey } from "./Image.js"
 import type { Table } from "./Table.js"
 import type { TenantAcl } from "./TenantAcl.js"
@@ -133,25 +133,18 @@ const withDeletedTenants = <V>(
   touched: TouchedByTable | undefined,
   table: "bans" | "amqp" | "definitions",
   compare: (keys: TouchedKeys) => TableDelta<V>,
-  entriesOf: (tenant: string) => Iterable<readonly [string, V]>,
+  before: TenantEntries<V>,
   hasEntriesAfter: (tenant: string) => boolean
 ): TableDelta<V> => {
   const named = touched?.[table]
   const tenants = touched?.deletedTenants
   if (named === undefined || tenants === undefined || tenants.size === 0) return compare(named)
   const keys = [...named]
-  for (const tenant of tenants) if (hasEntriesAfter(tenant)) for (const [key] of entriesOf(tenant)) keys.push(key)
+  for (const tenant of tenants) if (hasEntriesAfter(tenant)) for (const [key] of before.entriesOf(tenant)) keys.push(key)
   const delta = compare(keys)
-  const emptied = [...tenants].filter((tenant) => !hasEntriesAfter(tenant))
-  function* ofEmptied(): Generator<readonly [string, V]> {
-    for (const tenant of emptied) yield* entriesOf(tenant)
-  }
-  const removed = new Map(delta.removed)
-  for (const [key, value] of ofEmptied()) {
-    if (removed.size >= listedRemovalsMax) return { ...delta, removed: new LazyRemovals(delta.removed, ofEmptied) }
-    removed.set(key, value)
-  }
-  return { ...delta, removed }
+  const emptied = new Set([...tenants].filter((tenant) => !hasEntriesAfter(tenant)))
+  const removed = new LazyRemovals(delta.removed, emptied, before)
+  return { ...delta, removed: removed.size > listedRemovalsMax ? removed : new Map(removed) }
 }
 
 const tenantTableDelta = <V>(before: Table<V>, after: Table<V>, touched: TouchedByTable | undefined, table: "bans" | "amqp") =>
@@ -159,7 +152,12 @@ const tenantTableDelta = <V>(before: Table<V>, after: Table<V>, touched: Touched
     touched,
     table,
     (keys) => tableDelta(before, after, keys),
-    (tenant) => before.withPrefix(nameKey(tenant, "")),
+    {
+      get: (key) => before.get(key),
+      tenantOf: (key) => key.slice(0, key.indexOf("/")),
+      countOf: (tenant) => before.sizeOf(tenant),
+      entriesOf: (tenant) => before.withPrefix(nameKey(tenant, ""))
+    },
     (tenant) => after.withPrefix(nameKey(tenant, "")).next().done !== true
   )
 
@@ -180,7 +178,12 @@ export const deltaOf = (before: Image, after: Image, touched?: TouchedByTable): 
     touched,
     "definitions",
     (keys) => definitionsDelta(before, after, keys),
-    (tenant) => before.definitions.entriesOfTenant(tenant),
+    {
+      get: (key) => before.definitions.get(key),
+      tenantOf: (key) => key.split("/", 2)[1] ?? "",
+      countOf: (tenant) => before.definitions.heldBy(tenant).size,
+      entriesOf: (tenant) => before.definitions.entriesOfTenant(tenant)
+    },
     (tenant) => after.definitions.heldBy(tenant).size > 0
   ),
   config: tableDelta(before.configByKey, after.configByKey, touched?.config)

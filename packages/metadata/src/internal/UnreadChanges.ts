@@ -3,6 +3,7 @@
  */
 import { type Delta, deltaOf, type TouchedByTable } from "../core/Delta.js"
 import { emptyImage, type Image } from "../core/Image.js"
+import { LazyRemovals } from "./LazyRemovals.js"
 
 /** A reader that is further behind gets whole tables compared. */
 const deltasMax = 256
@@ -28,8 +29,14 @@ export class UnreadChanges {
 }
 
 const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
+  const deletedTenants = new Set<string>()
+  const namedKeys = (removed: ReadonlyMap<string, unknown>): Iterable<string> => {
+    if (!(removed instanceof LazyRemovals)) return removed.keys()
+    for (const tenant of removed.tenants) deletedTenants.add(tenant)
+    return removed.others.keys()
+  }
   const of = (table: Exclude<keyof TouchedByTable, "deletedTenants"> | "acls") =>
-    deltas.flatMap(({ [table]: { added, changed, removed } }) => [...added.keys(), ...changed.keys(), ...removed.keys()])
+    deltas.flatMap(({ [table]: { added, changed, removed } }) => [...added.keys(), ...changed.keys(), ...namedKeys(removed)])
   return {
     nodes: of("nodes"),
     tenants: of("tenants"),
@@ -39,6 +46,7 @@ const touchedBy = (deltas: ReadonlyArray<Delta>): TouchedByTable => {
     bans: of("bans"),
     amqp: of("amqp"),
     definitions: of("definitions"),
-    config: of("config")
+    config: of("config"),
+    deletedTenants
   }
 }

@@ -40,13 +40,15 @@ const changeOfGrantee = (tenant: string, stored: string): RightsChange => {
 /** Tells without decoding whether stored grants may have a validity. Most have none. */
 const mayBeTimed = (stored: Definition | undefined): boolean => stored?.value.includes('"validity"') === true
 
-/** Returns the stored grants that were added, changed or removed, without decoding them. */
-const changedGrants = ({ after, before, definitions }: Delta): ReadonlyArray<Definition> => {
+const isGone = ({ tenants }: Delta, tenant: string): boolean => tenants.removed.has(tenant) && !tenants.added.has(tenant)
+
+/** Returns the stored grants that were added, changed or removed, without decoding them. It leaves out those of deleted tenants. */
+const changedGrants = (delta: Delta): ReadonlyArray<Definition> => {
+  const { after, before, definitions } = delta
   if (before.definitions.ofKind(roleGrants.kind) === after.definitions.ofKind(roleGrants.kind)) return []
   const changed = Array.from(definitions.changed.values(), (change) => change.after)
-  return [...definitions.removed.values(), ...changed, ...definitions.added.values()].filter(
-    ({ kind }) => kind === roleGrants.kind
-  )
+  const removed = Definitions.removedOf(delta, roleGrants, (tenant) => !isGone(delta, tenant))
+  return [...removed, ...changed, ...definitions.added.values()].filter(({ kind }) => kind === roleGrants.kind)
 }
 
 export class Timetable {
@@ -96,28 +98,25 @@ export class Timetable {
   private follow(delta: Delta): void {
     const { added, changed, removed } = delta.acls
     const [ofRoles, ofGrants] = [Definitions.changesOf(delta, roles), changedGrants(delta)]
-    if (added.size + changed.size + removed.size + ofRoles.length + ofGrants.length === 0) return
+    const emptied = [...delta.tenants.removed.keys()].filter(
+      (tenant) => isGone(delta, tenant) && Definitions.count(delta.before, roleGrants, tenant) > 0
+    )
+    const roleChangeCount = ofRoles.length + ofGrants.length + emptied.length
+    if (added.size + changed.size + removed.size + roleChangeCount === 0) return
     this.check()
     const retimed = [...changed].filter(([, { after, before }]) => after.timed !== before.timed)
     const acls = [...added, ...retimed.map(([tenant, { after }]) => [tenant, after] as const)]
     // What is new may have begun or ended since the clock was set. A new clock makes every client forget its decisions.
-    if (ofRoles.length + ofGrants.length > 0 || acls.some(([, { timed }]) => timed.length > 0)) {
+    if (roleChangeCount > 0 || acls.some(([, { timed }]) => timed.length > 0)) {
       this.clock = new ValidityClock(this.nowMs())
     }
     for (const tenant of removed.keys()) this.setRules(tenant, [])
     for (const [tenant, { timed }] of acls) this.setRules(tenant, timed)
     for (const { after, name, tenant } of ofRoles) this.setRole(tenant, name, after?.value)
-    const emptied = new Set<string>()
-    const ofGrantees: Array<RightsChange> = []
-    for (const stored of ofGrants) {
-      const { name, tenant } = stored
-      // A deleted tenant can have very many grants, and only those with a validity are in the timetable.
-      const isGone = delta.tenants.removed.has(tenant) && !delta.tenants.added.has(tenant)
-      if (!isGone || mayBeTimed(stored)) this.setGrants(delta.after, tenant, name)
-      if (isGone) emptied.add(tenant)
-      else ofGrantees.push(changeOfGrantee(tenant, name))
-    }
-    this.tell([...ofRoles.map(({ tenant }) => ({ tenant })), ...Array.from(emptied, (tenant) => ({ tenant })), ...ofGrantees])
+    for (const { name, tenant } of ofGrants) this.setGrants(delta.after, tenant, name)
+    for (const tenant of emptied) this.forgetGrants(tenant)
+    const ofGrantees = ofGrants.map(({ name, tenant }) => changeOfGrantee(tenant, name))
+    this.tell([...ofRoles.map(({ tenant }) => ({ tenant })), ...emptied.map((tenant) => ({ tenant })), ...ofGrantees])
   }
 
   private setRules(tenant: string, rules: ReadonlyArray<AclRule>): void {
@@ -132,6 +131,12 @@ export class Timetable {
     const stored = image.definitions.setOf(roleGrants.kind, tenant).byName.get(name)
     const grants = mayBeTimed(stored) ? (Definitions.get(image, roleGrants, tenant, name)?.value ?? []) : []
     this.set(`grants/${tenant}/${name}`, grants, () => changeOfGrantee(tenant, name))
+  }
+
+  /** A deleted tenant can have very many grants, and only those with a validity are in the timetable. */
+  private forgetGrants(tenant: string): void {
+    const prefix = `grants/${tenant}/`
+    for (const [key, { changeAt }] of this.timedByKey) if (key.startsWith(prefix)) this.set(key, [], changeAt)
   }
 
   private set(key: string, entries: ReadonlyArray<Restricted>, changeAt: Timed["changeAt"]): void {

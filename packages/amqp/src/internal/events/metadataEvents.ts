@@ -2,6 +2,7 @@
  * The events of virtual hosts, users, policies and parameters, from a change of the metadata. One node of the cluster publishes them.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
+import { nameKey } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
@@ -11,6 +12,7 @@ import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { samePassword } from "@effectmq/security/core/LoginProof"
 import { tableToJson } from "../../codec/JsonTable.js"
 import { fromStored } from "../../MetadataDefinitions.js"
+import { smallDeltaEntriesMax } from "../largeChange.js"
 import type { EventSink } from "./EventSink.js"
 
 type VhostOf = (tenant: string) => string
@@ -32,7 +34,14 @@ const userEvents = (delta: Delta, events: EventSink): void => {
   }
 }
 
-const policyEvents = ({ amqp }: Delta, events: EventSink, vhostOf: VhostOf): void => {
+/** Yields the removed policies without reading the other removed entries, of which a deleted tenant can have a million. */
+function* removedPolicies({ amqp, before }: Delta): Generator<readonly [string, AmqpDefinition]> {
+  for (const tenant of before.tenantsById.keys())
+    for (const entry of before.amqpByKey.withPrefix(nameKey(tenant, "policy/"))) if (amqp.removed.has(entry[0])) yield entry
+}
+
+const policyEvents = (delta: Delta, events: EventSink, vhostOf: VhostOf): void => {
+  const { amqp } = delta
   const publish = (change: "set" | "cleared", key: string, stored: AmqpDefinition): void => {
     const definition = stored.kind === "policy" ? fromStored(stored) : undefined
     if (definition?.kind !== "policy") return
@@ -42,7 +51,8 @@ const policyEvents = ({ amqp }: Delta, events: EventSink, vhostOf: VhostOf): voi
   }
   for (const [key, stored] of amqp.added) publish("set", key, stored)
   for (const [key, { after }] of amqp.changed) publish("set", key, after)
-  for (const [key, stored] of amqp.removed) publish("cleared", key, stored)
+  const removed = amqp.removed.size > smallDeltaEntriesMax ? removedPolicies(delta) : amqp.removed
+  for (const [key, stored] of removed) publish("cleared", key, stored)
 }
 
 /** Values are left out, because they may hold passwords. */
