@@ -12,6 +12,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { guarded } from "../internal/guarded.js"
+import { OpeningQueues } from "../internal/OpeningQueues.js"
 import { PolicyPass } from "../internal/PolicyPass.js"
 import { queueLocked } from "../internal/queueLocked.js"
 import { Removals } from "../internal/Removals.js"
@@ -37,8 +38,7 @@ export class VirtualHost implements QueueHost {
   isRestoring = false
   /** In a cluster. */
   readonly peers?: HostPeers
-  /** Queues that are being opened, with who waits for them. */
-  private readonly openingByName = new Map<string, Array<Done<HostedQueue>>>()
+  private readonly opening = new OpeningQueues()
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
   private readonly unbound = new Set<string>()
   protected readonly deletions: Deletions
@@ -82,9 +82,9 @@ export class VirtualHost implements QueueHost {
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
   clear(): void {
-    const { exchangesByName, queuesByName } = this.topology
+    const { queuesByName, transientExchanges } = this.topology
     this.deleteQueues([...queuesByName.values()].filter(({ definition }) => !definition.durable))
-    this.removals.removeExchanges([...exchangesByName.values()].filter(({ declaration }) => !declaration.durable))
+    this.removals.removeExchanges([...transientExchanges])
   }
 
   /** The virtual host begins to apply a large change, or has caught up. */
@@ -225,6 +225,8 @@ export class VirtualHost implements QueueHost {
   }
 
   unbind(given: Binding, done: Done): void {
+    const again = () => guarded(done, () => this.unbind(given, done))
+    if (this.opening.isWaiting(given) && this.opening.defers(given.destination, again)) return
     const binding = this.asKnown(given)
     const change = { change: "deleted", definition: { kind: "binding", binding } } as const
     if (!this.topology.isDurable(binding)) return this.apply(change, done)
@@ -269,7 +271,7 @@ export class VirtualHost implements QueueHost {
     const again = () => this.declareQueue(definition, owner, connection, done)
     this.removals.endIfAbandoned(name)
     if (this.deletions.defers("queue", name, done, again)) return
-    if (this.openingByName.get(name)?.push(() => guarded(done, again)) !== undefined) return
+    if (this.opening.defers(name, () => guarded(done, again))) return
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) {
       if (known.owner === undefined || known.owner === connection) known.queue.touch(known.definition.autoDelete)
@@ -346,9 +348,8 @@ export class VirtualHost implements QueueHost {
   /** Takes a change that is kept already, or need not be: at the start, from another node, or from this one. */
   apply(given: DefinitionChange, done: Done = () => {}): void {
     const { change, definition } = given
-    const opening = definition.kind === "queue" ? this.openingByName.get(definition.queue.name) : undefined
-    if (opening !== undefined) opening.push(() => this.apply(given, done))
-    else if (definition.kind === "policy") this.applyPolicy(change, definition.policy, done)
+    if (definition.kind === "queue" && this.opening.defers(definition.queue.name, () => this.apply(given, done))) return
+    if (definition.kind === "policy") this.applyPolicy(change, definition.policy, done)
     else if (change === "put") this.put(definition, done)
     else {
       this.remove(definition)
@@ -397,9 +398,8 @@ export class VirtualHost implements QueueHost {
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
       case "binding": {
-        const { destination, destinationKind } = definition.binding
-        const opening = destinationKind === "queue" ? this.openingByName.get(destination) : undefined
-        if (opening !== undefined) return void opening.push(() => this.put(definition, done))
+        const again = () => this.put(definition, done)
+        if (this.opening.defersBinding(definition.binding, again, () => done(undefined))) return
         if (topology.bind(definition.binding)) {
           if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
           this.giveRecent(definition.binding)
@@ -425,6 +425,7 @@ export class VirtualHost implements QueueHost {
         break
       }
       case "binding":
+        this.opening.cancel(definition.binding)
         if (this.topology.unbind(definition.binding)) this.leave([definition.binding])
         break
     }
@@ -468,13 +469,12 @@ export class VirtualHost implements QueueHost {
     this.removals.finish("queue", name)
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) return done(undefined, known)
-    if (this.openingByName.get(name)?.push(() => this.openQueue(definition, owner, done)) !== undefined) return
-    const answered = [done]
-    this.openingByName.set(name, answered)
+    if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
+    this.opening.begin(name, done)
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.
     const opened = owner === undefined ? definition : { ...definition, durable: false }
     this.ports.openQueue(opened, policyFor(this.policies, definition), this, (queue) => {
-      this.openingByName.delete(name)
+      const answered = this.opening.end(name)
       const hosted = queue && { id: amqpIdOf(definition) || randomUUID(), isDeleted: false, definition, queue, owner }
       if (hosted !== undefined) this.topology.addQueue(hosted)
       const error = hosted === undefined ? new AmqpError("internalError", `queue '${name}' cannot be opened`) : undefined

@@ -1,0 +1,73 @@
+/**
+ * Changes of a binding whose queue was stored by another node, and is still being opened on this one.
+ */
+import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import { Definitions } from "../src/Definitions.js"
+import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.js"
+import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
+import * as Queues from "../src/Queues.js"
+import { VirtualHosts } from "../src/VirtualHosts.js"
+
+const bindingOf = (routingKey: string) =>
+  ({ source: "amq.direct", destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
+
+/** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
+const start = async () => {
+  const runtime = ManagedRuntime.make(
+    Layer.merge(Queues.layerMemory, Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory()))
+  )
+  onTestFinished(() => runtime.dispose())
+  const [definitions, queues] = await runtime.runPromise(Effect.all([Definitions, Queues.Queues]))
+  const mayOpen = Effect.unsafeMakeLatch()
+  const hosts = new VirtualHosts({
+    definitions,
+    defaultTenant: "default",
+    run: (effect) => void Effect.runFork(effect),
+    random: () => 0,
+    topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
+    queues: { ...queues, open: (...given) => mayOpen.whenOpen(queues.open(...given)) }
+  })
+  definitions.onChange((...change) => hosts.changed(...change))
+  const host = await Effect.runPromise(hosts.open("default"))
+  const write = (change: DefinitionChange["change"], definition: Definition) =>
+    Effect.runPromise(definitions.submit("default", [{ change, definition }]))
+  await write("put", { kind: "queue", queue: { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } })
+  for (const key of ["old", "kept"]) await write("put", { kind: "binding", binding: bindingOf(key) })
+  expect(host.topology.queue("jobs")).toBeUndefined()
+  const finishOpening = () => {
+    mayOpen.unsafeOpen()
+    return vi.waitUntil(() => host.topology.queue("jobs"), { interval: 1 })
+  }
+  const keys = () => ({
+    inMemory: host.topology
+      .bindingsTo("queue", "jobs")
+      .map(({ routingKey }) => routingKey)
+      .sort(),
+    stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
+  })
+  return { finishOpening, host, keys, write }
+}
+
+it.each([
+  { changes: ["deleted"], left: ["kept"] },
+  { changes: ["deleted", "put"], left: ["kept", "old"] },
+  { changes: ["deleted", "put", "deleted"], left: ["kept"] }
+] as const)("follows the last stored change of a binding while its queue opens: $changes", async ({ changes, left }) => {
+  const { finishOpening, keys, write } = await start()
+  for (const change of changes) await write(change, { kind: "binding", binding: bindingOf("old") })
+  await finishOpening()
+  expect(keys()).toEqual({ inMemory: left, stored: left })
+})
+
+it("removes a binding that a client unbinds while its queue opens", async () => {
+  const { finishOpening, host, keys } = await start()
+  const answer = new Promise((resolve) => host.unbind(bindingOf("old"), resolve))
+  await finishOpening()
+  expect(await answer).toBeUndefined()
+  expect(keys()).toEqual({ inMemory: ["kept"], stored: ["kept"] })
+})
