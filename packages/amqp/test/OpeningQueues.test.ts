@@ -13,8 +13,8 @@ import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
 
-const bindingOf = (routingKey: string) =>
-  ({ source: "amq.direct", destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
+const bindingOf = (routingKey: string, source = "amq.direct") =>
+  ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
 
 /** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
 const start = async () => {
@@ -70,4 +70,38 @@ it("removes a binding that a client unbinds while its queue opens", async () => 
   await finishOpening()
   expect(await answer).toBeUndefined()
   expect(keys()).toEqual({ inMemory: ["kept"], stored: ["kept"] })
+})
+
+/** Also imports the exchange `orders`, whose only binding waits for the queue. */
+const startWithExchange = async (autoDelete: boolean) => {
+  const started = await start()
+  const exchange = { name: "orders", type: "direct", durable: true, autoDelete, internal: false, arguments: emptyTable } as const
+  await started.write("put", { kind: "exchange", exchange })
+  await started.write("put", { kind: "binding", binding: bindingOf("waiting", "orders") })
+  return { ...started, exchange }
+}
+
+it("deletes a waiting binding with its exchange, so that the next exchange of the name does not inherit it", async () => {
+  const { exchange, finishOpening, host, keys } = await startWithExchange(false)
+  expect(await new Promise((resolve) => host.deleteExchange("orders", false, resolve))).toBeUndefined()
+  expect(await new Promise((resolve) => host.declareExchange(exchange, resolve))).toBeUndefined()
+  await finishOpening()
+  expect(keys()).toEqual({ inMemory: ["kept", "old"], stored: ["kept", "old"] })
+})
+
+it("counts an exchange as used while its binding waits", async () => {
+  const { host } = await startWithExchange(false)
+  expect(() => host.deleteExchange("orders", true, () => {})).toThrow("in use")
+})
+
+it("deletes an auto-delete exchange when its last waiting binding is deleted, and not before", async () => {
+  const { exchange, host, write } = await startWithExchange(true)
+  const other = { kind: "binding", binding: bindingOf("other", "orders") } as const
+  for (const change of ["put", "deleted"] as const) await write(change, other)
+  // The answer to a declaration follows any deletion of the name that has begun.
+  const before = host.topology.exchange("orders")
+  expect(await new Promise((resolve) => host.declareExchange(exchange, resolve))).toBeUndefined()
+  expect(before?.isDeleted).toBe(false)
+  await write("deleted", { kind: "binding", binding: bindingOf("waiting", "orders") })
+  await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { interval: 1 })
 })

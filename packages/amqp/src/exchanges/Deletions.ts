@@ -4,11 +4,12 @@
  * Invariants
  * - A declaration or binding of a reserved name waits for the outcome. Otherwise the deletion could remove an object that was confirmed after it began.
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
- * - A deletion includes the bindings that are still being stored, so that a successor inherits none.
+ * - A deletion includes the bindings that are still being stored or that wait for their queue to open, so that a successor inherits none.
  */
 import { groupBy } from "effect/Array"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import { guarded } from "../internal/guarded.js"
+import type { OpeningQueues } from "../internal/OpeningQueues.js"
 import type { Removals } from "../internal/Removals.js"
 import type { Binding } from "./Binding.js"
 import type { Definition, DefinitionChange } from "./Definitions.js"
@@ -50,7 +51,8 @@ export class Deletions {
   constructor(
     private readonly topology: Topology,
     private readonly keep: HostPorts["keep"],
-    private readonly removals?: Pick<Removals, "defers">
+    private readonly removals?: Pick<Removals, "defers">,
+    private readonly opening?: Pick<OpeningQueues, "bindingsFrom" | "hasBindingsFrom">
   ) {}
 
   /** Stores a new binding, or the removal of one, unless one of its ends is deleted first. */
@@ -91,9 +93,10 @@ export class Deletions {
     )
   }
 
-  /** Whether the exchange is the source of a binding, or of one that is being stored. */
+  /** Whether the exchange is the source of a binding, even of one that is being stored or that waits for its queue to open. */
   isUsed({ bindingsByKey, name }: Exchange): boolean {
-    return bindingsByKey.size > 0 || [...this.storingBindings].some(({ binding }) => binding.source === name)
+    if (bindingsByKey.size > 0 || this.opening?.hasBindingsFrom(name) === true) return true
+    return [...this.storingBindings].some(({ binding }) => binding.source === name)
   }
 
   /**
@@ -103,7 +106,8 @@ export class Deletions {
   store(handle: HostedQueue | Exchange, done: Done): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
-    const early = (isExchange ? handle.bindingsByKey.valueArray() : []).concat(this.topology.bindingsTo(kind, name))
+    const outgoing = isExchange ? handle.bindingsByKey.valueArray().concat(this.opening?.bindingsFrom(name) ?? []) : []
+    const early = outgoing.concat(this.topology.bindingsTo(kind, name))
     const bindings = early.splice(-bindingsPerWriteMax)
     for (const { binding } of this.storingBindings) {
       const isDestination = binding.destinationKind === kind && binding.destination === name

@@ -56,7 +56,7 @@ export class VirtualHost implements QueueHost {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended), ports.limits)
     this.router = new Router(this.topology, ports)
     this.removals = new Removals(this.topology, { leave: (gone) => this.leave(gone), endQueue: (one) => this.endQueue(one) })
-    this.deletions = new Deletions(this.topology, ports.keep, this.removals)
+    this.deletions = new Deletions(this.topology, ports.keep, this.removals, this.opening)
     this.conditionalDeletions = new ConditionalDeletions(this)
   }
 
@@ -82,9 +82,8 @@ export class VirtualHost implements QueueHost {
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
   clear(): void {
-    const { queuesByName, transientExchanges } = this.topology
-    this.deleteQueues([...queuesByName.values()].filter(({ definition }) => !definition.durable))
-    this.removals.removeExchanges([...transientExchanges])
+    this.deleteQueues([...this.topology.queuesByName.values()].filter(({ definition }) => !definition.durable))
+    this.removals.removeExchanges([...this.topology.transientExchanges])
   }
 
   /** The virtual host begins to apply a large change, or has caught up. */
@@ -425,7 +424,7 @@ export class VirtualHost implements QueueHost {
         break
       }
       case "binding":
-        this.opening.cancel(definition.binding)
+        if (this.opening.cancel(definition.binding)) this.endUnusedSources([definition.binding])
         if (this.topology.unbind(definition.binding)) this.leave([definition.binding])
         break
     }
@@ -449,18 +448,21 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  /** Bindings went: an exchange with auto-delete goes with its last one. */
   private leave(bindings: ReadonlyArray<Binding>): void {
     for (const binding of bindings) if (binding.source === sharedExchange) this.ports.changed(binding, -1)
-    const { unbound } = this
-    const isWalking = unbound.size > 0
-    for (const { source } of bindings) unbound.add(source)
+    this.endUnusedSources(bindings)
+  }
+
+  /** An auto-delete exchange is deleted with its last binding. */
+  private endUnusedSources(bindings: ReadonlyArray<Binding>): void {
+    const isWalking = this.unbound.size > 0
+    for (const { source } of bindings) this.unbound.add(source)
     if (isWalking) return
-    for (const name of unbound) {
+    for (const name of this.unbound) {
       const exchange = this.topology.exchange(name)
       if (exchange?.declaration.autoDelete === true && !this.deletions.isUsed(exchange))
         this.endExchange(exchange, true, () => {})
-      unbound.delete(name)
+      this.unbound.delete(name)
     }
   }
 

@@ -7,10 +7,14 @@ import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { Done } from "../exchanges/HostPorts.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 
+interface WaitingBinding {
+  readonly binding: Binding
+}
+
 export class OpeningQueues {
   private readonly waitersByName = new Map<string, Array<Done<HostedQueue>>>()
-  /** The latest waiter of each waiting binding, by `bindingKey`. */
-  private readonly waiterByBinding = new Map<string, () => void>()
+  /** The latest version of each waiting binding, by its exchange and then by `bindingKey`. No inner map is empty. */
+  private readonly bindingsBySource = new Map<string, Map<string, WaitingBinding>>()
 
   begin(name: string, done: Done<HostedQueue>): void {
     this.waitersByName.set(name, [done])
@@ -31,21 +35,39 @@ export class OpeningQueues {
   /** Does the same for the queue of a new binding. If the binding is cancelled or replaced meanwhile, `skipped` is called instead. */
   defersBinding(binding: Binding, again: () => void, skipped: () => void): boolean {
     if (binding.destinationKind !== "queue" || !this.waitersByName.has(binding.destination)) return false
+    const { destination, source } = binding
     const key = bindingKey(binding)
-    const waiter = (): void => {
-      if (this.waiterByBinding.get(key) !== waiter) return skipped()
-      this.waiterByBinding.delete(key)
+    const waiting = { binding }
+    const bindings = this.bindingsBySource.get(source) ?? new Map<string, WaitingBinding>()
+    this.bindingsBySource.set(source, bindings.set(key, waiting))
+    return this.defers(destination, () => {
+      if (this.bindingsBySource.get(source)?.get(key) !== waiting) return skipped()
+      this.forget(source, key)
       again()
-    }
-    this.waiterByBinding.set(key, waiter)
-    return this.defers(binding.destination, waiter)
+    })
   }
 
   isWaiting(binding: Binding): boolean {
-    return this.waiterByBinding.size > 0 && this.waiterByBinding.has(bindingKey(binding))
+    return this.bindingsBySource.get(binding.source)?.has(bindingKey(binding)) === true
   }
 
-  cancel(binding: Binding): void {
-    if (this.waiterByBinding.size > 0) this.waiterByBinding.delete(bindingKey(binding))
+  hasBindingsFrom(exchange: string): boolean {
+    return this.bindingsBySource.has(exchange)
+  }
+
+  bindingsFrom(exchange: string): Array<Binding> {
+    return Array.from(this.bindingsBySource.get(exchange)?.values() ?? [], ({ binding }) => binding)
+  }
+
+  /** Returns whether the binding was waiting. */
+  cancel(binding: Binding): boolean {
+    return this.hasBindingsFrom(binding.source) && this.forget(binding.source, bindingKey(binding))
+  }
+
+  private forget(source: string, key: string): boolean {
+    const bindings = this.bindingsBySource.get(source)
+    if (bindings?.delete(key) !== true) return false
+    if (bindings.size === 0) this.bindingsBySource.delete(source)
+    return true
   }
 }
