@@ -1,0 +1,73 @@
+/**
+ * The queues of a virtual host that are being opened, and the requests and stored bindings that wait for them.
+ *
+ * Invariant: a waiting binding is applied only if it has not been deleted or replaced since it began to wait.
+ */
+import { type Binding, bindingKey } from "../exchanges/Binding.js"
+import type { Done } from "../exchanges/HostPorts.js"
+import type { HostedQueue } from "../exchanges/Topology.js"
+
+interface WaitingBinding {
+  readonly binding: Binding
+}
+
+export class OpeningQueues {
+  private readonly waitersByName = new Map<string, Array<Done<HostedQueue>>>()
+  /** The latest version of each waiting binding, by its exchange and then by `bindingKey`. No inner map is empty. */
+  private readonly bindingsBySource = new Map<string, Map<string, WaitingBinding>>()
+
+  begin(name: string, done: Done<HostedQueue>): void {
+    this.waitersByName.set(name, [done])
+  }
+
+  /** Returns the waiters in their order. The caller must call each of them. */
+  end(name: string): ReadonlyArray<Done<HostedQueue>> {
+    const waiters = this.waitersByName.get(name) ?? []
+    this.waitersByName.delete(name)
+    return waiters
+  }
+
+  /** Whether the queue is being opened. If it is, `again` is called when that has succeeded or failed. */
+  defers(name: string, again: () => void): boolean {
+    return this.waitersByName.get(name)?.push(again) !== undefined
+  }
+
+  /** Does the same for the queue of a new binding. If the binding is cancelled or replaced meanwhile, `skipped` is called instead. */
+  defersBinding(binding: Binding, again: () => void, skipped: () => void): boolean {
+    if (binding.destinationKind !== "queue" || !this.waitersByName.has(binding.destination)) return false
+    const { destination, source } = binding
+    const key = bindingKey(binding)
+    const waiting = { binding }
+    const bindings = this.bindingsBySource.get(source) ?? new Map<string, WaitingBinding>()
+    this.bindingsBySource.set(source, bindings.set(key, waiting))
+    return this.defers(destination, () => {
+      if (this.bindingsBySource.get(source)?.get(key) !== waiting) return skipped()
+      this.forget(source, key)
+      again()
+    })
+  }
+
+  isWaiting(binding: Binding): boolean {
+    return this.bindingsBySource.get(binding.source)?.has(bindingKey(binding)) === true
+  }
+
+  hasBindingsFrom(exchange: string): boolean {
+    return this.bindingsBySource.has(exchange)
+  }
+
+  bindingsFrom(exchange: string): Array<Binding> {
+    return Array.from(this.bindingsBySource.get(exchange)?.values() ?? [], ({ binding }) => binding)
+  }
+
+  /** Returns whether the binding was waiting. */
+  cancel(binding: Binding): boolean {
+    return this.hasBindingsFrom(binding.source) && this.forget(binding.source, bindingKey(binding))
+  }
+
+  private forget(source: string, key: string): boolean {
+    const bindings = this.bindingsBySource.get(source)
+    if (bindings?.delete(key) !== true) return false
+    if (bindings.size === 0) this.bindingsBySource.delete(source)
+    return true
+  }
+}
