@@ -14,7 +14,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { ShardId } from "@effectmq/schemas/ShardId"
+import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
@@ -36,7 +36,7 @@ const hourMs = 3_600_000
 const until = (holds: () => boolean) => Effect.promise(() => expect.poll(holds, { timeout: 20_000 }).toBe(true))
 
 /** Group 1 has the topic, with a record of two hours ago and a new one. Its move to group 2 has copied them, and waits for `seals`. */
-const movingWith = (config: object) =>
+const movingWith = (config: object, { departed = new Set<string>(), isShared = false } = {}) =>
   Effect.gen(function* () {
     let image = emptyImage
     const listeners = new Set<(delta: Delta) => void>()
@@ -107,7 +107,7 @@ const movingWith = (config: object) =>
         const memory = yield* engines.engine("memory")
         // Retention comes later to the partition than to its copy.
         const open = (shardId: ShardId, options: ShardOptions) => memory.open(shardId, { ...options, retentionMs: undefined })
-        const engine = groupId === 2 ? memory : { ...memory, open }
+        const engine = groupId === 2 ? { ...memory, isShared } : { ...memory, open }
         const services = Context.make(ShardEngines.ShardEngines, { ...engines, engine: () => Effect.succeed(engine) }).pipe(
           Context.add(Metadata, metadata),
           Context.add(Controller, controller),
@@ -125,7 +125,8 @@ const movingWith = (config: object) =>
               })
           })
         )
-        const group = { groupId, epoch: groupOf(image, groupId)?.epoch ?? 0, gate: { departed: new Set<string>() } }
+        const gate = { departed: groupId === 2 ? departed : new Set<string>() }
+        const group = { groupId, epoch: groupOf(image, groupId)?.epoch ?? 0, gate }
         yield* Effect.provide(followMoves({ ...group, carried: new Map([["state", state]]) }), services)
         return memory
       })
@@ -212,3 +213,13 @@ it("continues the copy of a compacted partition after a failed attempt", () =>
     const last = yield* to.open(id, kept)
     expect([last === first, last.committedOffset()]).toEqual([true, 2])
   }).pipe(run))
+
+it.each([true, false])("a group that gets a partition back refuses appends during the move if it is shared: %s", (isShared) =>
+  Effect.gen(function* () {
+    const departed = new Set([shardIdToString(id)])
+    const { finish } = yield* movingWith({}, { departed, isShared })
+    expect(departed.has(shardIdToString(id))).toBe(isShared)
+    yield* finish
+    expect([...departed]).toEqual([])
+  }).pipe(run)
+)

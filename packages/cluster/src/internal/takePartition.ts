@@ -100,7 +100,8 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
     const epoch = groupOf(metadata.image(), from)?.epoch ?? 0
     yield* advance(group, topic, partition, "resume")
     if (copiedIn !== epoch) yield* removeCopy(group, topic, partition)
-    group.gate.departed.delete(shardIdToString(id))
+    // A shared partition has no copy, and the other group still appends to it. Its gate opens when the move has finished.
+    if (engine.isShared !== true) group.gate.departed.delete(shardIdToString(id))
     copiedIn = epoch
     const latest = () => topicOf(metadata.image(), tenant, name) ?? topic
     const durable = { ...latest(), durability: "fsync", formerEngines: undefined } as const
