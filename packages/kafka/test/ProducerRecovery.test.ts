@@ -2,9 +2,12 @@
  * A partition's producers and transactions after a restart, when the log has changed since their snapshot.
  */
 import { batchBaseOffset, batchMaxTimestampMs, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { denseBatches } from "@effectmq/storage/denseBatches"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
 import { ManualShard } from "@effectmq/testing/ManualShard"
@@ -165,6 +168,54 @@ it("a batch with a long retention gets its snapshot a quarter of an hour before 
     return snapshots.endOffset()
   }
   expect([snapshotsAfter(44), snapshotsAfter(2), snapshotsAfter(2)]).toEqual([1, 2, 2])
+})
+
+it("a producer of old timestamps is known after compaction has removed its last batch and the node has crashed", () =>
+  Effect.gen(function* () {
+    const engine = yield* ShardEngine
+    const log = yield* engine.open({ tenant: "default", topic: "c", partition: 0 }, { durability: "os", cleanup: "compact" })
+    time.setClock(Date.now() - time.nowMs())
+    table = yield* store.table(8, log)
+    table.retention = { cleanup: "compact" }
+    const write = (producerId: number, baseSequence: number) => {
+      const builder = new RecordBatchBuilder()
+      builder.append(Date.now() - 48 * 3_600_000, "key", Buffer.from("v"))
+      const batch = builder.finish({ producerId, producerEpoch: 0, baseSequence })
+      return Effect.promise(() => append(Buffer.from(batch)))
+    }
+    yield* write(1, 0)
+    store.flush()
+    yield* write(1, 1)
+    for (const baseSequence of [0, 1]) {
+      yield* write(2, baseSequence)
+      store.maintain()
+      yield* engine.clean
+    }
+    const { batches } = yield* log.read(log.startOffset(), { bytesMax: 1024 })
+    expect(batches.map((batch) => batchBaseOffset(batch))).toEqual([3])
+    yield* Effect.promise(() => restart())
+    table = yield* store.table(8, log)
+    expect([yield* write(1, 2), yield* write(1, 1)]).toEqual([4, 1])
+  }).pipe(Effect.provide(MemoryEngine.layer()), run))
+
+it.each([
+  { cleanup: "compact", ageHours: 48, isShared: false, counts: [2, 3, 4] },
+  { cleanup: "compact", ageHours: 48, isShared: true, counts: [1, 2, 2] },
+  { cleanup: "compact", ageHours: 1, isShared: false, counts: [1, 1, 1] },
+  { cleanup: "delete", ageHours: 48, isShared: false, counts: [1, 1, 1] }
+] as const)("compaction makes snapshots due only for old timestamps: %o", async ({ ageHours, cleanup, counts, isShared }) => {
+  await restart(isShared ? { snapshotSlot: () => ({ read: () => Uint8Array.of(0), write: () => {} }) } : {})
+  time.setClock(Date.now() - time.nowMs())
+  table.retention = { cleanup }
+  const timestampMs = time.nowMs() - ageHours * 3_600_000
+  const found: Array<number> = []
+  for (const baseSequence of [0, 1, 2]) {
+    await append(batchOf(["v"], { producerId: 1, producerEpoch: 0, baseSequence, timestampMs }))
+    time.advance(40_000)
+    store.maintain()
+    found.push(snapshots.endOffset())
+  }
+  expect(found).toEqual(counts)
 })
 
 it("a transaction that compaction has removed with its marker is not open", async () => {

@@ -1,8 +1,10 @@
 /**
- * Takes the snapshot of a partition's producers and transactions.
+ * Takes the snapshot of a partition's producers and transactions, and decides when compaction calls for one.
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { compacts } from "@effectmq/storage/Shard"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
+import { defaultProducerLimits } from "../producers/ProducerSequences.js"
 import { type ProducerTable, retriedMsMax } from "../producers/ProducerTable.js"
 import type { EncodedProducers } from "./ProducerState.js"
 
@@ -28,6 +30,18 @@ export const takeSnapshot = (
   const isEmpty = startOffset === 0 && open.length === 0 && aborted.length === 0
   return { topicId: table.topicId, offset, producers, transactions: isEmpty ? undefined : { startOffset, open, aborted } }
 }
+
+/** Each snapshot in an object store costs a request, and compaction runs less often there. */
+const sharedPauseMs = 60_000
+
+/**
+ * Whether a snapshot has to get ahead of compaction. Compaction keeps a producer's last batch for one pass, and then only until the batch's
+ * timestamp is as old as the default expiry of producers. The timestamps of a backfill are that old from the start.
+ */
+export const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, nowMs: number): boolean =>
+  compacts(table.retention.cleanup ?? "delete") &&
+  table.unsavedTimestampMs + defaultProducerLimits.producerExpirationMs < nowMs + retriedMsMax &&
+  (table.shard.snapshotSlot?.() === undefined || nowMs - savedAtMs >= sharedPauseMs)
 
 const entriesKept = 1000
 const abridgedProducersMax = 10_000

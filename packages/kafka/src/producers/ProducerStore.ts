@@ -25,7 +25,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
-import { takeAbridgedSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
+import { isDueBeforeCompaction, takeAbridgedSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
 import {
   firstUnrecovered,
   needsTier,
@@ -73,6 +73,8 @@ interface Kept {
   readonly table: ProducerTable
   /** Offset up to which the newest snapshot goes. */
   offset: number
+  /** The time of the last snapshot that included the copy in a shared store. */
+  savedAtMs: number
   /** Set while the table lacks what only the tier has. The snapshot that it started from is not replaced meanwhile. */
   unfinished: Recovery | undefined
 }
@@ -88,8 +90,9 @@ const withoutHistory = (offset: number): Recovery["snapshot"] => ({
 })
 
 /** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
-const isSnapshotDue = ({ offset, table }: Kept): boolean => {
+const isSnapshotDue = ({ offset, savedAtMs, table }: Kept, nowMs: number): boolean => {
   const { shard } = table
+  if (isDueBeforeCompaction(table, savedAtMs, nowMs)) return true
   if (shard.committedOffset() - offset >= recordsPerSnapshot || table.bytesSinceSnapshot >= bytesPerSnapshot) return true
   // Other protocols append too, so the table does not know how close a limit of size is.
   if (table.isExpiring || (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs))) return true
@@ -227,7 +230,7 @@ export class ProducerStore implements ProducerTableHost {
       if (sequences.evictedCount > 0) this.evicting.add(table)
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
-      if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept))) {
+      if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
         due.push(table)
         entries += sequences.size
       }
@@ -380,7 +383,7 @@ export class ProducerStore implements ProducerTableHost {
     const table = new ProducerTable(shard, topicId, sequences, this, newest !== undefined, recovered?.transactions)
     const unfinished = recovered?.isPartial === true ? recovery : undefined
     if (unfinished !== undefined) table.unrecoveredOffset = firstUnrecovered(unfinished)
-    const kept = { table, offset: snapshot?.offset ?? 0, unfinished }
+    const kept = { table, offset: snapshot?.offset ?? 0, savedAtMs: Number.NEGATIVE_INFINITY, unfinished }
     this.keptByKey.set(key, kept)
     if (unfinished !== undefined) this.recovering.add(kept)
     if (snapshot !== undefined) table.noteChange()
@@ -458,6 +461,7 @@ export class ProducerStore implements ProducerTableHost {
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
       if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
+      if (kept !== undefined && done === undefined) kept.savedAtMs = this.time.nowMs()
       table.savingCount++
       written.push([table, snapshot.offset])
       if (this.builder.sizeBytes >= batchBytesMax) append()

@@ -54,7 +54,7 @@ export class ProducerTable {
   /** How many snapshots are being stored. */
   savingCount = 0
   /** That of the topic, as it is now. */
-  retention: Pick<Topic, "retentionBytes" | "retentionMs"> = {}
+  retention: Pick<Topic, "retentionBytes" | "retentionMs"> & Partial<Pick<Topic, "cleanup">> = {}
   /** The offsets between which there may be batches of producers that no stored snapshot covers. Retention waits for them. */
   private uncovered: { from: number; to: number } | undefined
   /** Set while the tier is needed to find out which transactions are open from this offset on. */
