@@ -49,6 +49,33 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       }
     )
 
+    shows("limits.partitionsPerTopicMax", "a topic can have more partitions, and keeps them under a lower limit", async () => {
+      const [client, name] = [await open(), unique()]
+      const create = async (numPartitions: number, validateOnly = false) => {
+        const topics = [{ name, numPartitions, replicationFactor: -1 }]
+        return (await client.call("CreateTopics", 5, { topics, timeoutMs: 10_000, validateOnly })).topics[0]
+      }
+      const grow = async (count: number) =>
+        (await client.call("CreatePartitions", 2, { topics: [{ name, count, assignments: null }], timeoutMs: 10_000 })).results[0]
+      const refused = {
+        errorCode: ErrorCode.invalidPartitions,
+        errorMessage: expect.stringContaining("limits.partitionsPerTopicMax")
+      }
+      const taken = { errorCode: ErrorCode.none }
+      expect([await create(1025), await create(1025, true), await create(2 ** 31 - 1)]).toMatchObject([refused, refused, refused])
+      await set("limits.partitionsPerTopicMax", 1026)
+      expect([await create(1025, true), await create(1025), await grow(1027), await grow(1026)]).toMatchObject([
+        taken,
+        taken,
+        refused,
+        taken
+      ])
+      await unset("limits.partitionsPerTopicMax")
+      await api("PATCH", `topics/${name}`, { retentionMs: 60_000 })
+      expect(await api("GET", `topics/${name}`)).toMatchObject({ partitions: 1026, retentionMs: 60_000 })
+      await api("DELETE", `topics/${name}`)
+    })
+
     shows("limits.tenant.kafkaConfigsMax", "more are refused", async () => {
       const client = await open()
       const addQuota = async () => {

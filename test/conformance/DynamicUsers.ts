@@ -1,6 +1,7 @@
 /**
  * Dynamic keys of how users' secrets are made, on a broker that has users, and of how long people are signed in.
  */
+import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { expect } from "vitest"
 import { until } from "../support/Until.js"
 import { startBroker } from "./broker.js"
@@ -44,10 +45,37 @@ export const dynamicUsers = ({ api, set, shows }: DynamicWorld): void => {
         const add = () => api("PUT", `${path}/${unique()}${path === "tenants" ? "" : `?tenant=${tenant}`}`, {})
         await add()
         await set(key, 1)
-        await expect(add()).rejects.toThrow(what)
+        await expect(add()).rejects.toThrow(`${what} (${key})`)
       }
     }
   )
+
+  const schema = (name: string) => ({ type: "JSON", schema: JSON.stringify({ title: name }) })
+  const rule = { sql: 'SELECT * FROM "in"', actions: [{ to: "mqtt", topic: "out" }] }
+  for (const [key, requestOf] of [
+    ["limits.tenant.rolesMax", (name) => ["PUT", `roles/${name}`, {}]],
+    ["limits.tenant.sqlRulesMax", (name) => ["PUT", `rules/${name}`, rule]],
+    ["limits.tenant.schemasMax", (name) => ["POST", `schemas/${name}/versions`, schema(name)]],
+    [
+      "limits.tenant.schemaBindingsMax",
+      (name) => ["PUT", `schema-bindings/filter/${name}`, { subject: "s", onInvalid: "count" }]
+    ],
+    ["limits.tenant.sealedDestinationsMax", (name) => ["PUT", `sealed/filter/${name}`, undefined]]
+  ] satisfies Array<[KeyName, (name: string) => [string, string, unknown]]>) {
+    shows(key, "more are refused", async () => {
+      const tenant = unique()
+      await api("PUT", `tenants/${tenant}`, {})
+      await api("POST", `schemas/s/versions?tenant=${tenant}`, schema("s"))
+      const add = () => {
+        const [method, path, body] = requestOf(unique())
+        return api(method, `${path}?tenant=${tenant}`, body)
+      }
+      await add()
+      await set(key, 1)
+      await expect(add()).rejects.toThrow(`(${key})`)
+      await api("DELETE", `tenants/${tenant}`)
+    })
+  }
 
   shows("limits.tenant.usersMax", "more are refused", async () => {
     const broker = await startBroker()

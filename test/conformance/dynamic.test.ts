@@ -47,9 +47,18 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText", "connectors.undecidedRecords"]
     // This key needs very many partitions: see sharedTails.test.ts.
     const ofLargeNodes = ["storage.sharedTails"]
+    // These keys need very many objects or another server: see the metadata package's configuredLimits.test.ts.
+    const ofLimits = [
+      "limits.shardGroupsMax",
+      "limits.tenant.accessKeysMax",
+      "limits.tenant.connectorsMax",
+      "limits.tenant.definitionsLengthMax",
+      "limits.tenant.mirroredTopicsMax",
+      "limits.tenant.mirrorsMax"
+    ]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
-    expect([...world.shown, ...ofClusters, ...ofConnectors, ...ofLargeNodes, "node.clockGraceMinutes"].sort()).toEqual(
-      [...dynamic].sort()
-    )
+    expect(
+      [...world.shown, ...ofClusters, ...ofConnectors, ...ofLargeNodes, ...ofLimits, "node.clockGraceMinutes"].sort()
+    ).toEqual([...dynamic].sort())
   })
 })

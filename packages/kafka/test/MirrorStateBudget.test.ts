@@ -10,7 +10,7 @@ import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
 import { reservedLengthOf, StateBudget } from "../src/internal/mirror/StateBudget.js"
 
-const partitionsMax = limits.partitionsPerTopicMax
+const partitionsMax = limits.partitionsPerMirroredTopicMax
 const id = "0".repeat(36)
 const mark = { mirror: "m".repeat(64), mirrorId: id, sourceClusterId: id, sourceTopicId: id, hasOwnFilter: true }
 
@@ -60,5 +60,16 @@ describe("the state of a mirrored topic", () => {
     budget.reserve("last", partitionsMax)
     expect(() => budget.reserve("further", partitionsMax)).toThrow("limit of mirrored topics and partitions")
     expect(() => budget.reserve("copy-0", partitionsMax)).not.toThrow()
+
+    const reserveWith = (raised: object) => () =>
+      new StateBudget(
+        { image: () => emptyImage },
+        { list: () => [...topics, topicOf("last", mirrorMarkSetting)] },
+        { ...limits, ...raised }
+      ).reserve("further", partitionsMax)
+    const [mirroredTopicsMax, definitionsLengthMax] = [2 * limits.mirroredTopicsMax, 2 * limits.definitionsLengthMax]
+    expect(reserveWith({ definitionsLengthMax })).toThrow("limits.tenant.mirroredTopicsMax")
+    expect(reserveWith({ mirroredTopicsMax })).toThrow("limits.tenant.definitionsLengthMax")
+    expect(reserveWith({ mirroredTopicsMax, definitionsLengthMax })).not.toThrow()
   })
 })

@@ -7,13 +7,19 @@ const rate = (doc: string, unit: string, fallback = 0) =>
   integer({ fallback, min: 0, max: 1_000_000_000, unit, doc: `${doc}. 0 means no limit.` })
 
 /** Releases before 0.8.0 had the default as a fixed limit. */
-const metadataCount = (doc: string, fallback: number, max: number) =>
+const metadataCount = (doc: string, fallback: number, max: number, min = 1) =>
   integer({
     fallback,
-    min: 1,
+    min,
     max,
     doc: `${doc}. A value above the default has no effect while a node runs a release before 0.8.0. The value on the metadata leader applies.`
   })
+
+/** The broker's own work depends on this room, so the limit cannot be set below its default. */
+const raisable = (doc: string, fallback: number, max: number) => metadataCount(doc, fallback, max, fallback)
+
+/** The highest value of `limits.partitionsPerTopicMax`. A node handles all partitions of a changed topic in one turn of its event loop. */
+export const partitionsPerTopicCeiling = 5000
 
 export const limitKeys = {
   "limits.connectionsMax": integer({
@@ -32,6 +38,8 @@ export const limitKeys = {
     doc: "Maximum memory for incomplete requests, decompression and unsent responses, over all protocols. 0 means 256 MiB, or more if a protocol's own limits require it."
   }),
   "limits.tenantsMax": metadataCount("Maximum number of tenants in the cluster", 10_000, 100_000),
+  "limits.partitionsPerTopicMax": raisable("Maximum number of partitions of a topic", 1024, partitionsPerTopicCeiling),
+  "limits.shardGroupsMax": raisable("Maximum number of shard groups in the cluster", 10_000, 100_000),
   "limits.client.messagesPerSecond": rate("Maximum number of publishes per second by one client", "per second"),
   "limits.client.bytesPerSecond": rate("Maximum bytes per second received from one client", "bytes per second"),
   "limits.tenant.usersMax": integer({
@@ -68,6 +76,32 @@ export const limitKeys = {
     "Maximum number of roles, grantees, access keys, schemas, SQL rules, connectors and similar entries of a tenant, in total",
     500_000,
     5_000_000
+  ),
+  "limits.tenant.rolesMax": metadataCount("Maximum number of access roles of a tenant", 10_000, 100_000),
+  "limits.tenant.sqlRulesMax": metadataCount("Maximum number of SQL rules of a tenant", 10_000, 100_000),
+  "limits.tenant.connectorsMax": metadataCount("Maximum number of connectors of a tenant", 1000, 10_000),
+  "limits.tenant.schemasMax": metadataCount(
+    "Maximum number of schemas of a tenant, and likewise of its subjects",
+    100_000,
+    1_000_000
+  ),
+  "limits.tenant.schemaBindingsMax": metadataCount("Maximum number of schema bindings of a tenant", 10_000, 100_000),
+  "limits.tenant.accessKeysMax": metadataCount("Maximum number of RocketMQ access keys of a tenant", 100_000, 1_000_000),
+  "limits.tenant.sealedDestinationsMax": metadataCount(
+    "Maximum number of sealed topics, filters and exchanges of a tenant",
+    10_000,
+    100_000
+  ),
+  "limits.tenant.mirrorsMax": metadataCount("Maximum number of cluster mirrors of a tenant", 16, 128),
+  "limits.tenant.mirroredTopicsMax": raisable(
+    "Approximate maximum number of mirrored topics of a tenant, where every four partitions count as one more topic. Raise `limits.tenant.definitionsLengthMax` in proportion",
+    100_000,
+    400_000
+  ),
+  "limits.tenant.definitionsLengthMax": raisable(
+    "Maximum number of characters in the entries that `limits.tenant.definitionsMax` counts",
+    128 * 1024 * 1024,
+    512 * 1024 * 1024
   ),
   "limits.tenant.messagesPerSecond": rate("Maximum number of publishes per second by all clients of a tenant", "per second"),
   "limits.tenant.bytesPerSecond": rate("Maximum bytes per second received from all clients of a tenant", "bytes per second")

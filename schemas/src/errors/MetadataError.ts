@@ -130,9 +130,14 @@ export class UnknownConfig extends Schema.TaggedError<UnknownConfig>()("UnknownC
 }
 
 /** A bound of the metadata itself. */
-export class LimitReached extends Schema.TaggedError<LimitReached>()("LimitReached", { what: Schema.String, max: Schema.Int }) {
+export class LimitReached extends Schema.TaggedError<LimitReached>()("LimitReached", {
+  what: Schema.String,
+  max: Schema.Int,
+  /** The setting that determines the limit, if there is one. */
+  setting: Schema.optional(Schema.String)
+}) {
   override get message() {
-    return `limit reached: at most ${this.max} ${this.what}`
+    return `limit reached: at most ${this.max} ${this.what}${this.setting === undefined ? "" : ` (${this.setting})`}`
   }
 }
 

@@ -109,7 +109,19 @@ const metadataLimits = (settings: Settings) => ({
   bansMax: settings["limits.tenant.bansMax"],
   configsMax: settings["limits.tenant.kafkaConfigsMax"],
   granteesMax: settings["limits.tenant.granteesMax"],
-  definitionsMax: 2 * settings["limits.tenant.definitionsMax"]
+  definitionsMax: 2 * settings["limits.tenant.definitionsMax"],
+  definitionsLengthMax: 2 * settings["limits.tenant.definitionsLengthMax"],
+  rolesMax: settings["limits.tenant.rolesMax"],
+  sqlRulesMax: settings["limits.tenant.sqlRulesMax"],
+  connectorsMax: settings["limits.tenant.connectorsMax"],
+  schemasMax: settings["limits.tenant.schemasMax"],
+  schemaBindingsMax: settings["limits.tenant.schemaBindingsMax"],
+  accessKeysMax: settings["limits.tenant.accessKeysMax"],
+  sealedDestinationsMax: settings["limits.tenant.sealedDestinationsMax"],
+  mirrorsMax: settings["limits.tenant.mirrorsMax"],
+  mirroredTopicsMax: settings["limits.tenant.mirroredTopicsMax"],
+  partitionsPerTopicMax: settings["limits.partitionsPerTopicMax"],
+  groupsMax: settings["limits.shardGroupsMax"]
 })
 
 /** Parts that take the place of the server's own, which they may use: an `Authenticator`, an `Authorizer`, `ShardEngines`... */

@@ -8,14 +8,14 @@ import { startSource } from "../../support/ScriptedSource.js"
 import { until } from "../../support/Until.js"
 
 it("refuses a topic with too many partitions at once, and fails over the largest one", { timeout: 60_000 }, async () => {
-  const partitionsMax = limits.partitionsPerTopicMax
-  const [target, { log, port }] = [await Broker.start(), await startSource()]
+  const partitionsMax = limits.partitionsPerMirroredTopicMax
+  const [target, { log, port }] = [await Broker.start({ "limits.partitionsPerTopicMax": 5000 }), await startSource()]
   onTestFinished(() => target.remove())
   const topic = () => target.api("GET", "topics/orders")
 
   log.partitionCount = 3000
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"], groups: [] })
-  await target.shows("old", /topic orders: it has 3000 partitions in the source, and a topic can have at most 1024 here/)
+  await target.shows("old", /topic orders: it has 3000 partitions in the source, and a mirrored topic can have at most 1024/)
   expect((await topic()).status).toBe(404)
 
   log.partitionCount = partitionsMax

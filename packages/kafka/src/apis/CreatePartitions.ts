@@ -1,6 +1,7 @@
 /**
  * CreatePartitions: gives topics more partitions; there are never fewer.
  */
+import { partitionsPerTopicCeiling } from "@effectmq/schemas/config/LimitKeys"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -10,7 +11,7 @@ import { array, bool, int16, int32, nullable, optional, string } from "../codec/
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
 import { mayManage, noRightTo } from "../topics/rights.js"
-import { afterCatchUp, errorCodeOf, partitionsMax, TopicMaker } from "../topics/TopicMaker.js"
+import { afterCatchUp, errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 37,
@@ -61,8 +62,8 @@ export const createPartitions = api(
       if (!mayManage(client, "alter", name)) return refuse(ErrorCode.topicAuthorizationFailed, noRightTo("alter"))
       if (behind !== undefined) return refuse(errorCodeOf(behind), behind.message)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, "unknown topic")
-      if (count <= topic.partitions || count > partitionsMax) {
-        const message = `topic ${name} has ${topic.partitions} partitions: the count can only grow, up to ${partitionsMax}`
+      if (count <= topic.partitions || count > partitionsPerTopicCeiling) {
+        const message = `topic ${name} has ${topic.partitions} partitions: the count can only grow, up to the value of limits.partitionsPerTopicMax`
         return refuse(ErrorCode.invalidPartitions, message)
       }
       const assignment = assignments?.map(({ brokerIds }) => brokerIds)

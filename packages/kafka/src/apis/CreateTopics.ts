@@ -1,6 +1,7 @@
 /**
  * CreateTopics: makes topics with partitions and configs, or says whether they could be made.
  */
+import { partitionsPerTopicCeiling } from "@effectmq/schemas/config/LimitKeys"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
@@ -14,7 +15,7 @@ import { forEachInTurns } from "../internal/turns.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { isRefusedByName, mayCreate } from "../topics/rights.js"
 import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
-import { afterCatchUp, errorCodeOf, partitionsMax, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
+import { afterCatchUp, errorCodeOf, TopicMaker, type TopicWish, topicNameProblem } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({
   key: 19,
@@ -104,7 +105,11 @@ interface Refusal {
 
 const refusal = (errorCode: number, message: string): Refusal => ({ errorCode, message })
 
-const wrongCount = refusal(ErrorCode.invalidPartitions, `the number of partitions must be from 1 to ${partitionsMax}`)
+/** The metadata leader checks the configured limit. A count that no setting allows is not sent to it. */
+const wrongCount = refusal(
+  ErrorCode.invalidPartitions,
+  "the number of partitions must be from 1 to the value of limits.partitionsPerTopicMax"
+)
 
 /** What is wrong with the partitions that are asked for; else how many there are to be, and on which nodes where that is said. */
 const partitionsOf = ({ assignments, numPartitions, replicationFactor }: Wanted): TopicWish | Refusal => {
@@ -112,7 +117,7 @@ const partitionsOf = ({ assignments, numPartitions, replicationFactor }: Wanted)
     if (numPartitions !== byDefault || replicationFactor !== byDefault) {
       return refusal(ErrorCode.invalidRequest, "with a manual assignment, partitions and replication factor must be -1")
     }
-    if (assignments.length > partitionsMax) return wrongCount
+    if (assignments.length > partitionsPerTopicCeiling) return wrongCount
     const indexes = new Set(assignments.map(({ partitionIndex }) => partitionIndex))
     const isDense = indexes.size === assignments.length && [...indexes].every((index) => index >= 0 && index < indexes.size)
     if (!isDense) return refusal(ErrorCode.invalidReplicaAssignment, "an assignment must list each partition once, starting at 0")
@@ -123,7 +128,7 @@ const partitionsOf = ({ assignments, numPartitions, replicationFactor }: Wanted)
     return refusal(ErrorCode.invalidReplicationFactor, "the replication factor must be at least 1")
   const replicas = replicationFactor === byDefault ? undefined : replicationFactor
   if (numPartitions === byDefault) return { replicas }
-  return numPartitions >= 1 && numPartitions <= partitionsMax ? { partitions: numPartitions, replicas } : wrongCount
+  return numPartitions >= 1 && numPartitions <= partitionsPerTopicCeiling ? { partitions: numPartitions, replicas } : wrongCount
 }
 
 export const createTopics = api(

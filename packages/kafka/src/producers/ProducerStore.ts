@@ -290,9 +290,10 @@ export class ProducerStore implements ProducerTableHost {
     this.save(due)
   }
 
-  /** The topic was deleted. */
-  forget(topic: string): void {
-    const keys = Array.from({ length: metadataLimits.partitionsPerTopicMax }, (_, partition) => keyOf(topic, partition))
+  /** The topic was deleted. It may have grown since the caller read its number of `partitions`. */
+  forget(topic: string, partitions = 0): void {
+    const length = Math.max(partitions, metadataLimits.partitionsPerTopicMax)
+    const keys = Array.from({ length }, (_, partition) => keyOf(topic, partition))
     for (const key of keys) {
       const wasStored = this.snapshotsByKey.has(key) || this.keptByKey.get(key)?.table.isKept === true
       this.snapshotsByKey.delete(key)

@@ -138,7 +138,8 @@ export class TenantTopics {
         const topic = this.latest(partition.topic)
         if (this.groupOf(topic ?? partition.topic, partition.index) === partition.group) {
           if (topic !== undefined) continue
-          if (forgetting?.has(partition.group) !== true) partition.group?.producersByTenant.get(this.tenant)?.forget(name)
+          const count = Math.max(partitions.length, partition.topic.partitions)
+          if (forgetting?.has(partition.group) !== true) partition.group?.producersByTenant.get(this.tenant)?.forget(name, count)
           forgetting = (forgetting ?? new Set()).add(partition.group)
         }
         partitions[partition.index] = undefined

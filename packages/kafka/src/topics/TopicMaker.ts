@@ -10,6 +10,7 @@ import { groupsOf, usualCopiesOf } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { expectationOf } from "@effectmq/metadata/core/expectationOf"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { InvalidField, type MetadataError } from "@effectmq/schemas/errors/MetadataError"
@@ -69,7 +70,7 @@ export interface TopicMakerService {
 
 export class TopicMaker extends Context.Tag("@effectmq/kafka/TopicMaker")<TopicMaker, TopicMakerService>() {}
 
-/** Of one topic. */
+/** @deprecated This is only the default of `limits.partitionsPerTopicMax`. */
 export const partitionsMax = 1024
 
 /** What is wrong with a topic's name. */
@@ -94,6 +95,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
   Effect.gen(function* () {
     const controller = yield* Controller
     const metadata = yield* Metadata
+    const limits = yield* MetadataLimits
     const { nodeId, options, replicationFactor } = yield* Broker
     const engines = yield* ShardEngines.ShardEngines
     /** The engine must be here, and able to promise the rest. */
@@ -130,7 +132,9 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
       command: CommandOf<"CreateTopic" | "ConfigureTopic">,
       { validateOnly }: PartitionsWish
     ): Effect.Effect<void, MetadataError> =>
-      validateOnly === true ? Effect.asVoid(decide(metadata.image(), command)) : Effect.asVoid(controller.submit(command))
+      validateOnly === true
+        ? Effect.asVoid(decide(metadata.image(), command, undefined, limits.current))
+        : Effect.asVoid(controller.submit(command))
     return {
       create: (tenant, name, wish = {}) =>
         Effect.gen(function* () {

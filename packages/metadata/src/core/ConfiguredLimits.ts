@@ -2,6 +2,7 @@
  * The limits of the metadata that an operator can change. Only the leader checks a limit, and the other nodes apply its events, so nodes
  * with different settings cannot diverge.
  */
+import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { type Image, isEveryNodeAtLeast } from "./Image.js"
 import { limits } from "./limits.js"
 
@@ -15,7 +16,45 @@ export interface ConfiguredLimits {
   readonly configsMax?: number
   /** This limit is for the whole cluster. One tenant may have half as many. */
   readonly definitionsMax?: number
+  /** This limit is for the whole cluster too. */
+  readonly definitionsLengthMax?: number
   readonly granteesMax?: number
+  readonly rolesMax?: number
+  readonly sqlRulesMax?: number
+  readonly connectorsMax?: number
+  readonly schemasMax?: number
+  readonly schemaBindingsMax?: number
+  readonly accessKeysMax?: number
+  readonly sealedDestinationsMax?: number
+  readonly mirrorsMax?: number
+  readonly mirroredTopicsMax?: number
+  readonly partitionsPerTopicMax?: number
+  readonly groupsMax?: number
+}
+
+/** A refusal names the setting of its limit. */
+export const settingByLimit: Readonly<Record<keyof ConfiguredLimits, KeyName>> = {
+  tenantsMax: "limits.tenantsMax",
+  usersMax: "limits.tenant.usersMax",
+  aclRulesPerTenantMax: "limits.tenant.aclRulesMax",
+  amqpDefinitionsMax: "limits.tenant.amqpDefinitionsMax",
+  topicsMax: "limits.tenant.topicsMax",
+  bansMax: "limits.tenant.bansMax",
+  configsMax: "limits.tenant.kafkaConfigsMax",
+  definitionsMax: "limits.tenant.definitionsMax",
+  definitionsLengthMax: "limits.tenant.definitionsLengthMax",
+  granteesMax: "limits.tenant.granteesMax",
+  rolesMax: "limits.tenant.rolesMax",
+  sqlRulesMax: "limits.tenant.sqlRulesMax",
+  connectorsMax: "limits.tenant.connectorsMax",
+  schemasMax: "limits.tenant.schemasMax",
+  schemaBindingsMax: "limits.tenant.schemaBindingsMax",
+  accessKeysMax: "limits.tenant.accessKeysMax",
+  sealedDestinationsMax: "limits.tenant.sealedDestinationsMax",
+  mirrorsMax: "limits.tenant.mirrorsMax",
+  mirroredTopicsMax: "limits.tenant.mirroredTopicsMax",
+  partitionsPerTopicMax: "limits.partitionsPerTopicMax",
+  groupsMax: "limits.shardGroupsMax"
 }
 
 /** Earlier releases had these fixed limits, and were not built for more. */
@@ -28,7 +67,19 @@ const earlierLimits: Required<ConfiguredLimits> = {
   bansMax: 100_000,
   configsMax: 200_000,
   definitionsMax: 1_000_000,
-  granteesMax: 100_000
+  definitionsLengthMax: 256 * 1024 * 1024,
+  granteesMax: 100_000,
+  rolesMax: 10_000,
+  sqlRulesMax: 10_000,
+  connectorsMax: 1000,
+  schemasMax: 100_000,
+  schemaBindingsMax: 10_000,
+  accessKeysMax: 100_000,
+  sealedDestinationsMax: 10_000,
+  mirrorsMax: 16,
+  mirroredTopicsMax: 100_000,
+  partitionsPerTopicMax: 1024,
+  groupsMax: 10_000
 }
 
 export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>

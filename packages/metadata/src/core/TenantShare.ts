@@ -3,6 +3,8 @@
  * takes all it can leaves as much for the others, and the table stays bounded.
  */
 import { LimitReached } from "@effectmq/schemas/errors/MetadataError"
+import { type ConfiguredLimits, limitInForce, settingByLimit } from "./ConfiguredLimits.js"
+import type { Image } from "./Image.js"
 import type { Table } from "./Table.js"
 
 /** The most that a tenant may hold while all others hold so much. */
@@ -21,9 +23,24 @@ export const shareReached = (
   tenantMax: number,
   table: Table<unknown>,
   tenant: string,
-  { others = 0, own }: TableGrowth = { own: 1 }
+  { others = 0, own }: TableGrowth = { own: 1 },
+  setting?: string
 ): LimitReached | undefined => {
   const held = table.sizeOf(tenant)
   const max = shareOf(tenantMax, table.size - held + others)
-  return held + own <= max ? undefined : new LimitReached({ what: `${what} in a tenant`, max })
+  return held + own <= max ? undefined : new LimitReached({ what: `${what} in a tenant`, max, setting })
 }
+
+/** This is `shareReached` for a limit that is a setting, which the refusal then names. */
+export const configuredShareReached = (
+  image: Image,
+  configured: ConfiguredLimits | undefined,
+  limit: keyof ConfiguredLimits,
+  {
+    growth,
+    table,
+    tenant,
+    what
+  }: { readonly what: string; readonly table: Table<unknown>; readonly tenant: string; readonly growth?: TableGrowth }
+): LimitReached | undefined =>
+  shareReached(what, limitInForce(image, limit, configured), table, tenant, growth, settingByLimit[limit])

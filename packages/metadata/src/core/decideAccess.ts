@@ -16,11 +16,11 @@ import type { ScramVerifier } from "@effectmq/schemas/metadata/User"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityProblem } from "@effectmq/schemas/WeeklyHours"
 import { aclOf, banKey, type Image, userOf } from "./Image.js"
-import { limitInForce } from "./ConfiguredLimits.js"
+import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
 import type { TenantAcl } from "./TenantAcl.js"
 import { type DecideOne, defined, done, fieldsOf, put, refuse } from "./Outcome.js"
-import { shareReached, type TableGrowth } from "./TenantShare.js"
+import { configuredShareReached, type TableGrowth } from "./TenantShare.js"
 import {
   checkAddress,
   checkFilter,
@@ -73,7 +73,9 @@ export const putUser: DecideOne<"PutUser"> = (image, command, _passedMs, configu
     checkScram("scram512", command.scram512, 64)
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
-  const full = created ? shareReached("users", limitInForce(image, "usersMax", configured), image.usersByName, tenant) : undefined
+  const full = created
+    ? configuredShareReached(image, configured, "usersMax", { what: "users", table: image.usersByName, tenant })
+    : undefined
   if (full !== undefined) return refuse(full)
   const isExpected = replacing === undefined || (replacing === null ? created : known?.passwordHash === replacing)
   if (!isExpected) return refuse(new UserChanged({ tenant, name, exists: !created }))
@@ -170,7 +172,8 @@ export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _
   if (wrong !== undefined) return refuse(wrong)
   const created = acl.get(id) === undefined
   const max = limitInForce(image, "aclRulesPerTenantMax", configured)
-  if (created && acl.size >= max) return refuse(new LimitReached({ what: "rules in a tenant", max }))
+  if (created && acl.size >= max)
+    return refuse(new LimitReached({ what: "rules in a tenant", max, setting: settingByLimit.aclRulesPerTenantMax }))
   const { validity, who } = command
   return put(created, {
     _tag: "AclPut",
@@ -218,7 +221,9 @@ export const putBan: DecideOne<"PutBan"> = (image, command, passedMs, configured
   const key = banKey(command)
   const created = !image.bansByKey.has(key)
   const reached = (growth?: TableGrowth) =>
-    created ? shareReached("bans", limitInForce(image, "bansMax", configured), image.bansByKey, tenant, growth) : undefined
+    created
+      ? configuredShareReached(image, configured, "bansMax", { what: "bans", table: image.bansByKey, tenant, growth })
+      : undefined
   const expired = looksForExpiredBans(image, created, reached() !== undefined) ? expiredBans(image, passedMs, key) : []
   const ownExpired = expired.filter((ban) => ban.tenant === tenant).length
   const full = reached({ own: 1 - ownExpired, others: ownExpired - expired.length })

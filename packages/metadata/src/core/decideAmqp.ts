@@ -5,12 +5,11 @@ import { UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { amqpIdsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { limitInForce } from "./ConfiguredLimits.js"
 import { groupOf } from "./Groups.js"
 import { isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
-import { shareReached } from "./TenantShare.js"
+import { configuredShareReached } from "./TenantShare.js"
 import { invalid, invalidBecause } from "./validate.js"
 import { topicMadeFor } from "./withStreams.js"
 
@@ -65,7 +64,7 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (
   }
   // A tenant that is over its share, because others have grown, may still change and delete what it has.
   if (own <= 0) return done(...events)
-  const max = limitInForce(image, "amqpDefinitionsMax", configured)
-  const full = shareReached("exchanges, queues, bindings and policies", max, image.amqpByKey, tenant, { own })
+  const share = { what: "exchanges, queues, bindings and policies", table: image.amqpByKey, tenant, growth: { own } }
+  const full = configuredShareReached(image, configured, "amqpDefinitionsMax", share)
   return full === undefined ? done(...events) : refuse(full)
 }

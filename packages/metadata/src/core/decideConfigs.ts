@@ -3,10 +3,9 @@
  */
 import { LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { configsKey } from "./Image.js"
-import { limitInForce } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
-import { shareReached } from "./TenantShare.js"
+import { configuredShareReached } from "./TenantShare.js"
 import { checkText } from "./validate.js"
 
 export const changeConfigs: DecideOne<"ChangeConfigs"> = (
@@ -26,10 +25,8 @@ export const changeConfigs: DecideOne<"ChangeConfigs"> = (
   for (const key of removed) valuesByKey.delete(key)
   for (const { key, value } of given) valuesByKey.set(key, value)
   if (before === undefined && valuesByKey.size === 0) return done()
-  const full =
-    before === undefined
-      ? shareReached("groups with configs, and quotas", limitInForce(image, "configsMax", configured), image.configsByKey, tenant)
-      : undefined
+  const share = { what: "groups with configs, and quotas", table: image.configsByKey, tenant }
+  const full = before === undefined ? configuredShareReached(image, configured, "configsMax", share) : undefined
   if (full !== undefined) return refuse(full)
   if (valuesByKey.size > limits.settingsPerTopicMax) {
     return refuse(new LimitReached({ what: "settings", max: limits.settingsPerTopicMax }))

@@ -2,13 +2,12 @@
  * The command that writes and deletes definitions of one tenant: all or none, and only if its conditions hold.
  */
 import { DefinitionChanged, LimitReached, UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
-import type { DefinitionQuota, DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
+import type { DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { roleGrants } from "@effectmq/schemas/metadata/Role"
-import { limitInForce } from "./ConfiguredLimits.js"
+import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import type { DefinitionTable } from "./DefinitionTable.js"
-import { limits } from "./limits.js"
 import { type DecideOne, done, refuse } from "./Outcome.js"
+import { quotaInForce } from "./quotaInForce.js"
 import { shareOf } from "./TenantShare.js"
 import { checkText, invalid } from "./validate.js"
 
@@ -18,15 +17,8 @@ const checkWrite = ({ kind, name }: DefinitionWrite) =>
     : invalid("kind", kind, "1 to 64 lowercase letters, digits or hyphens")
 
 /** What is over a limit already may still shrink. */
-const overLimit = (what: string, max: number, before: number, after: number) =>
-  after > max && after > before ? new LimitReached({ what, max }) : undefined
-
-/** A higher limit on the count raises the limit on the characters in proportion. */
-const withCountMax = (quota: DefinitionQuota, countMax: number): DefinitionQuota => ({
-  kind: quota.kind,
-  countMax,
-  lengthMax: Math.floor(quota.lengthMax * Math.max(1, countMax / quota.countMax))
-})
+const overLimit = (what: string, max: number, before: number, after: number, setting: string | undefined) =>
+  after > max && after > before ? new LimitReached({ what, max, setting }) : undefined
 
 export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
   image,
@@ -67,17 +59,25 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
   const sizeMax = shareOf(Math.floor(limitInForce(image, "definitionsMax", configured) / 2), before.size - held.size)
-  const charactersMax = shareOf(limits.definitionsLengthMax / 2, before.length - held.length)
+  const charactersMax = shareOf(
+    Math.floor(limitInForce(image, "definitionsLengthMax", configured) / 2),
+    before.length - held.length
+  )
   let over =
-    overLimit("definitions in a tenant", sizeMax, held.size, holds.size) ??
-    overLimit("characters in the definitions of a tenant", charactersMax, held.length, holds.length)
+    overLimit("definitions in a tenant", sizeMax, held.size, holds.size, settingByLimit.definitionsMax) ??
+    overLimit(
+      "characters in the definitions of a tenant",
+      charactersMax,
+      held.length,
+      holds.length,
+      settingByLimit.definitionsLengthMax
+    )
   for (const quota of quotas) {
-    const { countMax, kind, lengthMax } =
-      quota.kind === roleGrants.kind ? withCountMax(quota, limitInForce(image, "granteesMax", configured)) : quota
+    const { countMax, kind, lengthMax, setting } = quotaInForce(image, quota, configured)
     const [was, is] = [before.setOf(kind, tenant), after.setOf(kind, tenant)]
     over ??=
-      overLimit(`${kind} definitions in a tenant`, countMax, was.byName.size, is.byName.size) ??
-      overLimit(`characters in the ${kind} definitions of a tenant`, lengthMax, was.length, is.length)
+      overLimit(`${kind} definitions in a tenant`, countMax, was.byName.size, is.byName.size, setting) ??
+      overLimit(`characters in the ${kind} definitions of a tenant`, lengthMax, was.length, is.length, setting)
   }
   return over === undefined ? done(...events) : refuse(over)
 }

@@ -6,6 +6,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { groupOf, isImplicit, quorumOf, reducedTo } from "./Groups.js"
 import { hasQueuesIn, type Image } from "./Image.js"
+import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkText, invalid, invalidBecause } from "./validate.js"
@@ -24,12 +25,15 @@ const checkGroup = (image: Image, { copies, epoch, groupId, owner, primary, repl
 const checkLocation = (image: Image, { host, nodeId, rack = "" }: NodeLocation) =>
   image.nodesById.has(String(nodeId)) ? (checkText("host", host, 1) ?? checkText("rack", rack, 0)) : new UnknownNode({ nodeId })
 
-export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locations }) => {
+export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locations }, _passedMs, configured) => {
   const problems = [...groups.map((one) => checkGroup(image, one)), ...locations.map((one) => checkLocation(image, one))]
   const wrong = problems.find((problem) => problem !== undefined)
   if (wrong !== undefined) return refuse(wrong)
-  if (image.groupsById.size + groups.filter(({ revision }) => revision === 1).length > limits.groupsMax) {
-    return refuse(new LimitReached({ what: "shard groups", max: limits.groupsMax }))
+  const added = groups.filter(({ revision }) => revision === 1).length
+  const max = limitInForce(image, "groupsMax", configured)
+  // A cluster that is over a lowered limit must still be able to fail over.
+  if (added > 0 && image.groupsById.size + added > max) {
+    return refuse(new LimitReached({ what: "shard groups", max, setting: settingByLimit.groupsMax }))
   }
   return done(
     ...locations.map((location): MetadataEvent => ({ _tag: "NodeLocated", ...defined(location) })),

@@ -7,7 +7,7 @@ import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Either from "effect/Either"
-import { limitInForce } from "./ConfiguredLimits.js"
+import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkTenant } from "./validate.js"
@@ -28,7 +28,7 @@ export const createTenant: DecideOne<"CreateTenant"> = (
   if (wrong !== undefined) return refuse(wrong)
   if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
   const max = limitInForce(image, "tenantsMax", configured)
-  if (image.tenantsById.size >= max) return refuse(new LimitReached({ what: "tenants", max }))
+  if (image.tenantsById.size >= max) return refuse(new LimitReached({ what: "tenants", max, setting: settingByLimit.tenantsMax }))
   return done(defined({ _tag: "TenantCreated", tenant, quota: defined(quota), defaultQueueType, createdAtMs: atMs }))
 }
 

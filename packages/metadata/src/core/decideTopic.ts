@@ -2,6 +2,7 @@
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
 import { checkMirroredTopic } from "../internal/checkMirroredTopic.js"
+import { checkMirroredPartitions, checkPartitionCount } from "../internal/checkPartitionCount.js"
 import { groupOf } from "./Groups.js"
 import { firstEpochOf } from "./Placement.js"
 import {
@@ -18,9 +19,8 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { type Image, isEveryNodeAtLeast, topicOf, topicWithId } from "./Image.js"
-import { limitInForce } from "./ConfiguredLimits.js"
 import { limits } from "./limits.js"
-import { shareReached } from "./TenantShare.js"
+import { configuredShareReached } from "./TenantShare.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isOnLostNode, leaderEpochOf, ownerOf, sharesPartitions, spread } from "./Placement.js"
 import {
@@ -54,7 +54,6 @@ const inOrder = (settings: TopicConfig["settings"]): TopicConfig["settings"] => 
 }
 
 const checkConfig = (config: TopicConfig) =>
-  checkInt("partitions", config.partitions, 1, limits.partitionsPerTopicMax) ??
   checkInt("retentionMs", config.retentionMs, 1) ??
   checkInt("retentionBytes", config.retentionBytes, 1) ??
   checkFilter("mqttFilter", config.mqttFilter) ??
@@ -95,18 +94,24 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
     replicas: command.replicas ?? command.assignment?.[0]?.length
   })
   const { partitions, replicas } = config
-  const wrong = checkTopicName(name) ?? checkConfig(config) ?? checkReplicas(image, replicas)
+  const wrong =
+    checkTopicName(name) ??
+    checkPartitionCount(image, partitions, configured) ??
+    checkConfig(config) ??
+    checkReplicas(image, replicas)
   if (wrong !== undefined) return refuse(wrong)
   const placed = place(image, command, { first: 0, count: partitions, replicas })
   if ("_tag" in placed) return refuse(placed)
   const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (topicOf(image, tenant, name) !== undefined) return refuse(new TopicExists({ tenant, name }))
-  const full = shareReached("topics", limitInForce(image, "topicsMax", configured), image.topicsByName, tenant)
+  const full = configuredShareReached(image, configured, "topicsMax", { what: "topics", table: image.topicsByName, tenant })
   if (full !== undefined) return refuse(full)
   const topicId = image.version + placed.groups.length + 1
   const engine = command.engine ?? "file"
   const made = defined({ tenant, name, topicId, engine, ...config, owners, createdAtMs: command.atMs })
+  const tooLarge = checkMirroredPartitions(image, made)
+  if (tooLarge !== undefined) return refuse(tooLarge)
   return Either.right({ events: [...placed.groups.map(groupPut), { _tag: "TopicCreated", ...made }], reply: { topicId } })
 }
 
@@ -137,7 +142,7 @@ const isAsExpected = (topic: Topic, { expected }: CommandOf<"ConfigureTopic">): 
   )
 }
 
-export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
+export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _passedMs, configured) => {
   const { tenant, name } = command
   const topic = topicWithId(image, tenant, name, command.topicId)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
@@ -154,8 +159,13 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
     replicas: command.replicas ?? topic.replicas ?? (command.assignment && replicasOnceAssigned(image, topic)),
     leaderEpochs: topic.leaderEpochs
   })
+  // A topic that is over a lowered limit can still be changed in other ways.
   const wrong =
-    checkConfig(config) ?? checkReplicas(image, command.replicas) ?? checkMirroredTopic(image, topic, config, command.mirrorId)
+    (config.partitions === topic.partitions ? undefined : checkPartitionCount(image, config.partitions, configured)) ??
+    checkMirroredPartitions(image, { ...topic, ...config }) ??
+    checkConfig(config) ??
+    checkReplicas(image, command.replicas) ??
+    checkMirroredTopic(image, topic, config, command.mirrorId)
   if (wrong !== undefined) return refuse(wrong)
   if (config.partitions < topic.partitions) {
     return refuse(new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions cannot be removed` }))
@@ -165,8 +175,8 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command) => {
   if ("_tag" in placed) return refuse(placed)
   const owners = topic.owners && [...topic.owners, ...placed.owners]
   const groups = [...placed.groups, ...(command.replicas === undefined ? [] : resized(image, topic, command.replicas))]
-  const configured = { tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) }
-  return done(...groups.map(groupPut), { _tag: "TopicConfigured", ...configured })
+  const changed = { tenant, name, ...defined({ ...config, owners }), ...movedTo(command.engine, topic) }
+  return done(...groups.map(groupPut), { _tag: "TopicConfigured", ...changed })
 }
 
 /** While an older node is registered, partitions move within their epoch: it could not read the event. */
@@ -187,11 +197,12 @@ export const placeTopic: DecideOne<"PlaceTopic"> = (image, command) => {
   const wrong = nodeId === undefined ? undefined : checkOwners(image, [nodeId], 1)
   if (wrong !== undefined) return refuse(wrong)
   if (!sharesPartitions(image)) return done()
+  const asked = new Set(partitions)
   const fitting = groupsFor(image, topic.replicas)
   const wished =
     nodeId === undefined
       ? withStreams(image, topic, spread(image, name, 0, topic.partitions, fitting?.length === 0 ? undefined : fitting))
-      : Array.from({ length: topic.partitions }, (_, index) => (partitions?.includes(index) === true ? nodeId : 0))
+      : Array.from({ length: topic.partitions }, (_, index) => (asked.has(index) ? nodeId : 0))
   const movable = new Set(sharedEngine === topic.engine ? partitions : [])
   const owners = wished.map((wish, index) =>
     movable.has(index) && isOnLostNode(image, topic, index) ? wish : (ownerOf(image, topic, index) ?? wish)

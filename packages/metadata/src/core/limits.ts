@@ -2,7 +2,9 @@
  * How much metadata a cluster can hold: the image is in every node's memory, and its snapshot is written whole.
  */
 export const limits = {
+  /** A node accepts at most 1,024 links from other nodes. */
   nodesMax: 1_000,
+  /** This is a default. See `ConfiguredLimits`. */
   groupsMax: 10_000,
   /** For topics that choose their replicas. Each costs its owner memory. */
   dedicatedGroupsPerNodeMax: 16,
@@ -11,7 +13,10 @@ export const limits = {
   tenantsMax: 10_000,
   /** This is the default limit for one tenant. See `ConfiguredLimits` and `TenantShare`. */
   topicsMax: 100_000,
+  /** This is a default. See `ConfiguredLimits`. */
   partitionsPerTopicMax: 1_024,
+  /** Mirrors exchange the offsets and histories of all partitions of a topic in one Kafka string, which holds 32,767 bytes. */
+  partitionsPerMirroredTopicMax: 1_024,
   settingsPerTopicMax: 64,
   /** Engines that a topic was in before, and may still be moved from. */
   formerEnginesMax: 16,
@@ -32,6 +37,17 @@ export const limits = {
   definitionsLengthMax: 256 * 1024 * 1024,
   /** The default limit on the users and groups of one tenant that have grants of roles. */
   granteesMax: 100_000,
+  /** These are the default limits on one tenant's definitions of each kind. */
+  rolesMax: 10_000,
+  sqlRulesMax: 10_000,
+  connectorsMax: 1000,
+  schemasMax: 100_000,
+  schemaBindingsMax: 10_000,
+  accessKeysMax: 100_000,
+  sealedDestinationsMax: 10_000,
+  mirrorsMax: 16,
+  mirroredTopicsMax: 100_000,
+
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,
   commandIdLengthMax: 128,

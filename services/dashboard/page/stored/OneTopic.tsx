@@ -58,7 +58,6 @@ const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: 
       name="partitions"
       type="number"
       min={topic.partitions}
-      max="1024"
       defaultValue={String(topic.partitions)}
     />
   </Form>

@@ -46,7 +46,7 @@ const List = () => {
           }}
         >
           <InputField label="Name" name="name" required maxLength={249} />
-          <InputField label="Partitions" name="partitions" type="number" min="1" max="1024" defaultValue="1" required />
+          <InputField label="Partitions" name="partitions" type="number" min="1" defaultValue="1" required />
           <InputField label="MQTT filter" name="mqttFilter" placeholder="sensors/#" />
         </Form>
       </More>

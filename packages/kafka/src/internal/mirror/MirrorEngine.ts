@@ -4,6 +4,7 @@
 import type { Controller } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { Metadata } from "@effectmq/metadata/Metadata"
+import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, type MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
@@ -55,12 +56,13 @@ const watchAlarms = (all: () => ReadonlyArray<{ readonly running: RunningMirror;
     yield* alarms.watch({ name: "mirror-lagging", check: () => describe(lagging()) })
   })
 
-export const start = (parts: Omit<MirrorHost, "run" | "log">) =>
+export const start = (parts: Omit<MirrorHost, "limits" | "run" | "log">) =>
   Effect.gen(function* () {
     const { metadata } = parts
     const fork = yield* FiberSet.makeRuntime<Metadata | Controller>()
     const host: MirrorHost = {
       ...parts,
+      limits: yield* MetadataLimits,
       run: (effect) =>
         new Promise((resolve, reject) =>
           fork(Effect.exit(effect)).addObserver((outer) => {

@@ -2,6 +2,7 @@
  * What the mirrors of a node use of that node.
  */
 import type { Controller } from "@effectmq/metadata/Controller"
+import type { ConfiguredLimits } from "@effectmq/metadata/core/ConfiguredLimits"
 import type { Metadata, MetadataService } from "@effectmq/metadata/Metadata"
 import type { Counter } from "@effectmq/metrics/Meters"
 import type { Dial } from "@effectmq/network/Dial"
@@ -35,6 +36,7 @@ export type CopySchemas = (source: RegistrySource) => Effect.Effect<ReadonlyArra
 
 export interface MirrorHost extends KafkaParts {
   readonly metadata: MetadataService
+  readonly limits: Live<ConfiguredLimits>
   readonly nodeSettings: Settings
   readonly rights: RightsPorts
   readonly dial: Dial

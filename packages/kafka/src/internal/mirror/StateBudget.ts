@@ -2,8 +2,10 @@
  * Reserves room in the metadata for the state of mirrored topics. The state is largest when its partitions are sealed, and a failover must
  * not fail for lack of room. So a topic is counted at its largest size from the moment at which the mirror creates, adopts or extends it.
  */
+import { type ConfiguredLimits, limitInForce, settingByLimit } from "@effectmq/metadata/core/ConfiguredLimits"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { limits } from "@effectmq/metadata/core/limits"
+import { quotaInForce } from "@effectmq/metadata/core/quotaInForce"
 import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -24,22 +26,34 @@ export class StateBudget {
 
   constructor(
     private readonly metadata: { image(): Image },
-    private readonly tenantTopics: { list(): Iterable<Topic> }
+    private readonly tenantTopics: { list(): Iterable<Topic> },
+    private readonly configured?: ConfiguredLimits
   ) {}
 
   /** Throws unless the topic can be mirrored with this many partitions. The reservation counts until the metadata change. */
   reserve(name: string, partitions: number): void {
-    const { partitionsPerTopicMax } = limits
-    if (partitions > partitionsPerTopicMax)
-      throw new Error(`it has ${partitions} partitions in the source, and a topic can have at most ${partitionsPerTopicMax} here`)
+    const partitionsMax = limits.partitionsPerMirroredTopicMax
+    if (partitions > partitionsMax)
+      throw new Error(`it has ${partitions} partitions in the source, and a mirrored topic can have at most ${partitionsMax}`)
     this.count()
     const length = reservedLengthOf({ partitions })
     const growth = length - (this.lengthsByName.get(name) ?? 0)
     if (growth <= 0) return
-    if (this.totalLength + growth > mirroredTopics.lengthMax)
-      throw new Error("the tenant has reached its limit of mirrored topics and partitions: delete some, or use another tenant")
+    const { lengthMax, setting } = this.room()
+    if (this.totalLength + growth > lengthMax)
+      throw new Error(`the tenant has reached its limit of mirrored topics and partitions: delete some, or raise ${setting}`)
     this.lengthsByName.set(name, length)
     this.totalLength += growth
+  }
+
+  /** The states leave a quarter of the tenant's characters, which are half of the cluster's, to its other definitions. */
+  private room(): { readonly lengthMax: number; readonly setting: string } {
+    const image = this.metadata.image()
+    const { lengthMax } = quotaInForce(image, mirroredTopics, this.configured)
+    const shareMax = (limitInForce(image, "definitionsLengthMax", this.configured) / 2) * 0.75
+    return lengthMax <= shareMax
+      ? { lengthMax, setting: settingByLimit.mirroredTopicsMax }
+      : { lengthMax: shareMax, setting: settingByLimit.definitionsLengthMax }
   }
 
   /** Promoted topics count too, because they keep their state. */

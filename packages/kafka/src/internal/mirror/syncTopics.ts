@@ -135,7 +135,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
   const { sourceClusterId } = context.definitionIn()?.value ?? {}
   if (source.clusterId !== sourceClusterId)
     throw new Error(`the source is now the cluster ${source.clusterId}, and was ${sourceClusterId}`)
-  const budget = new StateBudget(host.metadata, topics)
+  const budget = new StateBudget(host.metadata, topics, host.limits.current)
   const attempt = (name: string, change: () => Promise<unknown>) =>
     change().catch((error) => void problems.push(`topic ${name}: ${messageOf(error)}`))
   const withSourceConfigs = async (

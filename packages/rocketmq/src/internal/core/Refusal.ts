@@ -50,9 +50,11 @@ export const refusalOf = (error: {
   readonly message: string
   readonly reason?: unknown
   readonly isTooLarge?: unknown
+  readonly field?: unknown
 }): Refusal => {
   if (error instanceof Refusal) return error
   if (error.reason === "too-large" || error.isTooLarge === true) return new Refusal("tooLarge", error.message)
+  if (error.field === "partitions") return new Refusal("invalid", error.message)
   return new Refusal(error.reason === "full" ? "busy" : "unavailable", error.message)
 }
 

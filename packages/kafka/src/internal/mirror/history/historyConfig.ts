@@ -5,6 +5,7 @@
  * The value is a JSON array by partition. An entry is `[leader epoch, history id]`, or null if this broker does not have the partition open.
  * The history id is that of the partition's latest fork (ADR 23), 0 before the first fork, and null where no forks are recorded.
  */
+import { limits } from "@effectmq/metadata/core/limits"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -30,7 +31,9 @@ export const showHistories = (
   topics: { opened(name: string, index: number): Partition | undefined },
   { name, partitions, topicId }: Topic
 ): ShownConfig => {
-  const histories: Histories = Array.from({ length: partitions }, (_, index) => {
+  // No mirror copies further partitions, and their entries could exceed the length of a Kafka string.
+  const length = Math.min(partitions, limits.partitionsPerMirroredTopicMax)
+  const histories: Histories = Array.from({ length }, (_, index) => {
     const partition = topics.opened(name, index)
     return partition?.topic.topicId === topicId ? ([partition.leaderEpoch, historyIdOf(partition)] as const) : null
   })

@@ -12,8 +12,6 @@ import { readAndWrite } from "../nameServer.js"
 import { type Handler, success, withBody } from "../Request.js"
 import { filterInTurns, placesOf, queuesAtOnce, storeTimeAt } from "./queues.js"
 
-const partitionsMax = 1024
-
 /** The rates are those of this node and all its tenants. There are no thread pools, so nothing waits for one. */
 export const runtimeInfo: Handler = ({ broker, client }) => {
   broker.clients.checkManages(client, "describe", "$cluster")
@@ -80,8 +78,8 @@ export const putTopic: Handler = (request) =>
     if (known !== undefined && known.partitions !== partitions) broker.clients.checkManages(client, "alter", name)
     else if (!broker.clients.isManager(client) && !mayCreate(client, name, { isExplicit: true }))
       refuse("denied", `no right to create the topic ${name}`)
-    if (request.integer("readQueueNums") !== partitions || partitions < 1 || partitions > partitionsMax)
-      refuse("invalid", `a topic has as many read queues as write queues, from 1 to ${partitionsMax}`)
+    if (request.integer("readQueueNums") !== partitions || partitions < 1)
+      refuse("invalid", "a topic has as many read queues as write queues, and at least one")
     if ((request.integer("perm", readAndWrite) & readAndWrite) !== readAndWrite)
       refuse("invalid", "a topic is always readable and writable (perm 6): restrict it with access rules")
     if (known === undefined) yield* broker.topics.ensure(client.tenant, name, partitions)

@@ -1,0 +1,133 @@
+/** The leader applies the configured limits on partitions, shard groups and each kind of definition, and names their settings. */
+import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
+import { clusterMirrors, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
+import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import type { DefinitionQuota } from "@effectmq/schemas/metadata/Definition"
+import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
+import { schemaBindings, schemaIds, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
+import { roles } from "@effectmq/schemas/metadata/Role"
+import { rules } from "@effectmq/schemas/metadata/Rule"
+import { sealedDestinations } from "@effectmq/schemas/metadata/Sealing"
+import * as Either from "effect/Either"
+import { expect, it } from "vitest"
+import { apply } from "../src/core/apply.js"
+import type { ConfiguredLimits } from "../src/core/ConfiguredLimits.js"
+import { decide } from "../src/core/decide.js"
+import { newGroup } from "../src/core/Groups.js"
+import { emptyImage, type Image } from "../src/core/Image.js"
+import { limits } from "../src/core/limits.js"
+import { quotaInForce } from "../src/core/quotaInForce.js"
+import { Table } from "../src/core/Table.js"
+import { command, tenant } from "./commands.js"
+
+const begun: Image = { ...emptyImage, tenantsById: Table.empty<never>().set(tenant, {} as never) }
+
+const withOlderNode = (image: Image): Image => ({
+  ...image,
+  nodesById: Table.empty<never>()
+    .set("1", { version: "0.8.0" } as never)
+    .set("2", { version: "0.7.0" } as never)
+})
+
+const outcome = (image: Image, wish: MetadataCommand, configured: Partial<ConfiguredLimits> = {}): string =>
+  Either.match(decide(image, wish, undefined, { ...limits, ...configured }), {
+    onLeft: ({ message }) => message,
+    onRight: () => "taken"
+  })
+
+const after = (image: Image, wish: MetadataCommand, configured: Partial<ConfiguredLimits> = {}): Image =>
+  Either.getOrThrow(decide(image, wish, undefined, { ...limits, ...configured })).events.reduce(
+    (changed, event) => apply(changed, event, changed.version + 1),
+    image
+  )
+
+const define = ({ countMax, kind, lengthMax }: DefinitionQuota, names: ReadonlyArray<string>, value = "{}") =>
+  command("ChangeDefinitions", {
+    tenant,
+    writes: names.map((name) => ({ kind, name, value })),
+    conditions: [],
+    quotas: [{ kind, countMax, lengthMax }]
+  })
+
+it.each([
+  ["rolesMax", roles],
+  ["sqlRulesMax", rules],
+  ["connectorsMax", anyConnectors],
+  ["schemasMax", storedSchemas],
+  ["schemasMax", schemaIds],
+  ["schemasMax", subjects],
+  ["schemasMax", subjectConfigs],
+  ["schemaBindingsMax", schemaBindings],
+  ["accessKeysMax", accessKeys],
+  ["sealedDestinationsMax", sealedDestinations],
+  ["mirrorsMax", clusterMirrors],
+  ["mirroredTopicsMax", mirroredTopics]
+] as const)("%s limits its kind of definition (%#)", (limit, kind) => {
+  const { countMax, lengthMax } = kind
+  expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 2 })).toBe("taken")
+  expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 1 })).toContain(`(limits.tenant.${limit})`)
+  const doubled = { ...limits, [limit]: 2 * countMax }
+  expect([
+    quotaInForce(begun, kind, undefined),
+    quotaInForce(withOlderNode(begun), kind, doubled),
+    quotaInForce(begun, kind, doubled)
+  ]).toMatchObject([
+    { countMax, lengthMax },
+    { countMax, lengthMax },
+    { countMax: 2 * countMax, lengthMax: 2 * lengthMax }
+  ])
+})
+
+it("the characters of all definitions have a configured limit", () => {
+  expect(outcome(begun, define(roles, ["a"], "x".repeat(100)), { definitionsLengthMax: 100 })).toContain(
+    "at most 50 characters in the definitions of a tenant (limits.tenant.definitionsLengthMax)"
+  )
+})
+
+it("the limit of shard groups refuses new groups, but not changes of existing ones", () => {
+  const image = after(
+    begun,
+    command("RegisterNode", { nodeId: 1, name: "n", version: "0.8.0", roles: ["broker"], addresses: [] })
+  )
+  const group = { ...newGroup(image, [], 1, 1), revision: 1 }
+  const put = (revision: number) => command("ChangeGroups", { groups: [{ ...group, revision }], locations: [] })
+  expect(outcome(image, put(1), { groupsMax: 0 })).toContain("(limits.shardGroupsMax)")
+  expect(outcome(after(image, put(1)), put(2), { groupsMax: 0 })).toBe("taken")
+})
+
+const raised = { partitionsPerTopicMax: 5000 }
+const create = (partitions: number) => command("CreateTopic", { tenant, name: "t", partitions })
+const grow = (partitions: number) => command("ConfigureTopic", { tenant, name: "t", partitions })
+
+it("a topic has the configured number of partitions at most, and 1,024 while a node runs an earlier release", () => {
+  expect(outcome(begun, create(5001), raised)).toContain("1 to 5000 (limits.partitionsPerTopicMax)")
+  const small = after(begun, create(1))
+  expect(outcome(small, grow(5000), raised)).toBe("taken")
+  expect(outcome(withOlderNode(begun), create(1025), raised)).toContain("once every node runs release 0.8.0")
+  expect(outcome(withOlderNode(small), grow(1025), raised)).toContain("once every node runs release 0.8.0")
+})
+
+it("a topic that is over the leader's limit can be changed, but cannot grow", () => {
+  const large = after(begun, create(3000), raised)
+  expect(outcome(large, command("ConfigureTopic", { tenant, name: "t", retentionMs: 1000 }))).toBe("taken")
+  expect(outcome(large, grow(3001))).toContain("1 to 1024 (limits.partitionsPerTopicMax)")
+})
+
+it("a mirrored topic has at most 1,024 partitions until its mirror is promoted", () => {
+  const mark = { mirror: "m", mirrorId: "id", sourceClusterId: "c", sourceTopicId: "t" }
+  const mirror = {
+    id: "id",
+    options: { brokers: ["source:9092"], topics: ["*"], groups: [] },
+    sourceClusterId: "c",
+    createdAtVersion: 1
+  }
+  const withMirror = (image: Image, isPromoted: boolean) =>
+    after(image, define(clusterMirrors, ["m"], JSON.stringify({ ...mirror, isPromoted })))
+  const settings = [{ key: mirrorMarkSetting, value: JSON.stringify(mark) }]
+  const marked = (partitions: number) => command("CreateTopic", { tenant, name: "t", partitions, settings })
+  const copying = withMirror(begun, false)
+  expect(outcome(copying, marked(1025), raised)).toContain("until the topic's mirror is promoted")
+  const copied = after(copying, marked(1024))
+  expect(outcome(copied, grow(1025), raised)).toContain("until the topic's mirror is promoted")
+  expect(outcome(withMirror(copied, true), grow(1025), raised)).toBe("taken")
+})
