@@ -15,12 +15,15 @@ import { keyTest } from "@effectmq/storage/KeyPatterns"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as StoredShards from "@effectmq/storage/TopicShards"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { AdminError, badRequest } from "./AdminRequest.js"
 
 const readBytesMax = 256 * 1024
 /** For one answer: who looks for a rare key asks again. */
 const readsMax = 200
+/** A partition on another node takes a round trip, so several are asked for together. */
+const partitionsAtOnceMax = 16
 const noKey = new Uint8Array(0)
 /** Of one answer; a record that is larger comes alone. */
 const headerOverheadBytes = 64
@@ -45,9 +48,10 @@ const unpacked = (batch: Uint8Array) =>
 export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicPartition>, AdminError, ShardEngines> =>
   Effect.gen(function* () {
     const found: Array<TopicPartition> = []
-    yield* forEachInSteps(Array.from({ length: topic.partitions }).keys(), (partition) =>
-      Effect.map(shardOf(topic, partition), (shard) =>
-        found.push({
+    const describe = (partition: number) =>
+      Effect.map(
+        shardOf(topic, partition),
+        (shard): TopicPartition => ({
           partition,
           startOffset: shard?.startOffset() ?? 0,
           endOffset: shard?.committedOffset() ?? 0,
@@ -55,6 +59,9 @@ export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicParti
           ...((shard?.tieredEndOffset?.() ?? 0) === 0 ? {} : { localStartOffset: shard?.localStartOffset?.() })
         })
       )
+    const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
+    yield* forEachInSteps(Arr.chunksOf(all, partitionsAtOnceMax), (some) =>
+      Effect.map(Effect.forEach(some, describe, { concurrency: "unbounded" }), (described) => found.push(...described))
     )
     return found
   }).pipe(Effect.mapError(refused))

@@ -36,6 +36,12 @@ export const list = (engines: ShardEnginesService, topic: StoredTopic): Effect.E
     (lists) => Array.from(new Set(lists.flat()), (partition) => idOf(topic, partition))
   )
 
+/** Whether `list` has this partition. It is much cheaper for a caller that asks about each of thousands of partitions. */
+export const has = (engines: ShardEnginesService, topic: StoredTopic, partition: number): Effect.Effect<boolean, StorageError> =>
+  Effect.exists(enginesOf(engines, topic), (engine) =>
+    Effect.map(partitionsIn(engines, engine, topic), (partitions) => partitions.includes(partition))
+  )
+
 /** Removes the shards of a topic that was deleted. Shared engines do that themselves. */
 export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<void, StorageError> =>
   engines.removeDeleted?.(topic.tenant, topic.name) ??

@@ -93,10 +93,10 @@ export const shardOf = (given: Topic, partition: number): Effect.Effect<Shard | 
     const topic = yield* latestOf(given)
     if (!partitions.has(topic, partition)) return yield* partitions.look(topic, partition)
     const engines = yield* ShardEngines
-    const id = (yield* StoredShards.list(engines, topic)).find((one) => one.partition === partition)
+    const isStored = yield* StoredShards.has(engines, topic, partition)
     const latest = yield* latestOf(topic)
     const engine = engines.all.find(({ name }) => name === latest.engine)
-    return id === undefined || engine === undefined ? undefined : yield* openPartitionIn(engine, latest, partition)
+    return !isStored || engine === undefined ? undefined : yield* openPartitionIn(engine, latest, partition)
   })
 
 const unpacked = (batch: Uint8Array) =>

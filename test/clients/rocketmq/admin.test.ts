@@ -71,6 +71,11 @@ it("creates, grows and deletes a topic, whose successor is empty", async () => {
   expect([(await putTopic("life", 2)).code, (await putTopic("life", 3)).code, (await putTopic("life", 2)).code]).toEqual([
     0, 0, 29
   ])
+  for (const name of ["life", "wide"])
+    expect(await putTopic(name, 1025)).toMatchObject({
+      code: 29,
+      remark: expect.stringContaining("limits.partitionsPerTopicMax")
+    })
   await root.send("life", "a")
   expect(table(await root.call(202, { topic: "life" }))).toMatchObject([{ maxOffset: 1 }, { maxOffset: 0 }, { maxOffset: 0 }])
   for (const code of [215, 216]) expect((await root.call(code, { topic: "life" })).code).toBe(0)

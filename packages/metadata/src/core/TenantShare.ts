@@ -41,6 +41,6 @@ export const configuredShareReached = (
     table,
     tenant,
     what
-  }: { readonly what: string; readonly table: Table<unknown>; readonly tenant: string; readonly growth?: TableGrowth }
+  }: { readonly what: string; readonly table: Table<unknown>; readonly tenant: string; readonly growth?: TableGrowth | undefined }
 ): LimitReached | undefined =>
   shareReached(what, limitInForce(image, limit, configured), table, tenant, growth, settingByLimit[limit])
