@@ -49,12 +49,15 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     const ofLargeNodes = ["storage.sharedTails"]
     // These keys need very many objects or another server: see the metadata package's configuredLimits.test.ts.
     const ofLimits = [
+      "limits.amqpParametersMax",
+      "limits.amqpUserSettingsMax",
       "limits.shardGroupsMax",
       "limits.tenant.accessKeysMax",
       "limits.tenant.connectorsMax",
       "limits.tenant.definitionsLengthMax",
       "limits.tenant.mirroredTopicsMax",
-      "limits.tenant.mirrorsMax"
+      "limits.tenant.mirrorsMax",
+      "limits.tenant.rocketMqGroupsMax"
     ]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(

@@ -1,10 +1,13 @@
 /** The leader applies the configured limits on partitions, shard groups and each kind of definition, and names their settings. */
 import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
+import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { amqpLimits, amqpParameters } from "@effectmq/schemas/metadata/AmqpLimits"
 import { clusterMirrors, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import type { DefinitionQuota } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { schemaBindings, schemaIds, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
+import { rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import { roles } from "@effectmq/schemas/metadata/Role"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { sealedDestinations } from "@effectmq/schemas/metadata/Sealing"
@@ -61,11 +64,15 @@ it.each([
   ["accessKeysMax", accessKeys],
   ["sealedDestinationsMax", sealedDestinations],
   ["mirrorsMax", clusterMirrors],
-  ["mirroredTopicsMax", mirroredTopics]
+  ["mirroredTopicsMax", mirroredTopics],
+  ["rocketMqGroupsMax", rocketMqGroups],
+  ["amqpUserSettingsMax", amqpLabels],
+  ["amqpUserSettingsMax", amqpLimits],
+  ["amqpParametersMax", amqpParameters]
 ] as const)("%s limits its kind of definition (%#)", (limit, kind) => {
   const { countMax, lengthMax } = kind
   expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 2 })).toBe("taken")
-  expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 1 })).toContain(`(limits.tenant.${limit})`)
+  expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 1 })).toMatch(new RegExp(`\\(limits\\.(tenant\\.)?${limit}\\)`))
   const doubled = { ...limits, [limit]: 2 * countMax }
   expect([
     quotaInForce(begun, kind, undefined),

@@ -40,6 +40,12 @@ export const limitKeys = {
   "limits.tenantsMax": metadataCount("Maximum number of tenants in the cluster", 10_000, 100_000),
   "limits.partitionsPerTopicMax": raisable("Maximum number of partitions of a topic", 1024, partitionsPerTopicCeiling),
   "limits.shardGroupsMax": raisable("Maximum number of shard groups in the cluster", 10_000, 100_000),
+  "limits.amqpUserSettingsMax": metadataCount(
+    "Maximum number of users with RabbitMQ tags, and likewise of users with RabbitMQ limits",
+    100_000,
+    1_000_000
+  ),
+  "limits.amqpParametersMax": metadataCount("Maximum number of RabbitMQ global parameters", 1000, 10_000),
   "limits.client.messagesPerSecond": rate("Maximum number of publishes per second by one client", "per second"),
   "limits.client.bytesPerSecond": rate("Maximum bytes per second received from one client", "bytes per second"),
   "limits.tenant.usersMax": integer({
@@ -87,6 +93,11 @@ export const limitKeys = {
   ),
   "limits.tenant.schemaBindingsMax": metadataCount("Maximum number of schema bindings of a tenant", 10_000, 100_000),
   "limits.tenant.accessKeysMax": metadataCount("Maximum number of RocketMQ access keys of a tenant", 100_000, 1_000_000),
+  "limits.tenant.rocketMqGroupsMax": metadataCount(
+    "Maximum number of RocketMQ consumer groups with settings of a tenant",
+    100_000,
+    1_000_000
+  ),
   "limits.tenant.sealedDestinationsMax": metadataCount(
     "Maximum number of sealed topics, filters and exchanges of a tenant",
     10_000,

@@ -120,6 +120,9 @@ const metadataLimits = (settings: Settings) => ({
   sealedDestinationsMax: settings["limits.tenant.sealedDestinationsMax"],
   mirrorsMax: settings["limits.tenant.mirrorsMax"],
   mirroredTopicsMax: settings["limits.tenant.mirroredTopicsMax"],
+  rocketMqGroupsMax: settings["limits.tenant.rocketMqGroupsMax"],
+  amqpUserSettingsMax: settings["limits.amqpUserSettingsMax"],
+  amqpParametersMax: settings["limits.amqpParametersMax"],
   partitionsPerTopicMax: settings["limits.partitionsPerTopicMax"],
   groupsMax: settings["limits.shardGroupsMax"]
 })

@@ -28,6 +28,9 @@ export interface ConfiguredLimits {
   readonly sealedDestinationsMax?: number
   readonly mirrorsMax?: number
   readonly mirroredTopicsMax?: number
+  readonly rocketMqGroupsMax?: number
+  readonly amqpUserSettingsMax?: number
+  readonly amqpParametersMax?: number
   readonly partitionsPerTopicMax?: number
   readonly groupsMax?: number
 }
@@ -53,6 +56,9 @@ export const settingByLimit: Readonly<Record<keyof ConfiguredLimits, KeyName>> =
   sealedDestinationsMax: "limits.tenant.sealedDestinationsMax",
   mirrorsMax: "limits.tenant.mirrorsMax",
   mirroredTopicsMax: "limits.tenant.mirroredTopicsMax",
+  rocketMqGroupsMax: "limits.tenant.rocketMqGroupsMax",
+  amqpUserSettingsMax: "limits.amqpUserSettingsMax",
+  amqpParametersMax: "limits.amqpParametersMax",
   partitionsPerTopicMax: "limits.partitionsPerTopicMax",
   groupsMax: "limits.shardGroupsMax"
 }
@@ -78,6 +84,9 @@ const earlierLimits: Required<ConfiguredLimits> = {
   sealedDestinationsMax: 10_000,
   mirrorsMax: 16,
   mirroredTopicsMax: 100_000,
+  rocketMqGroupsMax: 100_000,
+  amqpUserSettingsMax: 100_000,
+  amqpParametersMax: 1000,
   partitionsPerTopicMax: 1024,
   groupsMax: 10_000
 }

@@ -47,6 +47,9 @@ export const limits = {
   sealedDestinationsMax: 10_000,
   mirrorsMax: 16,
   mirroredTopicsMax: 100_000,
+  rocketMqGroupsMax: 100_000,
+  amqpUserSettingsMax: 100_000,
+  amqpParametersMax: 1000,
 
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,

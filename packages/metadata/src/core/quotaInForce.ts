@@ -19,7 +19,11 @@ const limitByKind = new Map<string, keyof ConfiguredLimits>([
   ["access-key", "accessKeysMax"],
   ["sealed", "sealedDestinationsMax"],
   ["cluster-mirror", "mirrorsMax"],
-  ["mirrored-topic", "mirroredTopicsMax"]
+  ["mirrored-topic", "mirroredTopicsMax"],
+  ["rocketmq-group", "rocketMqGroupsMax"],
+  ["amqp-labels", "amqpUserSettingsMax"],
+  ["amqp-limits", "amqpUserSettingsMax"],
+  ["amqp-parameter", "amqpParametersMax"]
 ])
 
 /** A higher limit on the count raises the limit on the characters in proportion. */
