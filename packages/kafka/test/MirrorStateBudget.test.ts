@@ -60,6 +60,7 @@ describe("the state of a mirrored topic", () => {
     budget.reserve("last", partitionsMax)
     expect(() => budget.reserve("further", partitionsMax)).toThrow("limit of mirrored topics and partitions")
     expect(() => budget.reserve("copy-0", partitionsMax)).not.toThrow()
+    expect(() => budget.reserve("grown", 1, partitionsMax + 1)).toThrow("it has 1025 partitions here")
 
     const reserveWith = (raised: object) => () =>
       new StateBudget(

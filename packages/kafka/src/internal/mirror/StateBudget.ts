@@ -31,10 +31,12 @@ export class StateBudget {
   ) {}
 
   /** Throws unless the topic can be mirrored with this many partitions. The reservation counts until the metadata change. */
-  reserve(name: string, partitions: number): void {
+  reserve(name: string, sourcePartitions: number, localPartitions = 0): void {
+    const partitions = Math.max(sourcePartitions, localPartitions)
     const partitionsMax = limits.partitionsPerMirroredTopicMax
+    const where = localPartitions > sourcePartitions ? "here" : "in the source"
     if (partitions > partitionsMax)
-      throw new Error(`it has ${partitions} partitions in the source, and a mirrored topic can have at most ${partitionsMax}`)
+      throw new Error(`it has ${partitions} partitions ${where}, and a mirrored topic can have at most ${partitionsMax}`)
     this.count()
     const length = reservedLengthOf({ partitions })
     const growth = length - (this.lengthsByName.get(name) ?? 0)

@@ -152,7 +152,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
         const configs = configsByName.get(remote.name) ?? new Error("the source has not described its configs")
         if (configs instanceof Error) throw configs
         if (!context.copiedTopics().has(remote.name))
-          budget.reserve(remote.name, Math.max(remote.partitions.length, topics.get(remote.name)?.partitions ?? 0))
+          budget.reserve(remote.name, remote.partitions.length, topics.get(remote.name)?.partitions)
         const leftOut = await use(context, source, remote, configs)
         if (leftOut.length > 0) warnings.push(`topic ${remote.name}: these configs were not copied: ${leftOut.join(", ")}`)
       }
