@@ -2,8 +2,10 @@
  * The routes behind the dashboard's detail pages give the same answers on every node of a cluster.
  */
 import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
+import type { ExportPlan } from "@effectmq/schemas/admin/Export"
 import type { RecordPage } from "@effectmq/schemas/admin/Records"
 import type { RouteTrial } from "@effectmq/schemas/admin/Routing"
+import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { expect, it, onTestFinished } from "vitest"
 import { RemotingClient } from "../clients/rocketmq/RemotingClient.js"
 import { freePort } from "../support/BrokerProcess.js"
@@ -68,6 +70,19 @@ it("browses, peeks, sends back and explores from any node, and loses no letter w
     ])
     expect((await call<{ sessions: [] }>(nodeId, "GET", "sessions?order=traffic")).sessions).toHaveLength(3)
   }
+  // The ends of this many partitions are read with one call for each shard group.
+  await call(1, "PUT", "topics/wide", { partitions: 40 })
+  for (let key = 0; key < 9; key++) await call(1, "POST", "records/wide", { key: `key-${key}`, payload: "x" })
+  const listed = await call<Array<TopicPartition>>(2, "GET", "topics/wide/partitions")
+  const { records } = await call<RecordPage>(3, "GET", "records/wide")
+  const recordCounts = Array.from({ length: 40 }, (_, at) => records.filter(({ partition }) => partition === at).length)
+  expect(records).toHaveLength(9)
+  expect(listed.map(({ endOffset }) => endOffset)).toEqual(recordCounts)
+  expect(listed.filter(({ endOffset, sizeBytes }) => endOffset > 0 && sizeBytes === 0)).toEqual([])
+  const range = recordCounts.map((count, partition) => `${partition}:0-${count}`).join()
+  for (const query of ["", `?range=${range}`])
+    expect(await call<ExportPlan>(2, "GET", `topics/wide/export/plan${query}`)).toMatchObject({ range })
+
   for (const nodeId of nodeIds) {
     // One request works for a bounded time.
     for (let sentCount = 0; sentCount < letters; ) {

@@ -8,7 +8,7 @@ import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import { forEachInSteps } from "@effectmq/schemas/Ticks"
-import { shardOf } from "@effectmq/topics/TopicReader"
+import { shardFinder, shardOf } from "@effectmq/topics/TopicReader"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { keyTest } from "@effectmq/storage/KeyPatterns"
@@ -48,9 +48,11 @@ const unpacked = (batch: Uint8Array) =>
 export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicPartition>, AdminError, ShardEngines> =>
   Effect.gen(function* () {
     const found: Array<TopicPartition> = []
+    const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
+    const find = yield* shardFinder(topic, all)
     const describe = (partition: number) =>
       Effect.map(
-        shardOf(topic, partition),
+        find(partition),
         (shard): TopicPartition => ({
           partition,
           startOffset: shard?.startOffset() ?? 0,
@@ -59,7 +61,6 @@ export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicParti
           ...((shard?.tieredEndOffset?.() ?? 0) === 0 ? {} : { localStartOffset: shard?.localStartOffset?.() })
         })
       )
-    const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
     yield* forEachInSteps(Arr.chunksOf(all, partitionsAtOnceMax), (some) =>
       Effect.map(Effect.forEach(some, describe, { concurrency: "unbounded" }), (described) => found.push(...described))
     )

@@ -6,10 +6,11 @@
  * - Groups are cut by the records alone, so the same range gives the same bytes.
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
-import { decodedSizeOf, shardOf, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
+import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { makePause } from "@effectmq/schemas/Ticks"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -37,6 +38,7 @@ export interface Bounds {
 }
 
 const groupBytes = 4 * 1024 * 1024
+const partitionsAtOnceMax = 16
 
 /** For a failover, and for a transaction that is open in the range. */
 const patience = Schedule.intersect(Schedule.spaced("500 millis"), Schedule.recurs(120))
@@ -44,21 +46,26 @@ const patience = Schedule.intersect(Schedule.spaced("500 millis"), Schedule.recu
 /** The offsets that the bounds stand for now, within what the topic holds. */
 export const rangesOf = (
   topic: Topic,
-  bounds: Bounds
+  bounds: Bounds,
+  partitions: ReadonlyArray<number> = bounds.partition === undefined
+    ? Array.from({ length: topic.partitions }, (_, at) => at)
+    : [bounds.partition]
 ): Effect.Effect<ReadonlyArray<PartitionRange>, StorageError, ShardEngines> =>
-  Effect.forEach(
-    bounds.partition === undefined ? Array.from({ length: topic.partitions }, (_, at) => at) : [bounds.partition],
-    (partition) =>
+  Effect.flatMap(shardFinder(topic, partitions), (find) => {
+    const pause = makePause()
+    const rangeOf = (partition: number) =>
       Effect.gen(function* () {
-        const shard = yield* shardOf(topic, partition)
+        yield* pause
+        const shard = yield* find(partition)
         if (shard === undefined) return { partition, from: 0, to: 0 }
         const [start, end] = [shard.startOffset(), shard.committedOffset()]
         const at = (timeMs: number | undefined, otherwise: number) =>
-          timeMs === undefined ? Effect.succeed(otherwise) : shard.offsetForTimestamp(timeMs)
+          timeMs === undefined || start === end ? Effect.succeed(otherwise) : shard.offsetForTimestamp(timeMs)
         const to = Math.max(start, Math.min(end, bounds.to ?? end, yield* at(bounds.untilMs, end)))
         return { partition, from: Math.min(to, Math.max(start, bounds.from ?? 0, yield* at(bounds.sinceMs, 0))), to }
       })
-  )
+    return Effect.forEach(partitions, rangeOf, { concurrency: partitionsAtOnceMax })
+  })
 
 const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
   const reader = new TopicReader(topic, partition)

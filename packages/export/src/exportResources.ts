@@ -68,9 +68,10 @@ const rangesOf = (topic: Topic, { range, ...bounds }: typeof PlanQuery.Type) =>
     if ((bounds.partition ?? bounds.from ?? bounds.to ?? bounds.sinceMs ?? bounds.untilMs) !== undefined) {
       return yield* badRequest("a range cannot be combined with other bounds")
     }
-    for (const { from, partition, to } of given) {
+    const heldRanges = yield* exports.rangesOf(topic, {}, partitions)
+    for (const [at, { from, partition, to }] of given.entries()) {
       if (from > to) return yield* badRequest(`the range of partition ${partition} ends before it begins`)
-      const [held] = yield* exports.rangesOf(topic, { partition })
+      const held = heldRanges[at]
       if (from === to || (from >= held.from && to <= held.to)) continue
       const message = `partition ${partition} holds the offsets ${held.from} to ${held.to} now, not ${from} to ${to}`
       return yield* new AdminError({ status: 409, error: "OffsetOutOfRange", message })

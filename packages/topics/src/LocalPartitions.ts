@@ -15,6 +15,7 @@ import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
+import { partitionsIn } from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import { ForwardedAppends } from "./internal/ForwardedAppends.js"
 import type { Deduplicate } from "./internal/PartitionSources.js"
@@ -33,6 +34,16 @@ const notHere = (name: string, partition: number): string => `the node does not 
 
 const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
   all.some((engine) => engine.name === topic.engine && engine.isShared === true)
+
+/** Returns undefined if the partitions must be opened to find out, because a shared store or several engines may have them. */
+const storedPartitions = (engines: ShardEnginesService, topic: Topic): Effect.Effect<ReadonlySet<number> | undefined> => {
+  const engine = engines.all.find(({ name }) => name === topic.engine)
+  if (engine === undefined || engine.isShared === true || (topic.formerEngines ?? []).length > 0) return Effect.succeed(undefined)
+  return Effect.match(partitionsIn(engines, engine, topic), {
+    onSuccess: (partitions) => new Set(partitions),
+    onFailure: () => undefined
+  })
+}
 
 const readsAtOnceMax = 64
 
@@ -121,27 +132,37 @@ export const localPartitions = Effect.gen(function* () {
       }
     })
 
-  const endsOfMany = ({ topics }: typeof EndsOfMany.payloadSchema.Type): Effect.Effect<typeof EndsOfMany.successSchema.Type> =>
+  const endsOfMany = ({
+    topics,
+    withDetails
+  }: typeof EndsOfMany.payloadSchema.Type): Effect.Effect<typeof EndsOfMany.successSchema.Type> =>
     Effect.gen(function* () {
       const startOffsets: Array<number> = []
       const committedOffsets: Array<number> = []
       const refusals: Array<{ readonly index: number; readonly message: string }> = []
+      const [sizesBytes, localStartOffsets, tieredEndOffsets]: Array<Array<number>> = [[], [], []]
       const doubtsByGroup = new Map<Group, Map<boolean, string | undefined>>()
       const pause = makePause()
       for (const { partitions, tenant, topic: name, topicId } of topics) {
         let image = metadata.image()
         let topic = topicWithId(image, tenant, name, topicId)
+        const storedByGroup = new Map<Group, ReadonlySet<number> | undefined>()
         for (const partition of partitions) {
           if (image !== metadata.image()) {
             image = metadata.image()
             topic = topicWithId(image, tenant, name, topicId)
+            storedByGroup.clear()
           }
           const exists = topic !== undefined && Number.isInteger(partition) && partition >= 0 && partition < topic.partitions
           const group = topic !== undefined && exists ? ofPartition(groups, image, topic, partition) : undefined
-          let found: Shard | string = notHere(name, partition)
+          let found: Shard | string | undefined = notHere(name, partition)
           if (topic !== undefined && group !== undefined) {
             const known = group.shardsByTopic.get(topic)?.[partition]
-            found = known ?? (yield* Effect.zipLeft(openOrReason(group, topic, partition), pause))
+            // Opening a partition creates it on every replica, which a listing of thousands of unused partitions must not do.
+            if (withDetails === true && known === undefined && !storedByGroup.has(group))
+              storedByGroup.set(group, yield* storedPartitions(group.engines, topic))
+            const isUnused = storedByGroup.get(group)?.has(partition) === false
+            found = known ?? (isUnused ? undefined : yield* Effect.zipLeft(openOrReason(group, topic, partition), pause))
             const isShared = known === undefined && isInSharedStore(group.engines, topic)
             const doubts = doubtsByGroup.get(group) ?? new Map<boolean, string | undefined>()
             doubtsByGroup.set(group, doubts)
@@ -149,11 +170,17 @@ export const localPartitions = Effect.gen(function* () {
             found = doubts.get(isShared) ?? found
           }
           if (typeof found === "string") refusals.push({ index: startOffsets.length, message: found })
-          startOffsets.push(typeof found === "string" ? 0 : found.startOffset())
-          committedOffsets.push(typeof found === "string" ? 0 : found.committedOffset())
+          const shard = typeof found === "string" ? undefined : found
+          startOffsets.push(shard?.startOffset() ?? 0)
+          committedOffsets.push(shard?.committedOffset() ?? 0)
+          if (withDetails !== true) continue
+          sizesBytes.push(shard?.sizeBytes() ?? 0)
+          localStartOffsets.push(shard?.localStartOffset?.() ?? shard?.startOffset() ?? 0)
+          tieredEndOffsets.push(shard?.tieredEndOffset?.() ?? 0)
         }
       }
-      return { startOffsets, committedOffsets, refusals }
+      const details = withDetails === true ? { sizesBytes, localStartOffsets, tieredEndOffsets } : undefined
+      return { startOffsets, committedOffsets, refusals, details }
     })
 
   return {

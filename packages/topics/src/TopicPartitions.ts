@@ -35,7 +35,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
-import { endsByCall, endsByGroup, type PartitionEnds, type TopicPartition } from "./internal/endsInBatches.js"
+import { detailedEnds, endsByCall, endsByGroup, type PartitionEnds, type TopicPartition } from "./internal/endsInBatches.js"
 import { activateSources, type Deduplicate } from "./internal/PartitionSources.js"
 import { localPartitions } from "./LocalPartitions.js"
 import { type RemoteCalls, RemoteShard } from "./RemoteShard.js"
@@ -65,6 +65,8 @@ export interface TopicPartitionsService {
   deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
   look(topic: Topic, partition: number): Effect.Effect<Shard, StorageError>
+  /** As `look`, with a few calls for each shard group. The result returns undefined for a partition for which the caller must use `look`. */
+  lookAtMany?(topic: Topic, partitions: ReadonlyArray<number>): Effect.Effect<(partition: number) => Shard | undefined>
   /** The offsets of up to a few thousand partitions, in their order, with one call for each shard group. */
   endsOf?(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>>
   /** Reads for consumers from the owner of a shard group. undefined while the owner is offline or a node runs 0.6.0. */
@@ -284,6 +286,19 @@ const make = Effect.gen(function* () {
   const service: TopicPartitionsService = {
     has: () => false,
     endsOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), endsInGroup),
+    lookAtMany: (topic, partitions) =>
+      detailedEnds(
+        topic,
+        partitions,
+        (partition) => ownerOf(metadata.image(), topic, partition),
+        (groupId, request) =>
+          isEveryNodeAtLeast(metadata.image(), endsOfManySince) ? callsAt(groupId)?.EndsOfMany(request) : undefined
+      ).pipe(
+        Effect.map((endsByPartition) => (partition: number) => {
+          const [id, ends] = [idOf(topic, partition), endsByPartition.get(partition)]
+          return ends && new RemoteShard(id, callsOf(id), run, ends)
+        })
+      ),
     readsAt: (shardGroupId) => (isEveryNodeAtLeast(metadata.image(), fetchSince) ? readsAt(shardGroupId) : undefined),
     appender: (topic, partition, needsOutcome) => {
       const id = idOf(topic, partition)

@@ -99,6 +99,29 @@ export const shardOf = (given: Topic, partition: number): Effect.Effect<Shard | 
     return !isStored || engine === undefined ? undefined : yield* openPartitionIn(engine, latest, partition)
   })
 
+/** Up to this many partitions get a call each. A node that does not answer then delays only its own partitions. */
+const singleLooksMax = 32
+
+/**
+ * Returns `shardOf` for a caller that will ask about all of these partitions. A call to another node costs far more than a partition in it,
+ * so the ends of many remote partitions are read together. They are those of this call.
+ */
+export const shardFinder = (
+  topic: Topic,
+  partitions: ReadonlyArray<number>
+): Effect.Effect<(partition: number) => Effect.Effect<Shard | undefined, StorageError, ShardEngines>> =>
+  Effect.gen(function* () {
+    const service = yield* topicPartitions
+    const latest = yield* latestOf(topic)
+    const remote = partitions.filter((partition) => !service.has(latest, partition))
+    const found =
+      remote.length > singleLooksMax && service.lookAtMany !== undefined ? yield* service.lookAtMany(latest, remote) : undefined
+    return (partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> => {
+      const shard = found?.(partition)
+      return shard === undefined ? shardOf(topic, partition) : Effect.succeed(shard)
+    }
+  })
+
 const unpacked = (batch: Uint8Array) =>
   Effect.tryPromise({
     try: () => decompressBatchAsync(batch),

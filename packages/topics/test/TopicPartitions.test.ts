@@ -13,11 +13,13 @@ import type { AppendCallback } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { shardOptionsOf } from "@effectmq/storage/TopicShard"
+import * as StoredShards from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { vi } from "vitest"
 import { makePartitionWriters } from "../src/PartitionWriters.js"
 import * as TopicPartitions from "../src/TopicPartitions.js"
+import { shardFinder, TopicReader } from "../src/TopicReader.js"
 
 /** One group that is always active, so that appends take the path between groups. */
 const oneGroup = Layer.succeed(ShardGroups, {
@@ -30,17 +32,20 @@ const oneGroup = Layer.succeed(ShardGroups, {
   progress: () => []
 })
 
-const services = TopicPartitions.layer.pipe(
-  Layer.provideMerge(
-    Layer.mergeAll(
-      MetadataStore.layerMemory({
-        node: { nodeId: 1, name: "node-1", version: "0.7.0", addresses: [], roles: ["meta", "broker"] }
-      }),
-      ShardEngines.layer({}),
-      oneGroup
+const servicesOf = (version: string) =>
+  TopicPartitions.layer.pipe(
+    Layer.provideMerge(
+      Layer.mergeAll(
+        MetadataStore.layerMemory({
+          node: { nodeId: 1, name: "node-1", version, addresses: [], roles: ["meta", "broker"] }
+        }),
+        ShardEngines.layer({}),
+        oneGroup
+      )
     )
   )
-)
+
+const services = servicesOf("0.7.0")
 
 it.live.each([
   [false, "unknown"],
@@ -168,4 +173,43 @@ it.live("the ends of many partitions come in their order, with a reason for each
       ])
     }
   }).pipe(Effect.scoped, Effect.provide(services))
+)
+
+it.live.each([
+  { version: "0.8.0", looks: 1 },
+  { version: "0.7.0", looks: 301 }
+])(
+  "with a node of $version, a shard finder makes $looks single looks for 300 partitions and a missing one",
+  ({ looks, version }) =>
+    Effect.gen(function* () {
+      const create = { tenant: "default", name: "t", engine: "memory", partitions: 300 }
+      yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...create })
+      const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+      const writers = yield* makePartitionWriters
+      yield* writers.appendOne(topic, 299, { timestampMs: 1, key: undefined, value: Buffer.from("v"), headers: [] })
+      const partitions = yield* TopicPartitions.TopicPartitions
+      const other = { nodeId: 2, name: "node-2", version, addresses: [], roles: ["meta" as const] }
+      yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...other })
+      const looked: Array<number> = []
+      const elsewhere: TopicPartitions.TopicPartitionsService = {
+        ...partitions,
+        has: () => false,
+        look: (...wanted) => {
+          looked.push(wanted[1])
+          return partitions.look(...wanted)
+        }
+      }
+      const all = Array.from({ length: 301 }, (_, partition) => partition)
+      const found = yield* Effect.flatMap(shardFinder(topic, all), (find) =>
+        Effect.forEach(all, (partition) => Effect.orElseSucceed(find(partition), () => undefined))
+      ).pipe(Effect.provideService(TopicPartitions.TopicPartitions, elsewhere))
+      expect(looked).toEqual(all.slice(-looks))
+      expect(found.slice(298).map((shard) => shard?.committedOffset())).toEqual([0, 1, undefined])
+      // Only a single look creates a partition that was never written.
+      expect(yield* StoredShards.list(yield* ShardEngines.ShardEngines, topic)).toHaveLength(Math.min(looks, 300))
+      const alone = yield* partitions.look(topic, 299)
+      expect(alone.sizeBytes()).toBeGreaterThan(0)
+      expect(found[299]?.sizeBytes()).toBe(alone.sizeBytes())
+      expect((yield* new TopicReader(topic, 299, found[299]).read(0)).records).toHaveLength(1)
+    }).pipe(Effect.scoped, Effect.provide(servicesOf("0.8.0")))
 )

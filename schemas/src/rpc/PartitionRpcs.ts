@@ -58,12 +58,22 @@ export const EndsOfMany = Rpc.make("EndsOfMany", {
   payload: {
     topics: Schema.Array(
       Schema.Struct({ tenant: Schema.String, topic: Schema.String, topicId: Schema.Int, partitions: Schema.Array(Schema.Number) })
-    )
+    ),
+    /** Asks for `details`. */
+    withDetails: Schema.optional(Schema.Boolean)
   },
   success: Schema.Struct({
     startOffsets: Schema.Array(Schema.Number),
     committedOffsets: Schema.Array(Schema.Number),
-    refusals: Schema.Array(Schema.Struct({ index: Schema.Int, message: Schema.String }))
+    refusals: Schema.Array(Schema.Struct({ index: Schema.Int, message: Schema.String })),
+    /** These are the other fields of `Ends`, in the same order as the offsets. */
+    details: Schema.optional(
+      Schema.Struct({
+        sizesBytes: Schema.Array(Schema.Number),
+        localStartOffsets: Schema.Array(Schema.Number),
+        tieredEndOffsets: Schema.Array(Schema.Number)
+      })
+    )
   })
 })
 

@@ -6,10 +6,11 @@
  * - Within a partition the order is that of the offsets, whatever the timestamps say.
  * - A request reads a bounded number of records and bytes, and keeps no more than one page.
  */
-import { decodedSizeOf, shardOf, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
+import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { type BrowsedRecord, type DecodedValue, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { finds, nextTurn } from "../NamePages.js"
 import type { RecordCodecs } from "../Protocol.js"
@@ -96,16 +97,16 @@ class Page {
   }
 }
 
-const offsetIn = (cursor: string | undefined, partition: number): number | undefined => {
-  const text = cursor?.split(",", partition + 1)[partition]
-  return text === undefined || text === "" ? undefined : Number(text)
-}
+const offsetsIn = (cursor: string | undefined, { partitions }: Topic): ReadonlyArray<number | undefined> =>
+  cursor?.split(",", partitions).map((text) => (text === "" ? undefined : Number(text))) ?? []
 
 export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs | undefined) =>
   Effect.gen(function* () {
     const decode = decoderOf(topic, codecs)
     const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
     const partitions = wanted.partition === undefined ? all : [wanted.partition]
+    const find = yield* shardFinder(topic, partitions)
+    const [fromOffsets, toOffsets] = [offsetsIn(wanted.from, topic), offsetsIn(wanted.to, topic)]
     const isBackwards = wanted.end === "newest"
     const matches = matcherOf(wanted.contains ?? "")
     const untilMs = performance.now() + budget.ms
@@ -118,16 +119,19 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
 
     const scan = (partition: number) =>
       Effect.gen(function* () {
-        const shard = yield* shardOf(topic, partition)
+        const shard = yield* find(partition)
         const [startOffset, endOffset] = [shard?.startOffset() ?? 0, shard?.committedOffset() ?? 0]
-        const since = wanted.sinceMs === undefined || shard === undefined ? 0 : yield* shard.offsetForTimestamp(wanted.sinceMs)
-        const high = Math.max(startOffset, Math.min(endOffset, offsetIn(wanted.to, partition) ?? endOffset))
-        const low = Math.min(high, Math.max(startOffset, since, wanted.offset ?? 0, offsetIn(wanted.from, partition) ?? 0))
+        const since =
+          wanted.sinceMs === undefined || shard === undefined || startOffset === endOffset
+            ? 0
+            : yield* shard.offsetForTimestamp(wanted.sinceMs)
+        const high = Math.max(startOffset, Math.min(endOffset, toOffsets[partition] ?? endOffset))
+        const low = Math.min(high, Math.max(startOffset, since, wanted.offset ?? 0, fromOffsets[partition] ?? 0))
         const first = isBackwards ? high : low
         const range: Range = { from: first, to: first, startOffset, endOffset }
         ranges.set(partition, range)
 
-        const reader = new TopicReader(topic, partition)
+        const reader = new TopicReader(topic, partition, shard)
         const left = { records: budget.records / partitions.length, bytes: budget.bytes / partitions.length }
         let rank = Number.NEGATIVE_INFINITY
         const hasRoom = () => !firstEvicted.has(partition) && page.takes(rank)
@@ -202,7 +206,9 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
         )
       )
 
-    yield* Effect.forEach(partitions, scan, { concurrency: 16, discard: true })
+    // An empty partition is scanned without any wait, so thousands of them would hold up the reads of the others.
+    const pause = makePause()
+    yield* Effect.forEach(partitions, (partition) => Effect.zipRight(pause, scan(partition)), { concurrency: 16, discard: true })
     for (const [partition, offset] of firstEvicted) {
       const range = ranges.get(partition) as Range
       if (isBackwards) range.from = offset + 1
@@ -210,7 +216,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
     }
     // A partition that was not read stays where the request had it.
     const cursor = (side: "from" | "to") =>
-      all.map((one) => ranges.get(one)?.[side] ?? offsetIn(wanted.from, one) ?? offsetIn(wanted.to, one) ?? "").join()
+      all.map((one) => ranges.get(one)?.[side] ?? fromOffsets[one] ?? toOffsets[one] ?? "").join()
     const records = page.kept.map(({ record }) => record)
     const result: RecordPage = {
       records: isBackwards ? records : records.reverse(),

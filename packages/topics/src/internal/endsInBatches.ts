@@ -3,7 +3,10 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { EndsOfMany } from "@effectmq/schemas/rpc/PartitionRpcs"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import type { ShardEnds } from "../RemoteShard.js"
 
 export type TopicPartition = readonly [topic: Topic, partition: number]
 
@@ -14,6 +17,9 @@ type Request = typeof EndsOfMany.payloadSchema.Type
 type Answer = typeof EndsOfMany.successSchema.Type
 
 const groupsAtOnce = 16
+/** The owner may have to open every partition of a call, and must manage that within `callMsMax`. */
+const partitionsPerCallMax = 256
+const callMsMax = 4000
 
 const requestOf = (wanted: ReadonlyArray<TopicPartition>): Request => {
   const topics: Array<Request["topics"][number] & { readonly partitions: Array<number> }> = []
@@ -57,4 +63,44 @@ export const endsByCall = <E>(
     const ends = startOffsets.map((startOffset, at): PartitionEnds => ({ startOffset, endOffset: committedOffsets[at] }))
     for (const { index, message } of refusals) ends[index] = message
     return ends
+  })
+
+/**
+ * Finds everything that `Ends` reports about many partitions of one topic. The result leaves out the partitions that are refused, and the
+ * remaining partitions of a shard group after one of its calls has failed.
+ */
+export const detailedEnds = <E>(
+  topic: Topic,
+  partitions: ReadonlyArray<number>,
+  groupOf: (partition: number) => number | undefined,
+  call: (groupId: number | undefined, request: Request) => Effect.Effect<Answer, E> | undefined
+): Effect.Effect<ReadonlyMap<number, ShardEnds>> =>
+  Effect.suspend(() => {
+    const partitionsByGroup = new Map<number | undefined, Array<number>>()
+    for (const partition of partitions) {
+      const groupId = groupOf(partition)
+      if (partitionsByGroup.get(groupId)?.push(partition) === undefined) partitionsByGroup.set(groupId, [partition])
+    }
+    const endsByPartition = new Map<number, ShardEnds>()
+    const askGroup = ([groupId, all]: [number | undefined, Array<number>]) =>
+      Effect.gen(function* () {
+        for (const some of Arr.chunksOf(all, partitionsPerCallMax)) {
+          const topics = [{ tenant: topic.tenant, topic: topic.name, topicId: topic.topicId, partitions: some }]
+          const answer = call(groupId, { topics, withDetails: true })
+          if (answer === undefined) return
+          const { committedOffsets, details, refusals, startOffsets } = yield* Timeouts.timeout(answer, callMsMax)
+          if (details === undefined) return
+          for (const [at, partition] of some.entries()) {
+            endsByPartition.set(partition, {
+              startOffset: startOffsets[at],
+              committedOffset: committedOffsets[at],
+              sizeBytes: details.sizesBytes[at],
+              localStartOffset: details.localStartOffsets[at],
+              tieredEndOffset: details.tieredEndOffsets[at]
+            })
+          }
+          for (const { index } of refusals) endsByPartition.delete(some[index])
+        }
+      }).pipe(Effect.ignore)
+    return Effect.as(Effect.forEach(partitionsByGroup, askGroup, { concurrency: groupsAtOnce, discard: true }), endsByPartition)
   })
