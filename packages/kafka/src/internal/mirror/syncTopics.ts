@@ -135,7 +135,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
   const { sourceClusterId } = context.definitionIn()?.value ?? {}
   if (source.clusterId !== sourceClusterId)
     throw new Error(`the source is now the cluster ${source.clusterId}, and was ${sourceClusterId}`)
-  const budget = new StateBudget(host.metadata, topics)
+  const budget = new StateBudget(host.metadata, topics, host.limits.current)
   const attempt = (name: string, change: () => Promise<unknown>) =>
     change().catch((error) => void problems.push(`topic ${name}: ${messageOf(error)}`))
   const withSourceConfigs = async (
@@ -152,7 +152,7 @@ export const syncTopics = async (context: MirrorContext, source: SourceMetadata,
         const configs = configsByName.get(remote.name) ?? new Error("the source has not described its configs")
         if (configs instanceof Error) throw configs
         if (!context.copiedTopics().has(remote.name))
-          budget.reserve(remote.name, Math.max(remote.partitions.length, topics.get(remote.name)?.partitions ?? 0))
+          budget.reserve(remote.name, remote.partitions.length, topics.get(remote.name)?.partitions)
         const leftOut = await use(context, source, remote, configs)
         if (leftOut.length > 0) warnings.push(`topic ${remote.name}: these configs were not copied: ${leftOut.join(", ")}`)
       }
