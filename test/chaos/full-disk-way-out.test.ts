@@ -4,6 +4,7 @@
  */
 import { readdirSync, statfsSync, statSync } from "node:fs"
 import { join } from "node:path"
+import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { connect } from "amqplib"
 import { Kafka, logLevel, Partitioners } from "kafkajs"
 import { afterEach, describe, expect, it } from "vitest"
@@ -14,6 +15,7 @@ import { SmallDisk } from "../support/SmallDisk.js"
 import { until } from "../support/Until.js"
 
 const mebibyte = 2 ** 20
+const logCharactersMax = 10_000
 const value = Buffer.alloc(500_000)
 const settings = { "auth.allowAnonymous": true, "node.warmUp": false }
 
@@ -37,10 +39,19 @@ describe.runIf(SmallDisk.isPermitted("freeing space on a full disk"))("an operat
     }
     const cluster = await ClusterProcesses.start({ ...options, nodes: sizes.length, directoryOf })
     cleanups.push(() => cluster.remove())
-    const isOnline = async () => (await cluster.status(1))?.groups?.every(({ state }) => state === "online") === true
-    const online = () => until(isOnline, "all groups are online", 60_000)
+    const nodes = cluster.nodeIds.map((nodeId) => cluster.node(nodeId))
+    let status: ClusterStatus | undefined
+    const isOnline = async () => {
+      status = await cluster.status(1)
+      return status?.groups?.every(({ state }) => state === "online") === true
+    }
+    const report = () => {
+      const logs = nodes.map(({ output }, index) => `log of node ${index + 1}:\n${output.slice(-logCharactersMax)}`)
+      return ["all groups are online", `status: ${JSON.stringify(status)}`, ...logs].join("\n")
+    }
+    const online = () => until(isOnline, report, 60_000)
     await online()
-    return { disks, first: cluster.node(1), nodes: cluster.nodeIds.map((nodeId) => cluster.node(nodeId)), online }
+    return { disks, first: cluster.node(1), nodes, online }
   }
 
   const api = (node: BrokerProcess, method: string, path: string, body?: unknown) =>
@@ -183,6 +194,8 @@ describe.runIf(SmallDisk.isPermitted("freeing space on a full disk"))("an operat
     fill()
     const otherProgram = setInterval(fill, 20)
     cleanups.push(() => clearInterval(otherProgram))
+    // The first node hands its shard groups to the others, which must return them after the restart.
+    await first.stop()
     await Promise.all(nodes.map((node) => node.stop()))
     await Promise.all(nodes.map((node) => node.start()))
     await online()

@@ -76,18 +76,36 @@ it("lets a new group begin with a majority of its replicas once it has waited lo
   expect(ownerStep(begun, upTo(3), false)).toEqual({ is: "changeReplicas", replicas: [1, 2, 3] })
 })
 
-it("does not return a group to a preferred node whose disk is full", () => {
-  const group = changed(implicitGroup(1), { copies: 3, replicas: [1, 2, 3], inSync: [1, 2, 3], target: [2, 1, 3] })
-  const progress = (isDiskFull: boolean) => () => ({
+const withFullDisks =
+  (...nodeIds: ReadonlyArray<number>) =>
+  (nodeId: number) => ({
     isInSync: true,
     canOwn: true,
     hasAll: true,
     lagBytes: 0,
     copiedBytes: 0,
-    isDiskFull
+    isDiskFull: nodeIds.includes(nodeId)
   })
-  expect(ownerStep(group, progress(false), false)).toMatchObject({ is: "handOver", to: 2 })
-  expect(ownerStep(group, progress(true), false)).toBeUndefined()
+
+const awayFromNode2 = changed(implicitGroup(1), { copies: 3, replicas: [1, 2, 3], inSync: [1, 2, 3], target: [2, 1, 3] })
+
+it("does not return a group from a node with room to a preferred node whose disk is full", () => {
+  expect(ownerStep(awayFromNode2, withFullDisks(), false)).toMatchObject({ is: "handOver", to: 2 })
+  expect(ownerStep(awayFromNode2, withFullDisks(2), false)).toBeUndefined()
+  expect(ownerStep(awayFromNode2, withFullDisks(2, 3), false)).toBeUndefined()
+})
+
+it("returns a group to its preferred node if both disks are full, unless that node cannot write", () => {
+  const allFull = withFullDisks(1, 2, 3)
+  expect(ownerStep(awayFromNode2, allFull, false)).toMatchObject({ is: "handOver", to: 2 })
+  expect(ownerStep(awayFromNode2, withFullDisks(1, 2), false)).toMatchObject({ is: "handOver", to: 2 })
+  expect(ownerStep(awayFromNode2, (nodeId) => ({ ...allFull(nodeId), canOwn: nodeId !== 2 }), false)).toBeUndefined()
+})
+
+it("drains a node whose disk is full to a node with room, or else to another full one", () => {
+  const group = changed(implicitGroup(1), { copies: 2, replicas: [1, 2], inSync: [1, 2], target: [2, 3] })
+  expect(ownerStep(group, withFullDisks(1, 2), false)).toEqual({ is: "handOver", to: 3, replicas: [2, 3] })
+  expect(ownerStep(group, withFullDisks(1, 2, 3), false)).toEqual({ is: "handOver", to: 2, replicas: [2, 3] })
 })
 
 it("names the groups that go with a node", () => {

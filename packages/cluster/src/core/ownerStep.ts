@@ -31,19 +31,20 @@ export const ownerStep = (
     return isInSync && lagBytes < lagBytesMax
   }
   const canTake = (nodeId: number) => nodeId !== primary && isClose(nodeId) && progressOf(nodeId).canOwn
+  const hasRoom = (nodeId: number) => !progressOf(nodeId).isDiskFull
   if (mustLeave) {
     const able = [...new Set([...target, ...replicas])].filter((nodeId) => replicas.includes(nodeId) && canTake(nodeId))
-    const to = able.find((nodeId) => !progressOf(nodeId).isDiskFull) ?? (able[0] as number)
+    const to = able.find(hasRoom) ?? (able[0] as number)
     return able.length < quorumOf(replicas) ? undefined : { is: "handOver", to, replicas }
   }
   const preferred = target[0] as number
   const close = target.filter(isClose)
   const hasMajority = close.length >= quorumOf(target)
   if (hasMajority && target.every((nodeId) => replicas.includes(nodeId) || isClose(nodeId))) {
-    // A node with a full disk would have to give the group away again after a few writes.
-    const to = (target.includes(primary) ? [preferred] : target).find(
-      (nodeId) => canTake(nodeId) && !progressOf(nodeId).isDiskFull
-    )
+    const able = (target.includes(primary) ? [preferred] : target).filter(canTake)
+    // A node with a full disk would have to give the group away again after a few writes. If the primary's disk is full too, the
+    // group is no safer here, so the move completes.
+    const to = able.find(hasRoom) ?? (hasRoom(primary) ? undefined : able[0])
     if (to !== undefined) return { is: "handOver", to, replicas: target }
     if (target.includes(primary) && !isSameSet(replicas, target)) return { is: "changeReplicas", replicas: target }
   } else if (isOverdue && hasMajority && close.includes(primary) && close.length > replicas.length)
