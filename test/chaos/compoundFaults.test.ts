@@ -58,15 +58,15 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
   const node = (nodeId: number) => cluster.node(nodeId)
   const shardsOf = (nodeId: number) => join(node(nodeId).dataDir, "shards")
   const each = (some: ReadonlyArray<number>, act: (nodeId: number) => unknown) => Promise.all(some.map(act))
-  const createTopic = async (name: string, nodeId: number) =>
-    expect((await cluster.call(nodeId, "PUT", `topics/${name}`, { partitions: 6 }, 60_000)).status).toBe(201)
+  const createTopic = async (name: string) =>
+    expect((await cluster.call(1, "PUT", `topics/${name}`, { partitions: 6 }, 60_000)).status).toBe(201)
   const produce = async (topic: string, value: string) => {
     const producer = load.kafka().producer({ retry: { retries: 60, maxRetryTime: 1000 } })
     await producer.connect()
     await producer.send({ topic, messages: Array.from({ length: 6 }, (_, partition) => ({ partition, value })) })
     await producer.disconnect()
   }
-  await Promise.all([createTopic("ledger", 1), createTopic("markers", 1), createTopic("reused", 1)])
+  await Promise.all(["ledger", "markers", "reused"].map(createTopic))
   const servers = nodeIds.map((nodeId) => `127.0.0.1:${node(nodeId).kafkaPort}`).join(",")
   const librdkafka = new IdempotentProducer(servers, "ledger", 6)
   const progress = () => Promise.all([load.progress(), librdkafka.progress()])
@@ -129,6 +129,7 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
 
   const recreateTopic = async (hanging: number, asked: number) => {
     await produce("reused", "deleted")
+    const create = () => cluster.call(asked, "PUT", "topics/reused", { partitions: 6 }, 60_000)
     const recreate = async () => {
       node(hanging).pause()
       await until(
@@ -136,7 +137,15 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
         "the deletion",
         60_000
       )
-      await createTopic("reused", asked)
+      // The two remaining nodes are both needed for a change, so a pause of either is answered with 503. The change may have been made.
+      let answer = await create()
+      const wasRefused = answer.status === 503
+      await until(
+        async () => answer.status !== 503 || (answer = await create()).status !== 503,
+        () => `the creation: ${JSON.stringify(answer.body)}`,
+        60_000
+      )
+      expect(wasRefused ? [200, 201] : [201], JSON.stringify(answer.body)).toContain(answer.status)
     }
     await without(hanging, recreate, () => node(hanging).resume())
     await settled()
