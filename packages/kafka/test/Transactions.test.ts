@@ -1,12 +1,15 @@
 /**
  * Transactions by single requests, with both protocols.
  */
+import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { readBatchHeader, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { KafkaServer } from "../src/KafkaServer.js"
+import { ProducerTable } from "../src/producers/ProducerTable.js"
 import { defaultTransactionOptions, type TransactionOptions } from "../src/TransactionOptions.js"
 import { batchOf, type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"
 import { committedValues, fetchRequest, offsetOf, readCommitted, Transacting } from "./support/Transacting.js"
@@ -272,6 +275,28 @@ it("does not let one transactional id write into the transaction of another", as
   Object.assign(b, { producerId: a.producerId }).sequencesByPartition.set("t/0", 1)
   expect(await b.write("t", "foreign")).toBe(ErrorCode.invalidProducerIdMapping)
   expect((await client.produce("t", ["plain"], { ...a.identity, baseSequence: 1 })).errorCode).toBe(ErrorCode.invalidTxnState)
+})
+
+it("blames a producer for a transaction without a marker only if the broker is still the leader", async () => {
+  const { client, producer } = await start()
+  const a = await producer("a")
+  await a.send("t", "open")
+  // The partition misses the marker, as a former leader does.
+  const marker = vi
+    .spyOn(ProducerTable.prototype, "appendMarker")
+    .mockImplementationOnce((_marker, _epoch, done) => done(undefined, 1))
+  onTestFinished(() => marker.mockRestore())
+  expect(await a.end(false)).toBe(0)
+  await a.settled()
+  const confirm = vi.spyOn(soleOwnership, "confirm")
+  onTestFinished(() => confirm.mockRestore())
+  const replaced = new StorageError({ reason: "not-owner", message: "another node owns the group" })
+  const plain = async () => (await client.produce("t", ["plain"], { ...a.identity, baseSequence: 0 })).errorCode
+  for (const write of [() => a.write("t", "next"), plain]) {
+    confirm.mockImplementationOnce((done) => queueMicrotask(() => done(replaced)))
+    expect([await write(), await write()]).toEqual([ErrorCode.notLeaderOrFollower, ErrorCode.invalidTxnState])
+  }
+  expect(await ends(client)).toEqual({ stable: 0, end: 1 })
 })
 
 it("refuses what is past its limits, and forgets ids that are not used", async () => {

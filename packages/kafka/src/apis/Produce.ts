@@ -38,11 +38,12 @@ import { makeHoldDelayed } from "../internal/DelayedRecords.js"
 import { limits } from "../internal/limits.js"
 import { PassedBatch } from "../internal/passBatch.js"
 import { type NumberedBatch, numberedBatch, RefusedBatches } from "../internal/RefusedBatches.js"
-import { Enlistment, plainProblem } from "../internal/transactions/Enlistment.js"
+import { Enlistment, needsConfirmedLeader, plainProblem } from "../internal/transactions/Enlistment.js"
 import { Transactions } from "../internal/transactions/Transactions.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import type { SequenceRefused } from "../producers/ProducerTable.js"
+import type { BatchProblem } from "../topics/checkBatch.js"
 import type { Partition } from "../topics/Partition.js"
 import { isRefusedByName, mayWrite, quietly } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
@@ -119,6 +120,14 @@ const codeBySequenceProblem: Readonly<Record<SequenceRefused["reason"], number>>
   "stale-epoch": ErrorCode.invalidProducerEpoch,
   unnumbered: ErrorCode.invalidRecord
 }
+
+type Refuse = (errorCode: number, problem: string) => void
+
+/** Gives a final error only once the node has confirmed that it leads the partition. Otherwise the producer gets a retriable one. */
+const refuseIfLeading = (partition: Partition, { errorCode, message }: BatchProblem, refuse: Refuse): void =>
+  partition.confirmLeader((doubt) =>
+    doubt === undefined ? refuse(errorCode, message) : refuse(storageErrorCode(doubt), doubt.reason)
+  )
 
 /** A request whose batches are on their way to the disk. They are appended in order; where that takes several turns, later requests wait. */
 class Production {
@@ -314,7 +323,14 @@ class Production {
       return this.refuse(attempt, ErrorCode.requestTimedOut, firstCopyFailed)
     const problem =
       this.enlistment === undefined ? plainProblem(partition, records) : this.enlistment.problemOf(partition, records)
-    if (problem !== undefined) return this.refuse(attempt, problem.errorCode, problem.message)
+    if (problem !== undefined) {
+      if (!needsConfirmedLeader(problem)) return this.refuse(attempt, problem.errorCode, problem.message)
+      this.left++
+      return refuseIfLeading(partition, problem, (errorCode, message) => {
+        this.refuse(attempt, errorCode, message)
+        this.finishOne()
+      })
+    }
     const logAppendTimeMs = batchHasAppendTime(records) ? batchMaxTimestampMs(records) : -1
     this.recordCount += batchRecordCount(records)
     this.bytes += records.length
@@ -342,12 +358,7 @@ class Production {
     if (isBehind()) session.restWhile(isBehind)
   }
 
-  private notAppended(
-    partition: Partition,
-    { numbered }: Attempt,
-    error: StorageError | SequenceRefused,
-    refuse: (errorCode: number, problem: string) => void
-  ): void {
+  private notAppended(partition: Partition, { numbered }: Attempt, error: StorageError | SequenceRefused, refuse: Refuse): void {
     if (error instanceof StorageError) return refuse(storageErrorCode(error), error.reason)
     const errorCode = codeBySequenceProblem[error.reason]
     if (error.reason !== "out-of-order") return refuse(errorCode, error.reason)
@@ -355,7 +366,7 @@ class Production {
     const errorBefore = numbered && this.call.session.refusedBatches?.errorBefore(numbered)
     if (errorBefore !== undefined) return refuse(errorBefore, behindRefused)
     // The missing batches may be with a newer leader, and `OUT_OF_ORDER_SEQUENCE_NUMBER` stops librdkafka for good.
-    partition.confirmLeader((doubt) => refuse(doubt === undefined ? errorCode : storageErrorCode(doubt), (doubt ?? error).reason))
+    refuseIfLeading(partition, { errorCode, message: error.reason }, refuse)
   }
 
   private finishOne(): void {

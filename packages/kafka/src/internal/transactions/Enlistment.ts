@@ -36,6 +36,9 @@ const unfinished = problem(ErrorCode.invalidTxnState, "the producer has another 
 /** The error on which every producer sends again without looking for another leader. */
 const unreachable = problem(ErrorCode.notEnoughReplicas, "the coordinator of the transaction cannot answer now")
 
+/** Whether the problem may be due to an outdated log: a former leader lacks the markers that its successor has stored. */
+export const needsConfirmedLeader = (found: BatchProblem): boolean => found === unfinished
+
 const problemOf = (errorCode: number, version: number): BatchProblem => {
   switch (errorCode) {
     case ErrorCode.producerFenced:
@@ -125,7 +128,7 @@ export class Enlistment {
       return refusal
     }
     if (!this.transactions.fence(call.client.principal.tenant).admitsWrite(producerId, answer.serial)) return ended
-    // Its marker was lost with the end of the log. The abort that the client answers with ends it.
+    // The marker went to a newer leader, or was lost with the end of the log. If it was lost, the client's abort ends the transaction.
     if (knownEpoch < producerEpoch && producers.transactions.firstOffsetsByProducer.has(producerId)) return unfinished
     producers.enlisted(producer, transactionalId)
     return undefined
