@@ -6,6 +6,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it, onTestFinished } from "vitest"
 import { type RunOptions, RunResults } from "../support/RunResults.mjs"
+import { namesLines } from "../support/runSuites.mjs"
 
 const items = ["node 1", "node 2", "node 3", "node 4", "node 5", "queue 6"]
 
@@ -64,4 +65,8 @@ it("repeats an item whose result was cut short", () => {
   const { folder, open } = afterInterruption()
   for (const name of readdirSync(folder)) writeFileSync(join(folder, name), '{"outcome":"pas')
   expect(pendingOf(open())).toEqual(items)
+})
+
+it("counts a file that is named by its whole path as run completely, unless the path names a line", () => {
+  expect([{}, { testLines: [] }, { testLines: [12] }].map(namesLines)).toEqual([false, false, true])
 })

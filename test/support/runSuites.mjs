@@ -38,6 +38,9 @@ export const failuresOf = (module) => {
   return [causeOf([module, ...module.children.allSuites()].flatMap((suite) => suite.errors()))]
 }
 
+/** Whether the command line chose single tests of a file by line. Vitest gives an empty list to a file that is named by its whole path. */
+export const namesLines = ({ testLines = [] }) => testLines.length > 0
+
 const pathOf = ({ moduleId }) => relative(root, moduleId)
 
 /** A Vitest reporter that records each file as it ends. Vitest marks the tests that a filter or `--bail` leaves out as skipped. */
@@ -85,7 +88,7 @@ export const runSuites = async ({ name, words, canRun = () => true }) => {
   const strayErrors = []
   // Vitest ends the process on a signal. This listener comes first, so an interrupted run has its summary too.
   process.prependOnceListener("exit", () => process.stdout.write(`\n${strayErrors.join("")}${results.summary()}\n`))
-  const isFiltered = options.testNamePattern !== undefined || chosen.some(({ testLines }) => testLines !== undefined)
+  const isFiltered = options.testNamePattern !== undefined || chosen.some(namesLines)
   vitest.reporters.push(recorder(results, () => isFiltered || vitest.isCancelling, strayErrors))
 
   const pending = chosen.filter((file) => results.isPending(pathOf(file)))

@@ -1,0 +1,1 @@
+export declare const namesLines: (file: { readonly testLines?: ReadonlyArray<number> }) => boolean
