@@ -234,11 +234,18 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
       "a clock is wrong while a node is down": () => setClock(victim, second, random.pick([8, -8])),
       "a disk is full": async () => {
         // The write-ahead log has reserved its space: the disk is full for the node once that is used.
-        await load.bulk(100, () => {
-          well.delete(3)
-          disk?.fill()
-        })
-        await load.progress()
+        // Retention frees a little space. If the node kept that, it would stay in sync and stop all publishers at its reserve.
+        let otherProgram: NodeJS.Timeout | undefined
+        try {
+          await load.bulk(100, () => {
+            well.delete(3)
+            disk?.fill()
+            otherProgram = setInterval(() => disk?.fill(), 300)
+          })
+          await load.progress()
+        } finally {
+          clearInterval(otherProgram)
+        }
         disk?.free()
         well.add(3)
       }
