@@ -211,5 +211,5 @@ it.live.each([
       expect(alone.sizeBytes()).toBeGreaterThan(0)
       expect(found[299]?.sizeBytes()).toBe(alone.sizeBytes())
       expect((yield* new TopicReader(topic, 299, found[299]).read(0)).records).toHaveLength(1)
-    }).pipe(Effect.scoped, Effect.provide(servicesOf("0.8.0")))
+    }).pipe(Effect.scoped, Effect.provide(servicesOf(version)))
 )
