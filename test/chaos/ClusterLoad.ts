@@ -215,7 +215,8 @@ export class ClusterLoad {
       clientId,
       clean: false,
       protocolVersion: 5,
-      properties: { sessionExpiryInterval: 3600 },
+      // The session of the client that stays away must outlast the longest test, which may take two hours.
+      properties: { sessionExpiryInterval: 86_400 },
       resubscribe: false
     } as const
     const again = { reconnectPeriod: 100, reconnectOnConnackError: true, connectTimeout: 4000, keepalive: 3 }
