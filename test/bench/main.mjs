@@ -10,7 +10,7 @@ const { values: options, positionals } = parseArgs({
   options: {
     cases: { type: "string" },
     peers: { type: "string" },
-    runs: { type: "string", default: "5" },
+    runs: { type: "string" },
     seconds: { type: "string", default: "5" },
     write: { type: "boolean" },
     before: { type: "string" },
@@ -60,7 +60,7 @@ const others = {
 const benchmarksByOption = {
   write: ["protocols", "scale", "simulation", "sizing"],
   peers: ["amqp", "amqp-http", "cluster", "kafka", "mqtt", "protocols", "replication", "rocketmq"],
-  before: ["amqp", "bounds", "mqtt"],
+  before: ["amqp", "bounds", "kafka", "mqtt", "protocols", "scale"],
   list: ["bounds", "mqtt", "rocketmq", "scale", "simulation", "size"],
   sizes: ["scale", "size"],
   scale: ["bounds", "s3-requests", "scale", "size"],
@@ -71,7 +71,7 @@ const benchmarksByOption = {
   "per-node": ["scale"],
   set: ["bounds", "scale", "size"]
 }
-const [runs, seconds] = [Number(options.runs), Number(options.seconds)]
+const [runs, seconds] = [Number(options.runs ?? 5), Number(options.seconds)]
 if (!Object.hasOwn(others, positionals.join()) || !(runs >= 1) || !(seconds > 0)) {
   const flags = "[--cases a,b] [--peers a,b] [--runs n] [--seconds n] [--write] [--before DIR] [--profiles DIR] [--list]"
   say(`usage: npm run bench -- ${Object.keys(others).sort().join("|")} ${flags}`)

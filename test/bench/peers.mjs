@@ -176,10 +176,14 @@ const twoProcesses = {
   start: async () => startEffectmq({ processes: 2, settings: { "cluster.rpc.port": await freePort() } })
 }
 
-/** Another clone that is set up, named by `--before`. */
+/** The command of another clone that is set up. */
+export const programIn = (clone) => join(clone, "services/cli/bin/effectmq.js")
+export const versionIn = (clone) => JSON.parse(readFileSync(join(clone, "services/cli/package.json"), "utf8")).version
+
+/** The clone that `--before` names. */
 const before = {
-  version: () => JSON.parse(readFileSync(join(process.env.BENCH_BEFORE, "services/cli/package.json"), "utf8")).version,
-  start: (options) => startEffectmq({ ...options, program: join(process.env.BENCH_BEFORE, "services/cli/bin/effectmq.js") })
+  version: () => versionIn(process.env.BENCH_BEFORE),
+  start: (options) => startEffectmq({ ...options, program: programIn(process.env.BENCH_BEFORE) })
 }
 
 export const peers = {

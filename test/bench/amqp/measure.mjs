@@ -2,7 +2,7 @@
  * One run of one case on one broker: starts it afresh, lets the generator work, ends both. Only RabbitMQ is shared by runs.
  */
 import { fileURLToPath } from "node:url"
-import { remove, temporaryFolder } from "../peers.mjs"
+import { programIn, remove, temporaryFolder } from "../peers.mjs"
 import { cpuSeconds, residentBytes, sleep, start, stop } from "../processes.mjs"
 import { withNodes } from "../cluster/nodes.mjs"
 import { peers } from "./peers.mjs"
@@ -86,7 +86,7 @@ const comparisons = {
   /** Both at once, so that they meet the same machine. */
   before: async (options) => {
     if (options.before === undefined) throw new Error("name another build with --before DIR")
-    const programs = [`${options.before}/services/cli/bin/effectmq.js`, undefined]
+    const programs = [programIn(options.before), undefined]
     const brokers = await Promise.all(programs.map((program) => peers.effectmq.start({ ...options, program })))
     try {
       return compared(...(await Promise.all(brokers.map((one) => generate(one, { ...options, unit: "msg/s", warmUpMs: 4000 })))))

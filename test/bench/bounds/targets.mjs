@@ -2,10 +2,9 @@
  * The servers that `bounds` compares. A target has the `pids` of its processes, its `port`, and `stop`. EffectMQ also has its `cluster`.
  */
 import { readdirSync, readFileSync } from "node:fs"
-import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { folderUntilExit } from "../kafka/brokers.mjs"
-import { certFile, fixtureFile, keyFile, peers, remove } from "../peers.mjs"
+import { certFile, fixtureFile, keyFile, peers, programIn, remove } from "../peers.mjs"
 import { freePort, start, stop, untilAccepts } from "../processes.mjs"
 import { Cluster } from "../scale/Cluster.mjs"
 import { range, sum } from "../scale/tasks.mjs"
@@ -19,7 +18,7 @@ export const startBroker = async ({ protocol, nodes = 1, isTls, asksCertificate 
   const cluster = await Cluster.start({
     size: nodes,
     settings: { "cluster.heartbeatMs": 300, "limits.connectionsPerSecond": 0, ...trust, ...settings },
-    broker: { isTls, ...(root && { program: join(root, "services/cli/bin/effectmq.js") }) }
+    broker: { isTls, ...(root && { program: programIn(root) }) }
   })
   process.on("exit", () => remove(cluster.folder))
   return { cluster, pids: cluster.pids, port: cluster.port(0, protocol), stop: () => cluster.stop() }

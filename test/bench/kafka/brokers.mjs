@@ -4,7 +4,7 @@
  */
 import { readdirSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
-import { peers, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
+import { peers, programIn, remove, startEffectmq, temporaryFolder } from "../peers.mjs"
 import { freePort, start, stop, untilAccepts } from "../processes.mjs"
 import { classPath } from "./driver.mjs"
 
@@ -67,7 +67,7 @@ const kafka = {
 const effectmq = {
   name: "EffectMQ",
   version: peers.effectmq.version,
-  start: async () => {
+  start: async (program) => {
     const port = await freePort()
     const settings = {
       "kafka.tcp.port": port,
@@ -75,8 +75,11 @@ const effectmq = {
       "mqtt.tcp.enabled": false,
       "amqp.tcp.enabled": false
     }
-    return { ...(await startEffectmq({ settings, dataDir: folderUntilExit() })), port }
+    return { ...(await startEffectmq({ program, settings, dataDir: folderUntilExit() })), port }
   }
 }
 
 export const brokers = { effectmq, kafka }
+
+/** EffectMQ from the clone that `--before` names. */
+export const earlierBuildIn = (clone) => ({ name: "earlier build", start: () => effectmq.start(programIn(clone)) })

@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- kafka`: EffectMQ beside Apache Kafka, driven by Kafka's own perf tools. Both stay up for all cases and take turns.
+ * `npm run bench -- kafka`: EffectMQ beside Apache Kafka, driven by Kafka's own perf tools. All brokers stay up for all cases and take turns.
  * A run is a fixed amount of work, in proportion to `--seconds`.
  */
 import { spawnSync } from "node:child_process"
 import { install } from "../../peers/installs.mjs"
 import { cpuSeconds, peakResidentBytes } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
-import { brokers, folderUntilExit } from "./brokers.mjs"
+import { brokers, earlierBuildIn, folderUntilExit } from "./brokers.mjs"
 import { cases } from "./cases.mjs"
 import { startDriver } from "./driver.mjs"
 
@@ -42,9 +42,9 @@ const measureCase = async (name, running, { folder, run, runs, say, scale }) => 
 
 const mediansOf = (all) => ({ value: median(all.map(({ value }) => value)), seconds: median(all.map(({ seconds }) => seconds)) })
 
-const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) => {
-  const [ours, theirs] = [brokers.effectmq, brokers.kafka].map(
-    (broker) => results.map(mediansOf)[running.findIndex((one) => one.name === broker.name)]
+const rowOf = (name, { isLower, must, orWork, title, unit }, resultsByBroker) => {
+  const [ours, theirs, earlier] = ["effectmq", "kafka", "before"].map(
+    (broker) => resultsByBroker[broker] && mediansOf(resultsByBroker[broker])
   )
   const [ratio, work] = [ours?.value / theirs?.value, ours?.seconds / theirs?.seconds]
   const isMet = isLower ? ratio < must : ratio >= must || work <= orWork
@@ -54,6 +54,7 @@ const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) =
     what: title,
     unit,
     EffectMQ: number(ours?.value),
+    ...(earlier && { "earlier build": number(earlier.value) }),
     "Apache Kafka": number(theirs?.value),
     ratio: text(ratio),
     "ratio of processor time": text(work),
@@ -62,7 +63,15 @@ const rowOf = (name, { isLower, must, orWork, title, unit }, running, results) =
   }
 }
 
-export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.keys(brokers), onCase, runs, seconds, say }) => {
+export const benchKafka = async ({
+  chosen = Object.keys(cases),
+  asked = Object.keys(brokers),
+  before,
+  onCase,
+  runs,
+  seconds,
+  say
+}) => {
   const unknown = [...chosen.filter((name) => !(name in cases)), ...asked.filter((name) => !(name in brokers))]
   if (unknown.length > 0 || !(runs >= 1)) {
     say(`--cases are ${Object.keys(cases).join(", ")}; --peers are ${Object.keys(brokers).join(", ")}; --runs is 1 or more`)
@@ -70,17 +79,18 @@ export const benchKafka = async ({ chosen = Object.keys(cases), asked = Object.k
   }
   install("kafka")
   const [folder, driver, running, rows] = [folderUntilExit(), startDriver(), [], []]
-  const byBroker = (results) => Object.fromEntries(asked.map((name, index) => [name, results[index]]))
+  const entries = [...asked.map((name) => [name, brokers[name]]), ...(before ? [["before", earlierBuildIn(before)]] : [])]
+  const byBroker = (results) => Object.fromEntries(entries.map(([name], index) => [name, results[index]]))
   try {
-    for (const name of asked) running.push({ ...brokers[name], ...(await brokers[name].start()) })
+    for (const [, broker] of entries) running.push({ ...broker, ...(await broker.start()) })
     for (const name of chosen) {
       const results = await measureCase(name, running, { folder, run: driver.run, runs, say, scale: seconds })
       onCase?.(name, byBroker(results))
-      rows.push(rowOf(name, cases[name], running, results))
+      rows.push(rowOf(name, cases[name], byBroker(results)))
     }
     const peaks = running.map(({ pid }) => [{ value: peakResidentBytes(pid) / 1024 / 1024 }])
     onCase?.("memory", byBroker(peaks))
-    const peak = rowOf("memory", memory, running, peaks)
+    const peak = rowOf("memory", memory, byBroker(peaks))
     if (Object.keys(cases).every((name) => chosen.includes(name))) rows.push(peak)
     else rows.push({ ...peak, what: "peak resident memory over these cases" })
   } finally {

@@ -31,7 +31,8 @@ const countersOf = (pid) => {
   const field = (name) => Number(new RegExp(`^${name}: (\\d+)`, "m").exec(io)[1])
   return {
     cpu: microsecondsIn(`/proc/${pid}/stat`),
-    mainThread: microsecondsIn(`/proc/${pid}/task/${pid}/stat`),
+    // This file counts nanoseconds. The hundredths of a second in `stat` are too coarse for short measurements.
+    mainThread: Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8"), 10) / 1000,
     writtenBytes: field("wchar"),
     diskBytes: field("write_bytes"),
     writeCalls: field("syscw")

@@ -28,19 +28,24 @@ const costOf = ({ name, per, count, seconds, processes, preallocatedBytes }, pau
   }
 }
 
-/** Returns `costs` for the measured operations, `notes` for other figures such as memory, and `failures` for the workloads that failed. */
+/**
+ * Returns `costs` for the measured operations, `notes` for other figures such as memory, and `failures` for the workloads that failed.
+ * The first run adds its pauses to `pauses`. A repetition that gets the same list uses them, and does not pause again.
+ */
 export const runRound = async ({
   workloads,
   isIdle = false,
   scale = 1,
   clientsFactor = 1,
   pauseMs = 5000,
+  pauses = [],
   profiles,
   say = () => {},
   ...brokers
 }) => {
   const cluster = await Cluster.start(brokers)
-  const [measured, notes, failures, pauses] = [[], [], [], []]
+  const [measured, notes, failures] = [[], [], []]
+  const isRepetition = pauses.length > 0
   const pause = async () => pauses.push(await cluster.usageOf(() => sleep(pauseMs)))
   const note = (name, unit, values) => notes.push({ name, unit, ...spread(values) })
   const profiled = async (name, work) => {
@@ -63,7 +68,7 @@ export const runRound = async ({
       await workload(context).catch((error) => failures.push(`${name} failed at size ${cluster.size}: ${error.message}`))
       if (measured.length > 0 && pauses.length === 0) await pause()
     }
-    if (measured.length > 0) {
+    if (measured.length > 0 && !isRepetition) {
       await pause()
       await pause()
       note("open files without clients", "count", cluster.openFiles())
