@@ -281,3 +281,61 @@ it("gives a new mirror the bindings in steps, and then those changes that came m
   await vi.waitUntil(() => whenReady)
   expect(whenReady).toEqual([...before, "deleted first k0", "deleted first k149", "deleted second k5", "put second new"])
 })
+
+const bindExchange = (host: VirtualHost, source: string, destination: string): void =>
+  host.bind({ source, destination, destinationKind: "exchange", routingKey: "", arguments: emptyTable }, () => {})
+
+it("removes the many transient exchanges of a tenant in steps, and gives their successors no bindings", async () => {
+  const { host } = await start()
+  const { topology } = host
+  const count = 4000
+  for (let at = 0; at < count; at++) host.declareExchange(directExchange(`x${at}`), () => {})
+  for (const name of ["x3997", "x3998", "x3999"]) {
+    bindExchange(host, "amq.fanout", name)
+    bindExchange(host, name, "amq.direct")
+  }
+  const mostInOneTurn = watchDeletions(host)
+  const announced: Array<string> = []
+  topology.watcher = ({ change, definition }) => {
+    if (definition.kind === "exchange") announced.push(`${change} ${definition.exchange.name}`)
+  }
+  host.clear()
+  expect([...topology.exchangesByName.keys()].filter((name) => name.startsWith("x"))).toEqual([])
+
+  host.apply({ change: "put", definition: { kind: "exchange", exchange: directExchange("x3999", true) } })
+  await outcomeOf((done) => host.declareExchange(directExchange("x3998"), done))
+  bindExchange(host, "amq.fanout", "x3998")
+  await vi.waitUntil(() => announced.length === count + 2 && topology.bindingCount === 1, { interval: 1, timeout: 10_000 })
+  expect(announced.filter((one) => /x399[89]/.test(one))).toEqual(["deleted x3999", "put x3999", "deleted x3998", "put x3998"])
+  expect(topology.bindingsOf("exchange", "amq.fanout").map(({ destination }) => destination)).toEqual(["x3998"])
+  expect(mostInOneTurn()).toBeLessThan(2100)
+})
+
+it.each(["transient", "exclusive"])("removes a tenant's bindings from durable exchanges to %s queues in steps", async (kind) => {
+  const { host } = await start()
+  const [owner, names] = [{}, ["a", "b", "c", "d"]]
+  for (const name of names) {
+    const queue = { ...transientQueue(name), durable: kind === "exclusive" }
+    await outcomeOf((done) => host.declareExchange(directExchange(name, true), done))
+    await outcomeOf<HostedQueue>((done) => host.declareQueue(queue, queue.durable ? owner : undefined, owner, done))
+    bindMany(host, name, name, 2000)
+  }
+  const mostInOneTurn = watchDeletions(host)
+  host.clear()
+  for (const name of names)
+    host.apply({ change: "deleted", definition: { kind: "exchange", exchange: host.exchangeNamed(name).declaration } })
+  await vi.waitUntil(() => host.topology.bindingCount + host.topology.queuesByName.size === 0, { interval: 1, timeout: 10_000 })
+  expect(mostInOneTurn()).toBeLessThan(2100)
+})
+
+it("removes a tenant's bindings from transient exchanges to durable queues in steps", async () => {
+  const { declare, host } = await start()
+  const queues = await Promise.all(["a", "b", "c", "d"].map((name) => declare(name, true)))
+  host.declareExchange(directExchange("events"), () => {})
+  for (const { definition } of queues) bindMany(host, "events", definition.name, 2000)
+  const mostInOneTurn = watchDeletions(host)
+  host.clear()
+  for (const { definition } of queues) host.apply({ change: "deleted", definition: { kind: "queue", queue: definition } })
+  await vi.waitUntil(() => host.topology.bindingCount === 0, { interval: 1, timeout: 10_000 })
+  expect(mostInOneTurn()).toBeLessThan(2100)
+})

@@ -194,6 +194,17 @@ it.each([
   expect((await connect()).topology.queuesByName.size).toBe(0)
 })
 
+it("drops the mirrors of a tenant with very many transient exchanges, and gives a new mirror only their successors", async () => {
+  const { connect, home } = await start()
+  for (let at = 0; at < 3000; at++) await declareExchange(home, `x${at}`)
+  await connect()
+  home.clear()
+  expect(home.mirrorsByGroup.size).toBe(0)
+  const mirror = await connect()
+  await declareExchange(mirror, "x2999")
+  expect([...mirror.topology.transientExchanges].map(({ id }) => id)).toEqual([home.exchangeNamed("x2999").id])
+})
+
 it("abandons the exclusive queues of a lost mirror, and lets the next mirror declare their names", async () => {
   const { connect, home } = await start()
   const lost = await connect()

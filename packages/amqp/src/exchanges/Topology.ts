@@ -76,6 +76,8 @@ export class Topology implements Routes {
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
+  /** Exchanges that have ended for clients, and wait for `removeExchange`. */
+  readonly abandonedExchangesByName = new Map<string, Exchange>()
   /** Removed exchanges that are still the source of bindings. */
   private readonly removedByName = new Map<string, Exchange>()
   private readonly bindingsByDestination = new Map<string, LargeMap<string, Binding>>()
@@ -88,6 +90,10 @@ export class Topology implements Routes {
     for (const [name, type] of bornExchanges) {
       this.addExchange({ name, type, durable: true, autoDelete: false, internal: false, arguments: new Map() })
     }
+  }
+
+  get transientBindingCount(): number {
+    return this.transientBindingKeys.size
   }
 
   exchange(name: string): Exchange | undefined {
@@ -188,15 +194,27 @@ export class Topology implements Routes {
     checkLimit(count + 1, transientQueuesMax * (kind === "binding" ? 5 : 1), `transient ${kind}s in a vhost`)
   }
 
+  /** Hides all transient exchanges, but announces nothing. The caller must remove each of them before its name is used again. */
+  abandonTransientExchanges(): void {
+    for (const exchange of this.transientExchanges) {
+      exchange.isDeleted = true
+      this.exchangesByName.delete(exchange.name)
+      this.abandonedExchangesByName.set(exchange.name, exchange)
+    }
+    this.transientExchanges.clear()
+    this.epoch++
+  }
+
   /** Answers the bindings that went with it. If it has more than `bindingsMax`, they all stay, and the caller must unbind them. */
   removeExchange(name: string, bindingsMax = Number.POSITIVE_INFINITY): ReadonlyArray<Binding> {
-    const exchange = this.exchangesByName.get(name)
+    const exchange = this.exchangesByName.get(name) ?? this.abandonedExchangesByName.get(name)
     if (exchange === undefined) return []
     const count = exchange.bindingsByKey.size + this.bindingCountTo("exchange", name)
     const gone = count > bindingsMax ? [] : this.bindingsOf("exchange", name)
     for (const binding of gone) this.unbind(binding)
     if (exchange.bindingsByKey.size > 0) this.removedByName.set(name, exchange)
     this.exchangesByName.delete(name)
+    this.abandonedExchangesByName.delete(name)
     exchange.isDeleted = true
     this.transientExchanges.delete(exchange)
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
@@ -239,7 +257,7 @@ export class Topology implements Routes {
   }
 
   private sourceNamed(name: string): Exchange | undefined {
-    return this.exchange(name) ?? this.removedByName.get(name)
+    return this.exchange(name) ?? this.abandonedExchangesByName.get(name) ?? this.removedByName.get(name)
   }
 
   /** False where it was there already, or one of its ends is not. */

@@ -82,8 +82,8 @@ export class VirtualHost implements QueueHost {
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
   clear(): void {
-    this.deleteQueues([...this.topology.queuesByName.values()].filter(({ definition }) => !definition.durable))
-    this.removals.removeExchanges([...this.topology.transientExchanges])
+    this.deleteQueues([...this.topology.queuesByName.values()].filter((hosted) => !isKept(hosted)))
+    this.removals.clear()
   }
 
   /** The virtual host begins to apply a large change, or has caught up. */

@@ -4,10 +4,11 @@
  * Invariants
  * - An object with very many bindings leaves at once, so no message reaches it. Its bindings follow, and its name is reserved until they are gone.
  * - If very many queues end together, all are marked as abandoned at once. An abandoned queue cannot be found, and it is removed when its name is needed.
+ * - If a deleted tenant has very many transient exchanges or bindings, those exchanges are abandoned at once, and their names are reserved. Until
+ *   the steps have ended, no object takes its bindings with it, because thousands of durable objects may be removed in one turn.
  */
 import type { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "../exchanges/Binding.js"
-import type { Exchange } from "../exchanges/Exchange.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
 import { guarded } from "./guarded.js"
 
@@ -21,9 +22,11 @@ interface RemovalsHost {
 
 export const bindingsAtOnceMax = 5000
 const queuesAtOnceMax = 500
+const exchangesAtOnceMax = 1000
 /** The work of one turn, counted in bindings. */
 const workPerTurn = 2000
 const workPerQueue = 20
+const workPerExchange = 2
 
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
@@ -32,8 +35,9 @@ export class Removals {
   private readonly abandoned: Array<HostedQueue> = []
   /** The requests that check again after the next step. */
   private readonly waiting: Array<() => void> = []
-  private bindingsMax = bindingsAtOnceMax
   private isScheduled = false
+  /** Whether the transient exchanges and bindings of a deleted tenant are being removed in steps. */
+  isClearing = false
 
   constructor(
     private readonly topology: Topology,
@@ -41,7 +45,8 @@ export class Removals {
   ) {}
 
   remove(kind: Kind, name: string): void {
-    const { bindingsMax, topology } = this
+    const { topology } = this
+    const bindingsMax = this.isClearing ? 0 : bindingsAtOnceMax
     const gone = kind === "queue" ? topology.removeQueue(name, bindingsMax) : topology.removeExchange(name, bindingsMax)
     const left = topology.bindingsOf(kind, name)
     if (left.length > 0) {
@@ -51,14 +56,16 @@ export class Removals {
     this.host.leave(gone)
   }
 
-  /** Removes transient exchanges. In a large topology, all their bindings are left for later turns. */
-  removeExchanges(exchanges: ReadonlyArray<Exchange>): void {
-    if (this.topology.bindingCount > bindingsAtOnceMax) this.bindingsMax = 0
-    try {
-      for (const { isDeleted, name } of exchanges) if (!isDeleted) this.remove("exchange", name)
-    } finally {
-      this.bindingsMax = bindingsAtOnceMax
+  /** Removes the transient exchanges of a deleted tenant. */
+  clear(): void {
+    const { transientBindingCount, transientExchanges } = this.topology
+    if (transientExchanges.size <= exchangesAtOnceMax && transientBindingCount <= bindingsAtOnceMax) {
+      for (const { name } of transientExchanges) this.remove("exchange", name)
+      return
     }
+    this.isClearing = true
+    this.topology.abandonTransientExchanges()
+    this.schedule()
   }
 
   /** Takes over the removal of transient queues. If they are few enough to be deleted at once, it does nothing and returns false. */
@@ -83,6 +90,7 @@ export class Removals {
   finish(kind: Kind, name: string): void {
     if (!this.isScheduled) return
     if (kind === "queue") this.endIfAbandoned(name)
+    else if (this.isAbandoned(kind, name)) this.remove(kind, name)
     this.unbind(keyOf(kind, name), Number.POSITIVE_INFINITY)
   }
 
@@ -101,10 +109,12 @@ export class Removals {
 
   private isReserved(kind: Kind, name: string): boolean {
     if (!this.isScheduled) return false
-    return (
-      this.bindingsByKey.has(keyOf(kind, name)) ||
-      (kind === "queue" && this.topology.queuesByName.get(name)?.isAbandoned === true)
-    )
+    return this.bindingsByKey.has(keyOf(kind, name)) || this.isAbandoned(kind, name)
+  }
+
+  private isAbandoned(kind: Kind, name: string): boolean {
+    const { abandonedExchangesByName, queuesByName } = this.topology
+    return kind === "queue" ? queuesByName.get(name)?.isAbandoned === true : abandonedExchangesByName.has(name)
   }
 
   private bindingCountOf({ definition }: HostedQueue): number {
@@ -138,8 +148,15 @@ export class Removals {
       work += hosted.isDeleted ? 1 : workPerQueue + this.bindingCountOf(hosted)
       if (!hosted.isDeleted) this.host.endQueue(hosted)
     }
+    const { abandonedExchangesByName } = this.topology
+    for (const name of abandonedExchangesByName.keys()) {
+      if (work >= workPerTurn) break
+      work += workPerExchange
+      this.remove("exchange", name)
+    }
     this.isScheduled = false
-    if (this.bindingsByKey.size > 0 || this.abandoned.length > 0) this.schedule()
+    if (this.bindingsByKey.size > 0 || this.abandoned.length > 0 || abandonedExchangesByName.size > 0) this.schedule()
+    else this.isClearing = false
     for (const check of this.waiting.splice(0)) check()
   }
 }

@@ -134,10 +134,10 @@ export class HomeHost extends PlacingHost {
     super.setBehind(isBehind)
   }
 
-  /** Mirrors do not know which queues are abandoned, and would offer them to a later tenant of the name. */
+  /** Mirrors do not know which queues and exchanges are abandoned, and would offer them to a later tenant of the name. */
   override clear(): void {
     super.clear()
-    if (![...this.topology.queuesByName.values()].some(({ isAbandoned }) => isAbandoned)) return
+    if (!this.removals.isClearing && ![...this.topology.queuesByName.values()].some(({ isAbandoned }) => isAbandoned)) return
     for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host is deleted")
   }
 
