@@ -20,7 +20,7 @@ export interface Wire<A, W = A> {
   /** What is read where a version does not have the field. */
   readonly zero: A
   read(reader: WireReader): A
-  /** Does the same, and yields after each element of an array. A type without it is read at once. */
+  /** Does the same, and yields after each element of an array of structs. A type without it is read at once. */
   readInSteps?(reader: WireReader): Generator<void, A>
   write(writer: WireWriter, value: W): void
 }
@@ -172,6 +172,17 @@ interface ArrayOf {
   <F extends Fields>(fields: F): Type<ReadonlyArray<Received<F>>, ReadonlyArray<Sent<F>>>
 }
 
+function* readElementsInSteps(wire: Wire<unknown>, reader: WireReader): Generator<void, ReadonlyArray<never>> {
+  const count = reader.arrayLength()
+  if (count < 0) return nullNotAllowed("an array")
+  const values: Array<unknown> = []
+  for (let index = 0; index < count; index++) {
+    values.push(wire.readInSteps === undefined ? wire.read(reader) : yield* wire.readInSteps(reader))
+    yield
+  }
+  return values as Array<never>
+}
+
 /** Elements of one type, or of the fields given. */
 export const array: ArrayOf = (element: Fields | Field<unknown, unknown>) => {
   const { wire } = isField(element) ? element : struct(element)
@@ -186,16 +197,7 @@ export const array: ArrayOf = (element: Fields | Field<unknown, unknown>) => {
       for (let index = 0; index < count; index++) values.push(wire.read(reader))
       return values as Array<never>
     },
-    *readInSteps(reader) {
-      const count = reader.arrayLength()
-      if (count < 0) return nullNotAllowed("an array")
-      const values: Array<unknown> = []
-      for (let index = 0; index < count; index++) {
-        values.push(wire.readInSteps === undefined ? wire.read(reader) : yield* wire.readInSteps(reader))
-        yield
-      }
-      return values as Array<never>
-    },
+    ...(wire.readInSteps && { readInSteps: (reader: WireReader) => readElementsInSteps(wire, reader) }),
     write: (writer, values) => {
       if (values instanceof EncodedArray) {
         writer.length32(values.count)

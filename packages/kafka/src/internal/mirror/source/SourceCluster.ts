@@ -3,11 +3,13 @@
  */
 import type { Dial } from "@effectmq/network/Dial"
 import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { finishInSteps } from "@effectmq/schemas/Ticks"
 import { table as describeConfigs } from "../../../apis/DescribeConfigs.js"
 import { table as listOffsets } from "../../../apis/ListOffsets.js"
 import { table as metadataTable } from "../../../apis/Metadata.js"
+import type { ApiTable } from "../../../codec/ApiTable.js"
 import { ErrorCode } from "../../../codec/ErrorCode.js"
-import { zeroUuid } from "../../../codec/Field.js"
+import { type Received, zeroUuid } from "../../../codec/Field.js"
 import { resource } from "../../../topics/describeConfigs.js"
 import type { SourceConfig } from "../core/copiedConfigs.js"
 import { type BrokerAddress, parseAddress } from "../core/options.js"
@@ -59,6 +61,24 @@ const brokersMax = 1024
 /** The state of every mirrored topic contains the id. */
 const clusterIdLengthMax = 255
 
+type MetadataResponse = Received<typeof metadataTable extends ApiTable<infer _, infer Response> ? Response : never>
+
+/** Leaves out the topics with an error or a missing partition. It yields after each topic. */
+function* topicsOf(topics: MetadataResponse["topics"], brokersById: ReadonlyMap<number, BrokerAddress>) {
+  const topicsByName = new Map<string, SourceTopic>()
+  let lacksLeader = false
+  for (const { errorCode, name, partitions, topicId } of topics) {
+    yield
+    if (errorCode !== ErrorCode.none || name === null || partitions.length === 0) continue
+    const inOrder = partitions.toSorted((left, right) => left.partitionIndex - right.partitionIndex)
+    if (inOrder.some(({ partitionIndex }, index) => partitionIndex !== index)) continue
+    const leaders = inOrder.map(({ leaderEpoch, leaderId }) => ({ leader: brokersById.get(leaderId), leaderEpoch }))
+    lacksLeader ||= leaders.some(({ leader }) => leader === undefined)
+    topicsByName.set(name, { name, topicId, partitions: leaders })
+  }
+  return { lacksLeader, topicsByName }
+}
+
 interface Link {
   readonly ready: Promise<SourceConnection>
   connection?: SourceConnection
@@ -108,35 +128,26 @@ export class SourceCluster {
   /** Without `names`, of all topics that the login may see. */
   async metadata(names?: ReadonlyArray<string>): Promise<SourceMetadata> {
     const requestedAtMs = performance.now()
-    const answer = await (await this.anyConnection())
-      .call(metadataTable, [4, 12], {
-        topics: names?.map((name) => ({ name, topicId: zeroUuid })) ?? null,
-        allowAutoTopicCreation: false,
-        includeClusterAuthorizedOperations: false,
-        includeTopicAuthorizedOperations: false
-      })
-      .catch((error) => {
-        this.preferred = undefined
-        throw error
-      })
+    const request = {
+      topics: names?.map((name) => ({ name, topicId: zeroUuid })) ?? null,
+      allowAutoTopicCreation: false,
+      includeClusterAuthorizedOperations: false,
+      includeTopicAuthorizedOperations: false
+    }
+    const answer = await (await this.anyConnection()).call(metadataTable, [4, 12], request, { inSteps: true }).catch((error) => {
+      this.preferred = undefined
+      throw error
+    })
     if (!answer.clusterId) throw new Error("the source has not told its cluster id")
     if (answer.clusterId.length > clusterIdLengthMax)
       throw new Error(`the source's cluster id has more than ${clusterIdLengthMax} characters`)
     if (answer.brokers.length > brokersMax) throw new Error(`the source names more than ${brokersMax} brokers`)
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
-    const topicsByName = new Map<string, SourceTopic>()
-    for (const { errorCode, name, partitions, topicId } of answer.topics) {
-      if (errorCode !== ErrorCode.none || name === null || partitions.length === 0) continue
-      const inOrder = partitions.toSorted((left, right) => left.partitionIndex - right.partitionIndex)
-      if (inOrder.some(({ partitionIndex }, index) => partitionIndex !== index)) continue
-      const leaders = inOrder.map(({ leaderEpoch, leaderId }) => ({ leader: brokersById.get(leaderId), leaderEpoch }))
-      topicsByName.set(name, { name, topicId, partitions: leaders })
-    }
+    const { lacksLeader, topicsByName } = await finishInSteps(topicsOf(answer.topics, brokersById))
     this.knownBrokers = [...brokersById.values()]
     this.forgetFormerBrokers()
     // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
-    if ([...topicsByName.values()].some(({ partitions }) => partitions.some(({ leader }) => leader === undefined)))
-      this.distrust()
+    if (lacksLeader) this.distrust()
     return { requestedAtMs, clusterId: answer.clusterId, brokers: this.knownBrokers, topicsByName }
   }
 
