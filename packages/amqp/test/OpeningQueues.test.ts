@@ -1,5 +1,5 @@
 /**
- * Changes of a binding whose queue was stored by another node, and is still being opened on this one.
+ * Changes of a binding whose queue was stored by another node, and is still being opened on this one or has failed to open.
  */
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Effect from "effect/Effect"
@@ -16,6 +16,8 @@ import { VirtualHosts } from "../src/VirtualHosts.js"
 const bindingOf = (routingKey: string, source = "amq.direct") =>
   ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
 
+const jobs = { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
+
 /** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
 const start = async () => {
   const runtime = ManagedRuntime.make(
@@ -24,24 +26,34 @@ const start = async () => {
   onTestFinished(() => runtime.dispose())
   const [definitions, queues] = await runtime.runPromise(Effect.all([Definitions, Queues.Queues]))
   const mayOpen = Effect.unsafeMakeLatch()
+  let isBroken = false
+  const failIfBroken = Effect.suspend(() => (isBroken ? Effect.dieMessage("the disk is broken") : Effect.void))
   const hosts = new VirtualHosts({
     definitions,
     defaultTenant: "default",
     run: (effect) => void Effect.runFork(effect),
     random: () => 0,
     topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
-    queues: { ...queues, open: (...given) => mayOpen.whenOpen(queues.open(...given)) }
+    queues: { ...queues, open: (...given) => mayOpen.whenOpen(Effect.zipRight(failIfBroken, queues.open(...given))) }
   })
   definitions.onChange((...change) => hosts.changed(...change))
   const host = await Effect.runPromise(hosts.open("default"))
   const write = (change: DefinitionChange["change"], definition: Definition) =>
     Effect.runPromise(definitions.submit("default", [{ change, definition }]))
-  await write("put", { kind: "queue", queue: { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } })
+  await write("put", { kind: "queue", queue: jobs })
   for (const key of ["old", "kept"]) await write("put", { kind: "binding", binding: bindingOf(key) })
   expect(host.topology.queue("jobs")).toBeUndefined()
   const finishOpening = () => {
     mayOpen.unsafeOpen()
     return vi.waitUntil(() => host.topology.queue("jobs"), { interval: 1 })
+  }
+  const declare = () => new Promise((resolve) => host.declareQueue(jobs, undefined, {}, resolve))
+  /** The queue fails to open, and so does the attempt of a declaration. The next attempt succeeds. */
+  const failOpening = async () => {
+    isBroken = true
+    mayOpen.unsafeOpen()
+    expect(String(await declare())).toContain("cannot be opened")
+    isBroken = false
   }
   const keys = () => ({
     inMemory: host.topology
@@ -50,7 +62,7 @@ const start = async () => {
       .sort(),
     stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
   })
-  return { finishOpening, host, keys, write }
+  return { declare, failOpening, finishOpening, host, keys, write }
 }
 
 it.each([
@@ -103,5 +115,29 @@ it("deletes an auto-delete exchange when its last waiting binding is deleted, an
   expect(await new Promise((resolve) => host.declareExchange(exchange, resolve))).toBeUndefined()
   expect(before?.isDeleted).toBe(false)
   await write("deleted", { kind: "binding", binding: bindingOf("waiting", "orders") })
+  await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { interval: 1 })
+})
+
+it("deletes an exchange with the stored bindings of a queue that has failed to open", async () => {
+  const { failOpening, host, keys, write } = await startWithExchange(false)
+  await failOpening()
+  await write("put", { kind: "binding", binding: bindingOf("later", "orders") })
+  expect(await new Promise((resolve) => host.deleteExchange("orders", false, resolve))).toBeUndefined()
+  expect(keys()).toEqual({ inMemory: [], stored: ["kept", "old"] })
+})
+
+it("gives a queue that has failed to open its remaining bindings when it opens", async () => {
+  const { declare, failOpening, host, keys } = await start()
+  await failOpening()
+  expect(await new Promise((resolve) => host.unbind(bindingOf("old"), resolve))).toBeUndefined()
+  expect(await declare()).toBeUndefined()
+  expect(keys()).toEqual({ inMemory: ["kept"], stored: ["kept"] })
+})
+
+it("counts an exchange as used until its queue that has failed to open is deleted", async () => {
+  const { failOpening, host, write } = await startWithExchange(true)
+  await failOpening()
+  expect(() => host.deleteExchange("orders", true, () => {})).toThrow("in use")
+  await write("deleted", { kind: "queue", queue: jobs })
   await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { interval: 1 })
 })

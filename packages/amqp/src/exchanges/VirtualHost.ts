@@ -11,6 +11,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
+import { giveRecent } from "../internal/giveRecent.js"
 import { guarded } from "../internal/guarded.js"
 import { OpeningQueues } from "../internal/OpeningQueues.js"
 import { PolicyPass } from "../internal/PolicyPass.js"
@@ -228,7 +229,7 @@ export class VirtualHost implements QueueHost {
     if (this.opening.isWaiting(given) && this.opening.defers(given.destination, again)) return
     const binding = this.asKnown(given)
     const change = { change: "deleted", definition: { kind: "binding", binding } } as const
-    if (!this.topology.isDurable(binding)) return this.apply(change, done)
+    if (!this.topology.isDurable(binding) && !this.opening.isWaiting(binding)) return this.apply(change, done)
     const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
     this.deletions.storeBinding("deleted", binding, (error) => {
       const isOutdated = ends.some((end) => end?.isDeleted) || this.ports.find?.(change.definition) !== undefined
@@ -401,8 +402,9 @@ export class VirtualHost implements QueueHost {
         if (this.opening.defersBinding(definition.binding, again, () => done(undefined))) return
         if (topology.bind(definition.binding)) {
           if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
-          this.giveRecent(definition.binding)
-        } else topology.rebind(definition.binding)
+          giveRecent(topology, this.router, definition.binding)
+        } else if (topology.destinationOf(definition.binding) === undefined) this.opening.holdIfFailed(definition.binding)
+        else topology.rebind(definition.binding)
         break
       }
     }
@@ -421,6 +423,7 @@ export class VirtualHost implements QueueHost {
         // A transient queue may have the name of a stored one that has no id.
         if (hosted !== undefined && isKept(hosted) && amqpIdOf(hosted.definition) === amqpIdOf(definition.queue))
           this.endQueue(hosted)
+        this.endUnusedSources(this.opening.release(definition.queue.name))
         break
       }
       case "binding":
@@ -435,17 +438,6 @@ export class VirtualHost implements QueueHost {
     if (at >= 0) this.policies.splice(at, 1)
     if (change === "put") this.policies.push(policy)
     this.policyPass.run(() => done(undefined))
-  }
-
-  /** An exchange that remembers gives a new binding what it had last. */
-  private giveRecent({ destination, destinationKind, source }: Binding): void {
-    const recent = this.topology.exchange(source)?.matcher.recent?.() ?? []
-    const exchange = destinationKind === "exchange" ? this.topology.exchange(destination) : undefined
-    const queue = destinationKind === "queue" ? this.topology.queue(destination) : undefined
-    for (const message of recent) {
-      if (exchange !== undefined) this.router.replay(exchange, message)
-      else if (queue !== undefined) this.router.replayTo(queue, message)
-    }
   }
 
   private leave(bindings: ReadonlyArray<Binding>): void {
@@ -473,12 +465,15 @@ export class VirtualHost implements QueueHost {
     if (known !== undefined) return done(undefined, known)
     if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
     this.opening.begin(name, done)
+    const isStored = definition.durable && owner === undefined
+    if (isStored) for (const binding of this.opening.release(name)) this.put({ kind: "binding", binding }, () => {})
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.
     const opened = owner === undefined ? definition : { ...definition, durable: false }
     this.ports.openQueue(opened, policyFor(this.policies, definition), this, (queue) => {
       const answered = this.opening.end(name)
       const hosted = queue && { id: amqpIdOf(definition) || randomUUID(), isDeleted: false, definition, queue, owner }
       if (hosted !== undefined) this.topology.addQueue(hosted)
+      else if (isStored) this.opening.fail(name)
       const error = hosted === undefined ? new AmqpError("internalError", `queue '${name}' cannot be opened`) : undefined
       for (const answer of answered) answer(error, hosted)
     })

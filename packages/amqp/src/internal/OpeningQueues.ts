@@ -1,7 +1,9 @@
 /**
  * The queues of a virtual host that are being opened, and the requests and stored bindings that wait for them.
  *
- * Invariant: a waiting binding is applied only if it has not been deleted or replaced since it began to wait.
+ * Invariants
+ * - A waiting binding is applied only if it has not been deleted or replaced since it began to wait.
+ * - If a stored queue fails to open, its bindings wait for the next attempt. They are still stored, so the deletion of their exchange must find them.
  */
 import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { Done } from "../exchanges/HostPorts.js"
@@ -15,6 +17,8 @@ export class OpeningQueues {
   private readonly waitersByName = new Map<string, Array<Done<HostedQueue>>>()
   /** The latest version of each waiting binding, by its exchange and then by `bindingKey`. No inner map is empty. */
   private readonly bindingsBySource = new Map<string, Map<string, WaitingBinding>>()
+  /** The stored queues that have failed to open, each with its waiting bindings by `bindingKey`. */
+  private readonly bindingsByFailedQueue = new Map<string, Map<string, Binding>>()
 
   begin(name: string, done: Done<HostedQueue>): void {
     this.waitersByName.set(name, [done])
@@ -27,6 +31,25 @@ export class OpeningQueues {
     return waiters
   }
 
+  /** A stored queue has failed to open. */
+  fail(name: string): void {
+    this.bindingsByFailedQueue.set(name, new Map())
+  }
+
+  /** Lets the binding wait if its queue has failed to open. */
+  holdIfFailed(binding: Binding): void {
+    if (binding.destinationKind !== "queue") return
+    const held = this.bindingsByFailedQueue.get(binding.destination)
+    held?.set(this.remember({ binding }), binding)
+  }
+
+  /** Forgets that the queue has failed to open. Returns its bindings, which no longer wait. */
+  release(name: string): ReadonlyArray<Binding> {
+    const held = [...(this.bindingsByFailedQueue.get(name) ?? [])]
+    this.bindingsByFailedQueue.delete(name)
+    return held.flatMap(([key, binding]) => (this.forget(binding.source, key) ? [binding] : []))
+  }
+
   /** Whether the queue is being opened. If it is, `again` is called when that has succeeded or failed. */
   defers(name: string, again: () => void): boolean {
     return this.waitersByName.get(name)?.push(again) !== undefined
@@ -36,10 +59,8 @@ export class OpeningQueues {
   defersBinding(binding: Binding, again: () => void, skipped: () => void): boolean {
     if (binding.destinationKind !== "queue" || !this.waitersByName.has(binding.destination)) return false
     const { destination, source } = binding
-    const key = bindingKey(binding)
     const waiting = { binding }
-    const bindings = this.bindingsBySource.get(source) ?? new Map<string, WaitingBinding>()
-    this.bindingsBySource.set(source, bindings.set(key, waiting))
+    const key = this.remember(waiting)
     return this.defers(destination, () => {
       if (this.bindingsBySource.get(source)?.get(key) !== waiting) return skipped()
       this.forget(source, key)
@@ -61,7 +82,19 @@ export class OpeningQueues {
 
   /** Returns whether the binding was waiting. */
   cancel(binding: Binding): boolean {
-    return this.hasBindingsFrom(binding.source) && this.forget(binding.source, bindingKey(binding))
+    if (!this.hasBindingsFrom(binding.source)) return false
+    const key = bindingKey(binding)
+    this.bindingsByFailedQueue.get(binding.destination)?.delete(key)
+    return this.forget(binding.source, key)
+  }
+
+  /** Returns the binding's key. */
+  private remember(waiting: WaitingBinding): string {
+    const { source } = waiting.binding
+    const key = bindingKey(waiting.binding)
+    const bindings = this.bindingsBySource.get(source) ?? new Map<string, WaitingBinding>()
+    this.bindingsBySource.set(source, bindings.set(key, waiting))
+    return key
   }
 
   private forget(source: string, key: string): boolean {
