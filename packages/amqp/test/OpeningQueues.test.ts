@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { emptyTable } from "../src/codec/FieldTable.js"
+import { emptyTable, text } from "../src/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
 import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
@@ -16,7 +16,7 @@ import { VirtualHosts } from "../src/VirtualHosts.js"
 const bindingOf = (routingKey: string, source = "amq.direct") =>
   ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
 
-const jobs = { name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
+const jobs = { id: "stored-jobs", name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
 
 /** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
 const start = async () => {
@@ -132,6 +132,30 @@ it("gives a queue that has failed to open its remaining bindings when it opens",
   expect(await new Promise((resolve) => host.unbind(bindingOf("old"), resolve))).toBeUndefined()
   expect(await declare()).toBeUndefined()
   expect(keys()).toEqual({ inMemory: ["kept"], stored: ["kept"] })
+})
+
+it("unbinds a transient queue that has taken the name of a queue that has failed to open", async () => {
+  const { failOpening, host, keys } = await start()
+  await failOpening()
+  const declared = new Promise((resolve) =>
+    host.declareQueue({ name: "jobs", durable: false, autoDelete: false, arguments: emptyTable }, undefined, {}, resolve)
+  )
+  expect(await declared).toBeUndefined()
+  expect(await new Promise((resolve) => host.bind(bindingOf("old"), resolve))).toBeUndefined()
+  expect(await new Promise((resolve) => host.unbind(bindingOf("old"), resolve))).toBeUndefined()
+  expect(keys()).toEqual({ inMemory: [], stored: ["kept", "old"] })
+})
+
+it("deletes the stored binding of a queue that has failed to open, in whatever order the client gives its arguments", async () => {
+  const { failOpening, host, keys, write } = await start()
+  const withArguments = (...names: ReadonlyArray<string>) => ({
+    ...bindingOf("headers", "amq.headers"),
+    arguments: new Map(names.map((name) => [name, text("any")]))
+  })
+  await write("put", { kind: "binding", binding: withArguments("colour", "size") })
+  await failOpening()
+  expect(await new Promise((resolve) => host.unbind(withArguments("size", "colour"), resolve))).toBeUndefined()
+  expect(keys().stored).toEqual(["kept", "old"])
 })
 
 it("counts an exchange as used until its queue that has failed to open is deleted", async () => {

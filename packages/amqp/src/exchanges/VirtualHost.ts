@@ -226,10 +226,13 @@ export class VirtualHost implements QueueHost {
 
   unbind(given: Binding, done: Done): void {
     const again = () => guarded(done, () => this.unbind(given, done))
-    if (this.opening.isWaiting(given) && this.opening.defers(given.destination, again)) return
-    const binding = this.asKnown(given)
+    const waiting = this.opening.waiting(given)
+    if (waiting !== undefined && this.opening.defers(given.destination, again)) return
+    // If a transient queue has taken the name of one that failed to open, the client means the transient queue's binding.
+    const held = this.topology.destinationOf(given) === undefined ? waiting : undefined
+    const binding = held ?? this.asKnown(given)
     const change = { change: "deleted", definition: { kind: "binding", binding } } as const
-    if (!this.topology.isDurable(binding) && !this.opening.isWaiting(binding)) return this.apply(change, done)
+    if (held === undefined && !this.topology.isDurable(binding)) return this.apply(change, done)
     const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
     this.deletions.storeBinding("deleted", binding, (error) => {
       const isOutdated = ends.some((end) => end?.isDeleted) || this.ports.find?.(change.definition) !== undefined

@@ -68,8 +68,9 @@ export class OpeningQueues {
     })
   }
 
-  isWaiting(binding: Binding): boolean {
-    return this.bindingsBySource.get(binding.source)?.has(bindingKey(binding)) === true
+  /** Returns the waiting binding that equals this one, as it is stored. */
+  waiting(binding: Binding): Binding | undefined {
+    return this.bindingsBySource.get(binding.source)?.get(bindingKey(binding))?.binding
   }
 
   hasBindingsFrom(exchange: string): boolean {
