@@ -16,7 +16,7 @@ import { VirtualHosts } from "../src/VirtualHosts.js"
 const bindingOf = (routingKey: string, source = "amq.direct") =>
   ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const
 
-const jobs = { id: "stored-jobs", name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
+const jobs = { id: 7, name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
 
 /** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
 const start = async () => {
