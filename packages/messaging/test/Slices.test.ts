@@ -1,6 +1,6 @@
 import { type SlicedWork, Slices } from "@effectmq/messaging/core/Slices"
 import * as fc from "fast-check"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 
 class Counted implements SlicedWork {
@@ -41,6 +41,20 @@ describe("Slices", () => {
         expect(slices.pendingCount).toBe(0)
       })
     )
+  })
+
+  it("does not search the waiting work from the start for each piece", () => {
+    const turns: Array<() => void> = []
+    const slices = new Slices((task) => turns.push(task), 10)
+    const works = Array.from({ length: 1000 }, () => new Counted(150))
+    for (const work of works) slices.run(work)
+    // Each new iterator of a set scans the slots of the entries that were deleted from its front.
+    const values = vi.spyOn(Set.prototype, "values")
+    while (turns.length > 0) turns.shift()?.()
+    const searchCount = values.mock.calls.length
+    values.mockRestore()
+    expect(works.every(({ done }) => done === 150)).toBe(true)
+    expect(searchCount).toBe(0)
   })
 
   it("takes up again work that paused, and goes on with others where one throws", () => {

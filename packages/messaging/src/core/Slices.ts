@@ -14,6 +14,11 @@ const stepsInARow = 100
 export class Slices {
   /** In the order of their turns. */
   private readonly waiting = new Set<SlicedWork>()
+  /**
+   * Every entry before this iterator has been deleted, and a new iterator would scan all their slots.
+   * It must not be advanced while the set is empty, because it would then end for good.
+   */
+  private readonly nextWaiting = this.waiting.values()
   private stepsLeft: number
   private running = false
   private scheduled = false
@@ -67,7 +72,7 @@ export class Slices {
     this.running = true
     try {
       while (this.stepsLeft > 0 && this.waiting.size > 0) {
-        const work = this.waiting.values().next().value as SlicedWork
+        const work = this.nextWaiting.next().value as SlicedWork
         this.waiting.delete(work)
         if (this.someStepsOf(work)) this.waiting.add(work)
       }
