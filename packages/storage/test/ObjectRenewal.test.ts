@@ -146,3 +146,18 @@ it("loses no acknowledged append if the node crashes at any request after a seal
     })
   }
 })
+
+it("deletes the copies of a shard that has moved, although its former owner writes no more", () =>
+  objects.world.run(async () => {
+    // The shard that stays keeps the shared object, and would be moved to a segment only after this time.
+    node = await objects.start({ sharedMsMax: 3_600_000 })
+    const shards = await node.run(() => Promise.all([node.open("moved"), node.open("stays")]))
+    await Promise.all(shards.map((shard) => write(shard)))
+    await sleep(5000)
+    await node.run(async () => node.engine.release?.(idOf("moved")))
+    const other = await objects.start()
+    await other.run(() => other.open("moved"))
+    await sleep(60_000)
+    expect([objects.holding("<moved>").length, objects.holding("<stays>").length]).toEqual([1, 1])
+    expect(await write(shards[1])).toBe(1)
+  }))

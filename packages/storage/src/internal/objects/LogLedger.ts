@@ -11,6 +11,7 @@ import type { ObjectVersion, PutCondition } from "../../ObjectStore.js"
 import { isSeal } from "./LogObject.js"
 import { type ClaimState, encodeCheckpoint } from "./LogRecovery.js"
 import { checkpointKey, levelOf, logFolder, numberOf } from "./ObjectNames.js"
+import type { Run } from "./Run.js"
 import { hasReason, type StoreCalls } from "./StoreCalls.js"
 import { Turns } from "./Turns.js"
 
@@ -20,6 +21,11 @@ interface LogPosition {
   readonly committedEnd: number
   /** The number of the first object whose upload has not started. */
   readonly launchedEnd: number
+}
+
+interface HeldShard {
+  readonly isOwned: boolean
+  readonly runs: ReadonlyArray<Run>
 }
 
 export interface ObjectUse {
@@ -47,12 +53,15 @@ export class LogLedger {
   private condition: PutCondition = "absent"
   private stored = { next: 0, sizeBytes: 0, atMs: 0 }
   private pendingCount = 0
+  private sealCheckedAtMs: number
 
   constructor(
     private readonly position: LogPosition,
     private readonly calls: StoreCalls,
     private readonly now: () => number
-  ) {}
+  ) {
+    this.sealCheckedAtMs = now()
+  }
 
   /** Registers a log object when it is committed, and a shared object before its upload starts. */
   add(object: string, runCount: number, hasWaste = false): void {
@@ -131,13 +140,23 @@ export class LogLedger {
     return this.deletable.length > 0
   }
 
+  /**
+   * Whether an idle writer should look for a seal. The runs of a shard that has left this node keep their objects here, and other nodes sweep
+   * nothing of a log that a manifest names. So those objects stay until this node has noticed the seal and moved to a new log.
+   */
+  isSealCheckDue(shards: Iterable<HeldShard>, intervalMs: number): boolean {
+    if (Math.abs(this.now() - this.sealCheckedAtMs) < intervalMs) return false
+    return [...shards].some(({ isOwned, runs }) => !isOwned && runs.some(({ object }) => this.usesByObject.has(object)))
+  }
+
   /** Deletes the objects that have passed step 2. Returns false, and deletes nothing, if the log is sealed. Calls must not overlap. */
   async deleteUnused(): Promise<boolean> {
     const objects = [...this.deletable]
     const { committedEnd, launchedEnd, log } = this.position
     const numbers = Array.from({ length: launchedEnd - committedEnd + 1 }, (_, index) => committedEnd + index)
     if ((await Promise.all(numbers.map((number) => isSeal(this.calls, log, number)))).includes(true)) return false
-    await this.calls.run(this.calls.store.deleteMany(objects.map((object) => `${logFolder}${object}`)))
+    this.sealCheckedAtMs = this.now()
+    if (objects.length > 0) await this.calls.run(this.calls.store.deleteMany(objects.map((object) => `${logFolder}${object}`)))
     this.deletable.splice(0, objects.length)
     for (const object of objects) this.usesByObject.delete(object)
     return true

@@ -438,7 +438,8 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     if (when === "now" || ledger.isCheckpointUseful || ledger.isCheckpointDue(this.options().checkpointObjects))
       await this.checkpoint()
     if (this.isClosed || this.writer !== writer) return false
-    if (!ledger.hasDeletable || (!this.isStale() && (await ledger.deleteUnused()))) return true
+    const mayBeSealed = writer.isIdle && ledger.isSealCheckDue(this.shardsByName.values(), this.options().mergeAfterMs)
+    if (!(ledger.hasDeletable || mayBeSealed) || (!this.isStale() && (await ledger.deleteUnused()))) return true
     // A writer with uploads in flight finds the seal by itself.
     if (writer.isIdle) this.sealed(writer.giveBack())
     return false
