@@ -16,6 +16,8 @@ import { type Surroundings, VirtualProcess } from "./VirtualProcess.js"
 
 /** Real turns of the event loop asked for at once: the microtasks of each task are done before the next one's turn. */
 const turnsAtOnceMax = 128
+/** The last turns of a round start no task. One ends the previous task, and the other is in reserve because `skipTurn` may skip the first. */
+const spareTurns = 2
 /** More tasks than this without time passing is a bug of what runs: it waits for itself. */
 const tasksWithoutTimeMax = 200_000
 /** Lines of the trace that are kept: the newest. */
@@ -266,7 +268,7 @@ export class VirtualWorld implements Surroundings {
       const turn = () => {
         if (done) return
         // Callbacks of the real event loop run after the last turn of a round. They must not be taken for a part of a task.
-        const isLastOfRound = ++turns % (turnsAtOnce + 1) === 0
+        const isSpare = turns++ % (turnsAtOnce + spareTurns) >= turnsAtOnce
         if (this.skipsTurn) {
           this.skipsTurn = false
           // The previous task's process is still supervised. Unless the world is held, its sandbox would adopt the next turn as its own work.
@@ -279,7 +281,7 @@ export class VirtualWorld implements Surroundings {
           running?.supervisor?.leave()
           running?.ran()
           running = undefined
-          if (this.holds > 0 || isLastOfRound) return void real.setImmediate(turn)
+          if (this.holds > 0 || isSpare) return void real.setImmediate(turn)
           running = next()
           if (running !== undefined) {
             real.setImmediate(turn)
@@ -295,7 +297,7 @@ export class VirtualWorld implements Surroundings {
           reject(error)
         }
       }
-      for (let count = 0; count <= turnsAtOnce; count++) real.setImmediate(turn)
+      for (let count = 0; count < turnsAtOnce + spareTurns; count++) real.setImmediate(turn)
     })
   }
 

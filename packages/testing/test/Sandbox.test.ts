@@ -101,6 +101,29 @@ describe("a process", () => {
     expect((await simulate(crash, 300)).lines).toHaveLength(300)
   })
 
+  it("does not adopt the work of the real event loop, in whichever turn it crashes", async () => {
+    const { setImmediate: setRealImmediate } = timers
+    let beats = 0
+    let isStopped = false
+    const beat = () => {
+      beats++
+      if (!isStopped) setRealImmediate(beat)
+    }
+    beat()
+    // Each start takes a random number of turns, so that the crashes fall on all turns of the world's round.
+    const crash = async () => {
+      for (let turns = randomInt(4); turns > 0; turns--) await promisify(setImmediate)()
+      process.nextTick(boom)
+      await sleep(5000)
+    }
+    await simulate(crash, 500).finally(() => {
+      isStopped = true
+    })
+    const beatsBefore = beats
+    await promisify(setImmediate)()
+    expect(beats).toBe(beatsBefore + 1)
+  })
+
   it("fails the run by a failed assertion", async () => {
     const { violations } = await simulate(() => expect(1).toBe(2))
     expect(violations[0]).toMatch(/^an assertion failed in job: expected 1 to be 2/)
