@@ -135,15 +135,20 @@ it("gives a queue that has failed to open its remaining bindings when it opens",
 })
 
 it("unbinds a transient queue that has taken the name of a queue that has failed to open", async () => {
-  const { failOpening, host, keys } = await start()
+  const { declare, failOpening, host, keys } = await start()
   await failOpening()
+  const owner = {}
   const declared = new Promise((resolve) =>
-    host.declareQueue({ name: "jobs", durable: false, autoDelete: false, arguments: emptyTable }, undefined, {}, resolve)
+    host.declareQueue({ name: "jobs", durable: false, autoDelete: false, arguments: emptyTable }, owner, {}, resolve)
   )
   expect(await declared).toBeUndefined()
   expect(await new Promise((resolve) => host.bind(bindingOf("old"), resolve))).toBeUndefined()
   expect(await new Promise((resolve) => host.unbind(bindingOf("old"), resolve))).toBeUndefined()
   expect(keys()).toEqual({ inMemory: [], stored: ["kept", "old"] })
+  // The equal binding of the stored queue still waits for it.
+  host.release(owner)
+  expect(await declare()).toBeUndefined()
+  expect(keys().inMemory).toEqual(["kept", "old"])
 })
 
 it("deletes the stored binding of a queue that has failed to open, in whatever order the client gives its arguments", async () => {

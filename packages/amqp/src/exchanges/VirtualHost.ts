@@ -231,13 +231,15 @@ export class VirtualHost implements QueueHost {
     // If a transient queue has taken the name of one that failed to open, the client means the transient queue's binding.
     const held = this.topology.destinationOf(given) === undefined ? waiting : undefined
     const binding = held ?? this.asKnown(given)
+    if (held === undefined && !this.topology.isDurable(binding)) {
+      if (this.topology.unbind(binding)) this.leave([binding])
+      return done(undefined)
+    }
     const change = { change: "deleted", definition: { kind: "binding", binding } } as const
-    if (held === undefined && !this.topology.isDurable(binding)) return this.apply(change, done)
     const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
     this.deletions.storeBinding("deleted", binding, (error) => {
       const isOutdated = ends.some((end) => end?.isDeleted) || this.ports.find?.(change.definition) !== undefined
-      if (error !== undefined || isOutdated) done(error)
-      else this.apply(change, done)
+      return error !== undefined || isOutdated ? done(error) : this.apply(change, done)
     })
   }
 
