@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- protocols`: MQTT, Kafka, AMQP and three replicas, each beside its strongest peer. `--cases mqtt,kafka,amqp,replicas` chooses
- * among these parts, and `--peers mosquitto` adds that column. EffectMQ has its default durability in every case.
+ * among these parts, and `--peers mosquitto` adds that column. `--before DIR` adds a column for another clone to the MQTT and Kafka tables.
+ * EffectMQ has its default durability in every case.
  *
  * `--write` replaces a part's table in docs/benchmarks.md and its row in the README, as soon as all runs of that part have succeeded.
  */
@@ -10,8 +11,8 @@ import { benchReplication } from "./cluster/replication.mjs"
 import { brokers } from "./kafka/brokers.mjs"
 import { benchKafka } from "./kafka/main.mjs"
 import { benchMqtt } from "./mqtt.mjs"
-import { peers as mqttPeers } from "./peers.mjs"
-import { replaceRow, replaceSection, table, today } from "./report.mjs"
+import { peers as mqttPeers, versionIn } from "./peers.mjs"
+import { median, number, replaceRow, replaceSection, table, today } from "./report.mjs"
 import { bestAndWorstOf, compare, extremesOf, figureOf, withoutLevel } from "./verdict.mjs"
 
 const page = new URL("../../docs/benchmarks.md", import.meta.url)
@@ -57,23 +58,29 @@ const peers = {
   rabbitmq: { label: "RabbitMQ", version: amqpPeers.rabbitmq.version }
 }
 
-/** A row is compared with its own `peer`, or else with the first of `peers`. `optional` peers take part when `--peers` names them. */
+/**
+ * A row is compared with its own `peer`, or else with the first of `peers`. `optional` peers take part when `--peers` names them,
+ * and the clone of `--before` in the parts with `hasEarlierBuild`.
+ */
 const parts = {
   mqtt: {
     title: "MQTT",
     bench: benchMqtt,
     peers: ["flashmq"],
     optional: ["mosquitto"],
+    hasEarlierBuild: true,
     durability: "EffectMQ syncs messages for persistent sessions to disk before PUBACK. Its peers keep them in memory only.",
     rows: [
       mqttRate("qos0-pairs", "10 pairs, QoS 0", "QoS 0"),
       mqttRate("qos1-pairs", "10 pairs, QoS 1", "QoS 1"),
       mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
+      mqttRate("qos1-large", "10 pairs, QoS 1, 1 KiB", "1 KiB messages"),
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
       { ...mqttRate("storm-tls", "3,000 devices reconnect over TLS", "TLS reconnects"), unit: "connects/s" },
       time("latency-qos0", "p99 at 5,000 msg/s, QoS 0, warm", "p99"),
       time("latency-qos0", "the same, first 3 seconds", "p99 of the first seconds", "at first"),
+      time("fan-out", "p99 in a saturated fan-out to 50", "p99 of the fan-out", "p99 in ms"),
       size("idle", "memory per idle connection, of 15,000", "memory per connection", "KiB")
     ]
   },
@@ -81,6 +88,7 @@ const parts = {
     title: "Kafka",
     bench: benchKafka,
     peers: ["kafka"],
+    hasEarlierBuild: true,
     durability: "EffectMQ syncs to disk before it acknowledges, which is its default. Apache Kafka by default does not.",
     rows: [
       kafkaRate("produce-large", "produce 1 KiB records in batches of 1 MB", "producing large batches"),
@@ -120,7 +128,7 @@ const parts = {
   }
 }
 
-const reportOf = (part, present, resultsByCase) => {
+const reportOf = (part, present, resultsByCase, before) => {
   const valuesOf = (row, peer, read = (run) => run[row.figure]) => (resultsByCase[row.of]?.[peer] ?? []).map(read)
   const compared = (row, read, how = row) =>
     compare(valuesOf(row, "effectmq", read), valuesOf(row, row.peer ?? part.peers[0], read), how)
@@ -129,6 +137,7 @@ const reportOf = (part, present, resultsByCase) => {
     case: row.what,
     unit: row.unit,
     EffectMQ: figureOf(valuesOf(row, "effectmq")),
+    ...(before && { [`release ${versionIn(before)}`]: number(median(valuesOf(row, "before"))) }),
     ...Object.fromEntries(present.map((peer) => [peers[peer].label, figureOf(valuesOf(row, peer))])),
     [part.peers.length === 1 ? against : "against the peer"]: compared(row).text,
     "processor time": row.work === undefined ? "" : compared(row, row.work, { isLower: true, words: ["less", "more"] }).text
@@ -152,8 +161,9 @@ const hasAllRuns = (part, resultsByCase, runs) =>
     .every((row) => ["effectmq", row.peer ?? part.peers[0]].every((peer) => resultsByCase[row.of]?.[peer]?.length >= runs))
 
 /** Resolves with false if a run has failed. */
-const benchPart = async (name, { asked = [], machine, runs, say, seconds, write }) => {
+const benchPart = async (name, { asked = [], before: clone, machine, runs, say, seconds, write }) => {
   const part = parts[name]
+  const before = part.hasEarlierBuild ? clone : undefined
   const present = [...part.peers, ...(part.optional ?? []).filter((peer) => asked.includes(peer))]
   const resultsByCase = {}
   const onCase = (one, results) => {
@@ -162,9 +172,9 @@ const benchPart = async (name, { asked = [], machine, runs, say, seconds, write 
   const chosen = [...new Set(part.rows.map((row) => row.of))].filter((one) => one !== "memory")
   const beganMs = performance.now()
   const code = await part
-    .bench({ chosen, asked: ["effectmq", ...present], machine, onCase, runs, say, seconds, write })
+    .bench({ chosen, asked: ["effectmq", ...present], before, machine, onCase, runs, say, seconds, write })
     .catch((error) => say(`${name}: ${error.message}`))
-  const report = reportOf(part, present, resultsByCase)
+  const report = reportOf(part, present, resultsByCase, before)
   say(`\n${report.table}\n\n${report.summary}\n\n${name} took ${Math.round((performance.now() - beganMs) / 1000)} s.\n`)
   if (code !== 0 || !report.hasAllRows || !hasAllRuns(part, resultsByCase, runs)) {
     say(`Some runs of ${name} failed or a peer is missing: its table in docs/benchmarks.md is unchanged.\n`)
