@@ -8,6 +8,8 @@ import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, type ActiveGroup, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
 import { groupOf } from "@effectmq/metadata/core/Groups"
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { willRecordsSince } from "@effectmq/schemas/state/PeerState"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { groupTime } from "./groupTime.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -226,7 +228,8 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         space.pipeline = pipeline
         if (peers !== undefined) {
           const history = groupOf(metadata.image(), group.groupId)?.history
-          const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random), history)
+          const recordsWills = () => isEveryNodeAtLeast(metadata.image(), willRecordsSince)
+          const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random), history, recordsWills)
           peers.join(space, store, yield* heardSince(log, store))
         }
         // A bound topic whose store is down must not hold up its tenant.

@@ -44,6 +44,36 @@ it("writes the golden records", () => {
   expect(linesOf(shard)).toBe(golden)
 })
 
+const goldenWills = readFileSync(new URL("../../../schemas/golden/state-peers-wills-1.txt", import.meta.url), "utf8")
+
+const openWithWills = (shard: Parameters<typeof PeerStore.open>[0], history: string, recordsWills = true) =>
+  Effect.runSync(
+    PeerStore.open(
+      shard,
+      World.make().time,
+      () => "k3x9",
+      history,
+      () => recordsWills
+    )
+  )
+
+it("writes and reads the golden records of wills", () => {
+  const shard = new ManualShard()
+  const store = openWithWills(shard, "first")
+  store.wills.add(2, "plant/ü", 1798700000000)
+  store.wills.add(3, "gone", 7)
+  store.wills.remove(3, "gone", 7)
+  store.flush()
+  shard.commit()
+  expect(linesOf(shard)).toBe(goldenWills)
+  expect([...openWithWills(shardOf(goldenWills), "first").wills.all()]).toEqual([[2, "plant/ü", 1798700000000]])
+})
+
+it("discards the records of wills after a restore, and beside an older release", () => {
+  expect([...openWithWills(shardOf(goldenWills), "restored").wills.all()]).toEqual([])
+  expect([...openWithWills(shardOf(goldenWills), "first", false).wills.all()]).toEqual([])
+})
+
 it("reads the golden records", () => {
   const store = Effect.runSync(PeerStore.open(shardOf(`${golden}filter/3/a\t[1]`), World.make().time, () => "new", "restored-7"))
   expect([store.log, [...store.filters()], store.position(2), store.heardFrom]).toEqual(["k3x9", [[3, "a", [1]]], [5, 1], [9, 3]])

@@ -12,8 +12,12 @@
  * | `copied/<node>` | `Copied` |
  * | `heard` | offsets in this node's log: messages that have arrived from other nodes since `heard/<node>` was written are stored from here on |
  * | `heard/<node>` | `Heard` |
+ * | `will/<node>/<client id>` | the connection of that node's client whose will this node has published or cancelled |
  */
 import * as Schema from "effect/Schema"
+
+/** The keys `will/` are written only if every node runs this release or a later one. */
+export const willRecordsSince = "0.8.1"
 
 const Offsets = Schema.Array(Schema.Number)
 
@@ -36,5 +40,6 @@ export const peerStateSchema = (key: string): Schema.Schema<unknown> => {
   if (key === "log" || key === "history" || key.startsWith("outage/")) return Schema.String as Schema.Schema<unknown>
   if (key.startsWith("copied/")) return Copied as Schema.Schema<unknown>
   if (key.startsWith("heard/")) return Heard as Schema.Schema<unknown>
+  if (key.startsWith("will/")) return Schema.Number as Schema.Schema<unknown>
   return /^(heard$|filter\/|position\/)/.test(key) ? (Offsets as Schema.Schema<unknown>) : Schema.Unknown
 }

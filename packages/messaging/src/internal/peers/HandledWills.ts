@@ -4,12 +4,14 @@
  * Invariant: a will is reported only once it is stored. The returning group publishes all others, so none is lost.
  */
 import { LargeMap } from "../../core/LargeMap.js"
+import type { WillRecords } from "./WillRecords.js"
 
 /** One publication of a will by its keeper. */
 export interface WillAttempt {
   /** The client's group has taken the will back, so it must not be published if it is still held. */
   isWithdrawn(): boolean
-  end(isStored: boolean): void
+  /** A `volatile` will is reported, but gets no record, because a crash of the keeper could still lose it. */
+  end(outcome: "stored" | "volatile" | "failed"): void
 }
 
 interface Entry {
@@ -24,6 +26,17 @@ export class HandledWills {
   private readonly entriesByClientId = new LargeMap<string, Entry>()
   private storingCount = 0
   private settled: (() => void) | undefined
+  private isClosed = false
+
+  constructor(
+    private readonly groupId: number,
+    private readonly records?: WillRecords
+  ) {}
+
+  /** An earlier activation of this group has handled the will. */
+  recall(clientId: string, connection: number): void {
+    this.entriesByClientId.set(clientId, { connection, state: "handled" })
+  }
 
   /**
    * Returns whether an earlier outage has dealt with this will. A group that goes offline again before the report has sent its wills anew.
@@ -32,6 +45,7 @@ export class HandledWills {
   resume(clientId: string, connection: number): boolean {
     const entry = this.entriesByClientId.get(clientId)
     if (entry?.connection !== connection) {
+      if (entry !== undefined) this.records?.remove(this.groupId, clientId, entry.connection)
       this.entriesByClientId.delete(clientId)
       return false
     }
@@ -41,6 +55,7 @@ export class HandledWills {
 
   cancel(clientId: string, connection: number): void {
     this.entriesByClientId.set(clientId, { connection, state: "handled" })
+    this.record(clientId, connection)
   }
 
   begin(clientId: string, connection: number): WillAttempt {
@@ -50,9 +65,12 @@ export class HandledWills {
     this.storingCount++
     return {
       isWithdrawn: () => entry.state === "withdrawn",
-      end: (isStored) => {
-        if (isStored) entry.state = "handled"
-        else if (entriesByClientId.get(clientId) === entry) entriesByClientId.delete(clientId)
+      end: (outcome) => {
+        if (entriesByClientId.get(clientId) === entry) {
+          if (outcome === "failed") entriesByClientId.delete(clientId)
+          else entry.state = "handled"
+          if (outcome === "stored") this.record(clientId, connection)
+        }
         if (--this.storingCount > 0) return
         const { settled } = this
         this.settled = undefined
@@ -75,5 +93,16 @@ export class HandledWills {
       else entry.state = "withdrawn"
     }
     return handled
+  }
+
+  /** The group needs no further report. Removes the records, one for each step. */
+  *close(): Generator<void> {
+    this.isClosed = true
+    for (const [clientId, { connection }] of this.entriesByClientId)
+      yield this.records?.remove(this.groupId, clientId, connection)
+  }
+
+  private record(clientId: string, connection: number): void {
+    if (this.namesConnections && !this.isClosed) this.records?.add(this.groupId, clientId, connection)
   }
 }

@@ -58,8 +58,10 @@ export class OwnOutage {
 
   private endClients(): void {
     const isHandled = this.handledWills()
+    // A keeper that has restarted may report wills without knowing of the outage. Time 0 covers the restored sessions and no others.
+    const endedAtMs = Math.max(0, this.endedAtMs)
     for (const peers of this.tenants()) {
-      peers.onFenced(this.endedAtMs, (clientId, connection) => isHandled(peers.space.tenant, clientId, connection))
+      peers.onFenced(endedAtMs, (clientId, connection) => isHandled(peers.space.tenant, clientId, connection))
     }
   }
 }

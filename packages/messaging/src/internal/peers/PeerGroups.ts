@@ -492,8 +492,8 @@ export class PeerGroups implements TenantHost, RouterMember {
   stop(): void {
     this.router.leave(this)
     this.batches.stop()
+    for (const tenant of this.tenants()) tenant.stop() // Must come first: see `WillRecords.stop`.
     for (const group of this.groupsById.values()) group.end()
-    for (const tenant of this.tenants()) tenant.stop()
     this.barrier.release()
   }
 }

@@ -1,6 +1,6 @@
 /**
  * What a tenant must know of other groups after a restart, kept in the compacted topic `__peers`: where each stands in this group's log,
- * and the stored subscriptions of those that are offline.
+ * and the stored subscriptions and handled wills of those that are offline.
  * `PeerState` of the schemas lists the keys and their values.
  */
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
@@ -11,34 +11,40 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import * as Effect from "effect/Effect"
 import { LargeMap } from "../../core/LargeMap.js"
 import type { Time } from "../../Time.js"
+import { WillRecords } from "./WillRecords.js"
 
 export type { Copied, Heard }
 
 export type Place = readonly [source: number, offset: number]
 
 export class PeerStore {
+  readonly wills: WillRecords
   private readonly table: StateTable<unknown>
   private readonly found = new LargeMap<string, unknown>()
 
   private constructor(
     shard: Shard,
     time: Time,
-    private readonly newName: () => string
+    private readonly newName: () => string,
+    recordsWills: () => boolean
   ) {
     this.table = new StateTable(shard, time, jsonCodec(peerStateSchema), this.found)
+    this.wills = new WillRecords(this.table, this.found, recordsWills)
   }
 
   static open(
     shard: Shard,
     time: Time,
     newName: () => string,
-    history?: string
+    history?: string,
+    recordsWills: () => boolean = () => false
   ): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const store = new PeerStore(shard, time, newName)
+      const store = new PeerStore(shard, time, newName, recordsWills)
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
+      store.wills.open(isRestored)
       store.replace("history", history)
       if (store.log === undefined || isRestored) store.table.set("log", newName())
       return store

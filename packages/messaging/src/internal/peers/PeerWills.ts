@@ -8,6 +8,7 @@
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { PeerMessage, WillChange } from "@effectmq/schemas/rpc/PeerMessages"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { LargeMap } from "../../core/LargeMap.js"
 import { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
@@ -16,6 +17,7 @@ import type { Acknowledger } from "../../Publish.js"
 import type { KeptWill } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import { HandledWills, type WillAttempt } from "./HandledWills.js"
+import type { WillRecords } from "./WillRecords.js"
 
 export type { WillChange }
 
@@ -79,8 +81,11 @@ export class PeerWills {
     /** The group that keeps a client's will now. */
     private readonly keeperOf: (clientId: string) => number,
     /** There are changes to `take`. */
-    private readonly mark: () => void
-  ) {}
+    private readonly mark: () => void,
+    private readonly records?: WillRecords
+  ) {
+    for (const [groupId, clientId, connection] of records?.all() ?? []) this.handledOf(groupId)?.recall(clientId, connection)
+  }
 
   /** Sets or withdraws the will of a client of this group. */
   set(clientId: string, will: KeptWill | undefined): void {
@@ -218,7 +223,14 @@ export class PeerWills {
 
   /** The group has received what `handBack` gave. */
   handedBack(groupId: number): void {
+    const handled = this.handledByGroup.get(groupId)
     this.handledByGroup.delete(groupId)
+    if (handled !== undefined) runInSteps(handled.close())
+  }
+
+  /** Drops the handled wills of groups that left the cluster while this group was down. */
+  forgetRemoved(known: { has(groupId: number): boolean }): void {
+    for (const groupId of this.handledByGroup.keys()) if (!known.has(groupId)) this.handedBack(groupId)
   }
 
   /** A client has connected somewhere. Its delayed will is cancelled, or published at once if the client starts a new session. */
@@ -235,7 +247,7 @@ export class PeerWills {
 
   private handledOf(groupId: number | undefined): HandledWills | undefined {
     if (groupId === undefined) return undefined
-    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new HandledWills())
+    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new HandledWills(groupId, this.records))
     return this.handledByGroup.get(groupId)
   }
 
@@ -252,10 +264,11 @@ export class PeerWills {
       delayed.mayPublish?.(renewed(will, will.publishedAtMs, topic), { user, external, receivedAtMs: will.publishedAtMs }) ===
       true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
-    if (passed === undefined || passed.message.qos === 0) attempt?.end(true)
-    if (passed === undefined) return
+    // A refused will may be on its way to a dead-letter topic.
+    if (passed === undefined) return attempt?.end("volatile")
     const { message, trace } = passed
-    const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt?.end(error === undefined)
+    if (message.qos === 0) attempt?.end(space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt?.end(error === undefined ? "stored" : "failed")
     const isWithdrawn = () => attempt?.isWithdrawn() === true
     const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, isWithdrawn, acknowledged }
     if (trace === undefined) space.publish(message, acknowledger)

@@ -84,7 +84,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.wills = new PeerWills(
       space,
       (clientId) => peers.willKeeperOf(space.tenant, clientId),
-      () => peers.markWills(this)
+      () => peers.markWills(this),
+      store.wills
     )
     this.offline = new OfflineFilters(space, store, table, peers.barrier)
     space.routes.watcher = this.own
@@ -135,6 +136,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
 
   stop(): void {
     this.table.listeners.delete(this)
+    this.store.wills.stop()
   }
 
   // --- SpacePeers
@@ -224,6 +226,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
         if (of === tenant) this.store.setHeard(groupId, { log: name, positions, ahead: group.inbox.ahead(tenant) })
       }
     }
+    this.wills.forgetRemoved(this.forwarders)
     this.store.heardFrom = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
     // The log is trimmed next, and may drop the only other record of what has arrived.
     this.store.flush()
