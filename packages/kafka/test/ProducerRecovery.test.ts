@@ -14,7 +14,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import { beforeEach, expect, it } from "vitest"
+import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { abortedInFetch } from "../src/internal/abortedInFetch.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import type { ProducerTable } from "../src/producers/ProducerTable.js"
@@ -43,6 +43,10 @@ beforeEach(() => {
   shard = new ManualShard()
   snapshots = new ManualShard()
   return restart()
+})
+
+afterEach(() => {
+  vi.restoreAllMocks()
 })
 
 const transactional = (producerId: number, baseSequence = 0) =>
@@ -170,19 +174,28 @@ it("a batch with a long retention gets its snapshot a quarter of an hour before 
   expect([snapshotsAfter(44), snapshotsAfter(2), snapshotsAfter(2)]).toEqual([1, 2, 2])
 })
 
+const openCompacted = Effect.gen(function* () {
+  const engine = yield* ShardEngine
+  const log = yield* engine.open({ tenant: "default", topic: "c", partition: 0 }, { durability: "os", cleanup: "compact" })
+  time.setClock(Date.now() - time.nowMs())
+  table = yield* store.table(8, log)
+  table.retention = { cleanup: "compact" }
+  return { engine, log }
+})
+
+/** A batch with an old timestamp, which replaces the record of all earlier ones. */
+const backfilled = (producerId: number, baseSequence: number) => {
+  const builder = new RecordBatchBuilder()
+  builder.append(Date.now() - 48 * 3_600_000, "key", Buffer.from("v"))
+  return Buffer.from(builder.finish({ producerId, producerEpoch: 0, baseSequence }))
+}
+
+const write = (producerId: number, baseSequence: number) => Effect.promise(() => append(backfilled(producerId, baseSequence)))
+
 it("a producer of old timestamps is known after compaction has removed its last batch and the node has crashed", () =>
   Effect.gen(function* () {
-    const engine = yield* ShardEngine
-    const log = yield* engine.open({ tenant: "default", topic: "c", partition: 0 }, { durability: "os", cleanup: "compact" })
-    time.setClock(Date.now() - time.nowMs())
-    table = yield* store.table(8, log)
-    table.retention = { cleanup: "compact" }
-    const write = (producerId: number, baseSequence: number) => {
-      const builder = new RecordBatchBuilder()
-      builder.append(Date.now() - 48 * 3_600_000, "key", Buffer.from("v"))
-      const batch = builder.finish({ producerId, producerEpoch: 0, baseSequence })
-      return Effect.promise(() => append(Buffer.from(batch)))
-    }
+    const clock = vi.spyOn(Date, "now").mockReturnValue(Date.now())
+    const { engine, log } = yield* openCompacted
     yield* write(1, 0)
     store.flush()
     yield* write(1, 1)
@@ -190,13 +203,35 @@ it("a producer of old timestamps is known after compaction has removed its last 
       yield* write(2, baseSequence)
       store.maintain()
       yield* engine.clean
+      clock.mockReturnValue(Date.now() + 24 * 3_600_000)
     }
     const { batches } = yield* log.read(log.startOffset(), { bytesMax: 1024 })
-    expect(batches.map((batch) => batchBaseOffset(batch))).toEqual([3])
+    expect(batches.map((batch) => batchBaseOffset(batch))).toEqual([2, 3])
     yield* Effect.promise(() => restart())
     table = yield* store.table(8, log)
     expect([yield* write(1, 2), yield* write(1, 1)]).toEqual([4, 1])
   }).pipe(Effect.provide(MemoryEngine.layer()), run))
+
+it.each([
+  { inFlightCount: 1, passCount: 2 },
+  { inFlightCount: 5, passCount: 1 },
+  { inFlightCount: 5, passCount: 3 }
+])("retries are recognised after a crash, although compaction was ahead of the snapshot: %o", ({ inFlightCount, passCount }) =>
+  Effect.gen(function* () {
+    const { engine, log } = yield* openCompacted
+    const sequences = Array.from({ length: inFlightCount }, (_, at) => at)
+    for (const sequence of sequences) yield* write(1, sequence)
+    yield* Effect.promise(() => restart())
+    // No table is open, as on a replica or right after a crash.
+    for (let pass = 0; pass < passCount; pass++) {
+      yield* Effect.async<void>((resume) => void log.append(backfilled(-1, -1), () => resume(Effect.void)))
+      yield* engine.clean
+    }
+    table = yield* store.table(8, log)
+    expect(yield* Effect.forEach(sequences, (sequence) => write(1, sequence))).toEqual(sequences)
+    expect(yield* write(1, inFlightCount)).toBe(inFlightCount + passCount)
+  }).pipe(Effect.provide(MemoryEngine.layer()), run)
+)
 
 it.each([
   { cleanup: "compact", ageHours: 48, isShared: false, counts: [2, 3, 4] },

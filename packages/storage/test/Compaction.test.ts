@@ -93,7 +93,37 @@ describe.each(Object.entries(engines))("%s", (name, layerOf) => {
     nowMs += 24 * hourMs
     await appendBatch(shard, batch("other=2"))
     await clean()
+    // The batch of producer 2 has only now lost its last record.
+    expect((await batchesOf(shard)).map((one) => readBatchHeader(one).producerId)).toEqual([2, -1])
+    nowMs += 24 * hourMs
+    await appendBatch(shard, batch("other=3"))
+    await clean()
     expect(await batchesOf(shard)).toHaveLength(1)
+  })
+
+  it("keeps the headers of a producer's last five batches for a day, however old their timestamps are", async () => {
+    let shard = await open()
+    for (let sequence = 0; sequence < 7; sequence++) await appendBatch(shard, batch("a=1", producer(1, sequence), 1000))
+    const sequencesAfterPass = async () => {
+      await appendBatch(shard, batch("a=2"))
+      await clean()
+      const headers = (await batchesOf(shard)).map((one) => readBatchHeader(one))
+      return headers.filter(({ producerId }) => producerId === 1).map(({ baseSequence }) => baseSequence)
+    }
+    expect(await sequencesAfterPass()).toEqual([2, 3, 4, 5, 6])
+    if (name === "file" || name === "rocksdb") {
+      await running.close()
+      shard = await open()
+    }
+    nowMs += 24 * hourMs - 1
+    expect(await sequencesAfterPass()).toEqual([2, 3, 4, 5, 6])
+    await appendBatch(shard, batch("a=1", producer(1, 7), 1000))
+    expect(await sequencesAfterPass()).toEqual([2, 3, 4, 5, 6, 7])
+    nowMs += 1
+    expect(await sequencesAfterPass()).toEqual([7])
+    nowMs += 24 * hourMs
+    expect(await sequencesAfterPass()).toEqual([])
+    expect(await textOf(shard)).toBe("a=2")
   })
 
   it("counts a tombstone's retention from its first compaction, also over a restart", async () => {

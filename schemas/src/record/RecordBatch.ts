@@ -11,7 +11,8 @@
  * | 17 | crc                  | uint32 | CRC-32C of everything from attributes on                       |
  * | 21 | attributes           | int16  | bits 0-2 compression, 3 log-append time, 4 transactional, 5 control, 6 delete horizon, 14 routed |
  * | 23 | lastOffsetDelta      | int32  | offset of the last record, less baseOffset                     |
- * | 27 | baseTimestamp        | int64  | ms since 1970 of the first record, or the delete horizon       |
+ * | 27 | baseTimestamp        | int64  | ms since 1970 of the first record, or the delete horizon;      |
+ * |    |                      |        | without records: when compaction emptied the batch, or -1      |
  * | 35 | maxTimestamp         | int64  | ms, the greatest of the batch                                  |
  * | 43 | producerId           | int64  | -1 none                                                        |
  * | 51 | producerEpoch        | int16  | -1 none                                                        |

@@ -35,8 +35,9 @@ export const takeSnapshot = (
 const sharedPauseMs = 60_000
 
 /**
- * Whether a snapshot has to get ahead of compaction. Compaction keeps a producer's last batch for one pass, and then only until the batch's
- * timestamp is as old as the default expiry of producers. The timestamps of a backfill are that old from the start.
+ * Whether a snapshot has to get ahead of compaction. Compaction keeps a producer's last batch at least until the batch's timestamp is as old
+ * as the default expiry of producers. The timestamps of a backfill are that old from the start, and a replica that runs 0.8.0 or earlier
+ * then keeps the batch for only one pass.
  */
 export const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, nowMs: number): boolean =>
   compacts(table.retention.cleanup ?? "delete") &&

@@ -11,7 +11,8 @@
  * - Keys of open transactions count towards the limit. Beyond it only the markers of those transactions are looked for, so a pass may end
  *   within a transaction whose outcome it knows, and one of any size is compacted in steps.
  * - A transaction's marker stays while any of its records does, and for at least one more pass. It is treated as a tombstone then.
- * - A producer's last batch stays, if need be without records: its sequence is restored from there.
+ * - The batches that a producer may send again stay, if need be without records, because no snapshot of its sequence may cover them yet.
+ *   They stay for a day after they were emptied. That time is the broker's and is stored in the header, so it holds for any timestamps.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
 import { createHash } from "node:crypto"
@@ -47,6 +48,8 @@ const keysMax = 1_000_000
 const keyBytesMax = 63
 /** Kafka's `producer.id.expiration.ms`. */
 const producerExpirationMs = 24 * 60 * 60 * 1000
+/** An idempotent producer has at most this many batches in flight to one partition. */
+const inFlightBatchesMax = 5
 /** A horizon beyond the year 10000 is never. */
 const horizonMsMax = 2 ** 48
 /** Work between two turns of the event loop: each record counts its bytes and `recordWork`. Batches and hashed keys count more. */
@@ -59,6 +62,10 @@ const hashWork = 3072
 const isAbort = (key: Uint8Array | undefined): boolean => key !== undefined && key.length >= 4 && key[3] === 0
 
 const hasKey = ({ keyEnd, keyStart }: RecordCursor): boolean => keyEnd >= keyStart
+
+/** Apache Kafka and releases up to 0.8.0 store no time in a batch that they empty. */
+const emptiedAtMsOf = ({ baseTimestampMs, recordCount }: BatchHeader): number | undefined =>
+  recordCount === 0 && baseTimestampMs >= 0 ? baseTimestampMs : undefined
 
 type Key = Pick<RecordCursor, "bytes" | "keyStart" | "keyEnd">
 
@@ -78,6 +85,8 @@ export class CompactionPass {
   private readonly cursor = new RecordCursor()
   private readonly newestByKey = new KeyOffsets()
   private readonly lastBatchByProducer = new Map<number, number>()
+  /** The offsets of up to four dirty batches before the last one, oldest first. A transaction that has ended sends no batch again. */
+  private readonly earlierBatchesByProducer = new Map<number, Array<number>>()
   private readonly openByProducer = new Map<number, Transaction>()
   private readonly abortedByProducer = new Map<number, Array<{ readonly from: number; readonly to: number }>>()
   /** Producers of which a record stays whose marker is yet to come. */
@@ -132,7 +141,7 @@ export class CompactionPass {
       return
     }
     if (this.hasKeysMax) return
-    if (producerId >= 0) this.lastBatchByProducer.set(producerId, baseOffset)
+    if (producerId >= 0) this.noteProducer(producerId, baseOffset, transactional)
     let uncommitted: Map<string, number> | undefined
     if (transactional) {
       const open = this.openByProducer.get(producerId) ?? { firstOffset: baseOffset, newestByKey: new Map<string, number>() }
@@ -149,9 +158,18 @@ export class CompactionPass {
     this.transactionEntries += (uncommitted?.size ?? 0) - sizeBefore
     const { size, sizeBytes } = this.newestByKey
     this.hold(sizeBytes)
-    const inHeap = this.lastBatchByProducer.size + this.transactionEntries
+    const inHeap = this.lastBatchByProducer.size + this.earlierBatchesByProducer.size + this.transactionEntries
     this.hasKeysMax =
       inHeap > keysMax || this.memory.isFullFor(sizeBytes) || size + inHeap > (this.options.keysMax ?? Number.POSITIVE_INFINITY)
+  }
+
+  private noteProducer(producerId: number, baseOffset: number, isTransactional: boolean): void {
+    const previous = this.lastBatchByProducer.get(producerId)
+    this.lastBatchByProducer.set(producerId, baseOffset)
+    if (previous === undefined || isTransactional) return
+    const earlier = this.earlierBatchesByProducer.get(producerId)
+    if (earlier === undefined) this.earlierBatchesByProducer.set(producerId, [previous])
+    else if (earlier.push(previous) === inFlightBatchesMax) earlier.shift()
   }
 
   /** What stays of a batch: itself where nothing changes, undefined where nothing stays. */
@@ -172,7 +190,8 @@ export class CompactionPass {
     const { control, producerId, transactional } = header
     if (control) return this.awaitingMarker.delete(producerId) ? batch : this.filterRecords(batch, header)
     let kept = this.isAborted(header) ? undefined : await this.filterRecords(batch, header)
-    if (kept === undefined && this.mayBeLastOfProducer(header)) kept = header.recordCount === 0 ? batch : withoutRecords(batch)
+    if (kept === undefined && this.isNeededForSequence(header))
+      kept = emptiedAtMsOf(header) === undefined ? withoutRecords(batch, this.options.nowMs) : batch
     if (transactional && kept !== undefined) this.awaitingMarker.add(producerId)
     return kept
   }
@@ -217,11 +236,19 @@ export class CompactionPass {
     return retained.count === recordCount ? batch : retained.toBatch(undefined)
   }
 
-  /** Of a producer without a dirty batch it is not known which is the last: all count, until the producer has expired. */
-  private mayBeLastOfProducer({ baseOffset, maxTimestampMs, producerId }: BatchHeader): boolean {
+  /** The pass has not counted a producer's clean batches. Each may be one of its last, unless enough dirty batches follow. */
+  private isNeededForSequence(header: BatchHeader): boolean {
+    const { baseOffset, maxTimestampMs, producerId, transactional } = header
     if (producerId < 0) return false
+    const expiredMs = this.passedMs - producerExpirationMs
+    const isRecent = (emptiedAtMsOf(header) ?? this.options.nowMs) > expiredMs
     const last = this.lastBatchByProducer.get(producerId)
-    return last === undefined ? maxTimestampMs > this.passedMs - producerExpirationMs : last === baseOffset
+    // The snapshot of producers is scheduled by the timestamp, which may lie in the future.
+    if (last === undefined) return isRecent || maxTimestampMs > expiredMs
+    if (last === baseOffset) return true
+    if (transactional || !isRecent) return false
+    const earlier = this.earlierBatchesByProducer.get(producerId) ?? []
+    return earlier.length < inFlightBatchesMax - 1 || baseOffset >= earlier[0]
   }
 
   /** Gives the memory of the keys to other passes. It must be called however the pass has ended. */

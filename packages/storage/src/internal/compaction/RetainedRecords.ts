@@ -15,11 +15,11 @@ import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { unpackedBytesMax } from "../../DecompressBatch.js"
 import { codecOf } from "../Codecs.js"
 
-/** The header alone, which still holds the offsets and the producer's sequence. */
-export const withoutRecords = (batch: Uint8Array): Buffer => {
+/** The header alone, which still holds the offsets and the producer's sequence. No record needs its base timestamp, which takes `emptiedAtMs`. */
+export const withoutRecords = (batch: Uint8Array, emptiedAtMs = -1): Buffer => {
   const empty = Buffer.from(batch.subarray(0, batchHeaderSizeBytes))
   empty[batchLayout.attributes + 1] &= ~(7 | deleteHorizonAttribute)
-  empty.writeBigInt64BE(-1n, batchLayout.baseTimestamp)
+  empty.writeBigInt64BE(BigInt(Math.floor(emptiedAtMs)), batchLayout.baseTimestamp)
   sealBatch(empty, 0, empty.length, 0)
   return empty
 }
