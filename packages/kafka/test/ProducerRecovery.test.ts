@@ -16,6 +16,7 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { abortedInFetch } from "../src/internal/abortedInFetch.js"
+import { encodeProducerSnapshot } from "../src/producers/ProducerRecords.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import type { ProducerTable } from "../src/producers/ProducerTable.js"
 import { batchOf } from "./support/KafkaWorld.js"
@@ -306,6 +307,44 @@ it.each([
     ])
   }
 )
+
+it.each([
+  { name: "no transactions", transactions: undefined },
+  { name: "another one", transactions: { startOffset: 0, open: [], aborted: [{ producerId: 1, firstOffset: 0, lastOffset: 1 }] } }
+])("an earlier release's snapshot that lists $name does not call an aborted transaction committed", async ({ transactions }) => {
+  for (const producerId of [1, 2]) {
+    await append(transactional(producerId))
+    end(producerId, false)
+  }
+  const adopted = Effect.runFork(
+    store.adopt("t", 0, encodeProducerSnapshot({ topicId: 7, offset: 4, producers: [], transactions }))
+  )
+  await expect.poll(() => snapshots.waiting).toBe(2)
+  await restart()
+  await run(adopted.await)
+  expect([table.transactions.outcomeOf(2, 2), table.transactions.startOffset]).toEqual([undefined, 4])
+  // The next snapshot is trusted, and does not claim to cover the older batches either.
+  await append(transactional(3))
+  end(3, false)
+  store.flush()
+  await restart()
+  expect([table.transactions.outcomeOf(2, 2), table.transactions.outcomeOf(3, 4), table.transactions.startOffset]).toEqual([
+    undefined,
+    "aborted",
+    4
+  ])
+})
+
+it("a transaction that an earlier release's snapshot lists as open stays open, and can be aborted", async () => {
+  await append(transactional(1))
+  const transactions = { startOffset: 0, open: [[1, 0] as const], aborted: [] }
+  Effect.runFork(store.adopt("t", 0, encodeProducerSnapshot({ topicId: 7, offset: 1, producers: [], transactions })))
+  await expect.poll(() => snapshots.waiting).toBe(2)
+  await restart()
+  expect(table.firstUnstableOffset).toBe(0)
+  end(1, false)
+  expect(table.transactions.abortedIn(1, 2)).toEqual([{ producerId: 1, firstOffset: 0, lastOffset: 1 }])
+})
 
 it.each(["its own snapshot", "the snapshot in the store"])(
   "a shared partition finds an old open transaction in %s",

@@ -59,6 +59,13 @@ it("records of transactions have these bytes and are read back from them", () =>
   expect(read).toEqual([...keys, transaction, pending, snapshot])
 })
 
+it("a snapshot with a complete index only appends one byte, which earlier releases do not read", () => {
+  const complete = { ...snapshot, transactions: { ...transactions, isComplete: true } }
+  const bytes = Buffer.concat([encodeProducerSnapshot(snapshot), Buffer.of(2)])
+  expect(encodeProducerSnapshot(complete)).toEqual(bytes)
+  expect(decodeProducerSnapshot(bytes)).toEqual(complete)
+})
+
 it("a key whose size has overflowed is not read as the key of a shorter id", () => {
   const key = encodeKey({ kind: "transaction", transactionalId: `victim${"\ufffd".repeat(21_845)}x` })
   expect(() => decodeKey(key)).toThrow("longer than its size says")

@@ -27,8 +27,7 @@ export const takeSnapshot = (
   const open = all.filter(([, firstOffset]) => firstOffset < offset)
   const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
   const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, countMax })
-  const isEmpty = startOffset === 0 && open.length === 0 && aborted.length === 0
-  return { topicId: table.topicId, offset, producers, transactions: isEmpty ? undefined : { startOffset, open, aborted } }
+  return { topicId: table.topicId, offset, producers, transactions: { startOffset, open, aborted, isComplete: true } }
 }
 
 /** Each snapshot in an object store costs a request, and compaction runs less often there. */

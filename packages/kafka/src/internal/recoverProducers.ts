@@ -86,9 +86,12 @@ const restoreSequences = ({ isVolatile, limits, shard, snapshot }: Recovery, fro
 /** The index as of `from`. Where it does not reach, readers look ahead in the log. */
 const restoreIndex = ({ isVolatile, snapshot }: Recovery, from: number): TransactionIndex => {
   if (isVolatile || from > snapshot.offset) return new TransactionIndex(from)
-  const { aborted = [], open = [], startOffset = 0 } = snapshot.transactions ?? {}
+  const { aborted = [], isComplete = false, open = [], startOffset = 0 } = snapshot.transactions ?? {}
   const index = new TransactionIndex(from === snapshot.offset ? startOffset : from)
   if (from === snapshot.offset) for (const range of aborted) index.addAborted(range)
+  // Release 0.7.0 left out the aborted transactions that its own replica had compacted, and 0.8.0 passes such an index on. The topic's
+  // cleanup policy may have changed since, so it does not tell which snapshots are affected.
+  if (!isComplete) index.forgetBefore(from)
   const abortedLater = aborted.flatMap(({ firstOffset, lastOffset, producerId }) =>
     lastOffset >= from ? [[producerId, firstOffset] as const] : []
   )

@@ -6,8 +6,9 @@
  * | topic/partition | version, topicId, offset up to which this is known, producers: count, then of each                     |
  * |                 | producerId, epoch, seenMs, firstSequence, batches: count, then of each                                |
  * |                 | firstSequence, lastSequence, baseOffset, lastOffset                                                    |
- * |                 | then, unless the partition never had a transaction: startOffset of their index, open: count, then of   |
+ * |                 | then, optionally: startOffset of the index of transactions, open: count, then of                       |
  * |                 | each producerId, firstOffset; aborted: count, then of each producerId, firstOffset, lastOffset         |
+ * |                 | then, optionally: 1 if that list is complete. Releases up to 0.8.0 ignore this and never write it      |
  * | /ids            | version, the first producer id that was never given                                                    |
  * | /leader         | never has a value: release 0.7.0 wrote tombstones of it, which are ignored                             |
  */
@@ -31,6 +32,8 @@ export interface StoredTransactions {
   readonly startOffset: number
   readonly open: ReadonlyArray<readonly [producerId: number, firstOffset: number]>
   readonly aborted: ReadonlyArray<AbortedRange>
+  /** `aborted` is known to list every aborted transaction from `startOffset` on, even one that only another replica still has. */
+  readonly isComplete?: boolean
 }
 
 const version = 1
@@ -55,6 +58,7 @@ export const encodeProducerSnapshot = ({
     const { aborted, open, startOffset } = transactions
     const ranges = aborted.flatMap(({ firstOffset, lastOffset, producerId }) => [producerId, firstOffset, lastOffset])
     for (const value of [startOffset, open.length, ...open.flat(), aborted.length, ...ranges]) writer.varlong(value)
+    if (transactions.isComplete === true) writer.varlong(1)
   }
   return writer.copy()
 }
@@ -66,7 +70,8 @@ const readTransactions = (reader: ByteReader): StoredTransactions => ({
     producerId: reader.varlong(),
     firstOffset: reader.varlong(),
     lastOffset: reader.varlong()
-  }))
+  })),
+  ...(reader.remaining > 0 && reader.varlong() === 1 ? { isComplete: true } : {})
 })
 
 /** As `decodeProducerSnapshot`, but the producers stay encoded, in the given bytes. */
