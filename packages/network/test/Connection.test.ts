@@ -110,6 +110,35 @@ const suite = (harness: Harness) => {
   )
 
   live(
+    "keeps each header before its shared payload, also while the reader is slow",
+    Effect.gen(function* () {
+      const { client, peer } = yield* pair({ outputBytesMax: 64 * 1024 * 1024 })
+      const { connection } = peer
+      const expected: Array<Buffer> = []
+      const writeFrame = (headerBytes: number, payloadBytes: number) => {
+        const [header, payload] = [Buffer.alloc(headerBytes, expected.length), pattern(payloadBytes)]
+        expected.push(header, payload)
+        connection.write(header)
+        connection.writeShared(payload)
+      }
+      const allReceived = () => {
+        const sizeBytes = expected.reduce((sum, { length }) => sum + length, 0)
+        return until("all received", () => connection.bufferedBytes() === 0 && client.received().length >= sizeBytes)
+      }
+      for (const headerBytes of [0, 4, 4096, 4097]) {
+        writeFrame(headerBytes, 40_000)
+        yield* allReceived()
+      }
+      client.pause()
+      for (const payloadBytes of [8_000_000, 40_000, 40_000]) writeFrame(4, payloadBytes)
+      connection.flush()
+      client.resume()
+      yield* allReceived()
+      expect(digest(client.received())).toBe(digest(Buffer.concat(expected)))
+    })
+  )
+
+  live(
     "takes a big stream in and sends it back",
     Effect.gen(function* () {
       const { client, peer } = yield* pair({}, echo)

@@ -6,7 +6,7 @@ import type { Carrier } from "../src/internal/Carrier.js"
 import { expiriesPerTurn, scanIntervalMs } from "../src/internal/ConnectionDeadlines.js"
 import { ConnectionHome } from "../src/internal/ConnectionHome.js"
 import { ConnectionSet, idsPerPart } from "../src/internal/ConnectionSet.js"
-import { closing } from "../src/internal/StreamConnection.js"
+import { closing } from "../src/internal/ConnectionState.js"
 import { TickFlush } from "../src/internal/TickFlush.js"
 import { Peer } from "./support/Peer.js"
 

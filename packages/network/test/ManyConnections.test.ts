@@ -9,7 +9,7 @@ import type { Carrier } from "../src/internal/Carrier.js"
 import { ConnectionHome } from "../src/internal/ConnectionHome.js"
 import { endedPerTurn } from "../src/internal/endInSteps.js"
 import { RelayHost } from "../src/internal/RelayHost.js"
-import { open } from "../src/internal/StreamConnection.js"
+import { open } from "../src/internal/ConnectionState.js"
 import { TickFlush } from "../src/internal/TickFlush.js"
 import { makePeers } from "./support/Peer.js"
 

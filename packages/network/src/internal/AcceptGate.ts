@@ -9,7 +9,7 @@ import { clientAddress } from "../core/ClientAddress.js"
 import type { Admission } from "./Admission.js"
 import type { RefusalLog } from "./RefusalLog.js"
 import type { PeerAddress } from "./Carrier.js"
-import { fromNextScan } from "./StreamConnection.js"
+import { fromNextScan } from "./ConnectionState.js"
 
 const arrivalOf = Symbol("arrival")
 

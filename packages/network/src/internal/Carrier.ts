@@ -19,6 +19,11 @@ export interface Carrier {
    * when it is. Called again only after that.
    */
   send(connection: StreamConnection, bytes: Buffer): boolean
+  /**
+   * Takes a copy of a few bytes, to write them in one system call with those of the `send` that follows at once.
+   * Returns false if it has not taken them.
+   */
+  prepend?(connection: StreamConnection, header: Buffer): boolean
   /** Says goodbye after what was sent, keeps reading until the peer ends too. `connection.onClosed` follows. */
   end(connection: StreamConnection): void
   /** Ends at once. `connection.onClosed` follows, not from within this call. */

@@ -7,7 +7,8 @@
  * - A connection that logs in, closes or has `heard` set is in `watched` or in `overdue`.
  * - Any other connection with an idle timeout is in one of them too, or in a slot that is due no later than its deadline.
  */
-import { closed, closing, fromNextScan, type StreamConnection } from "./StreamConnection.js"
+import { closed, closing, fromNextScan } from "./ConnectionState.js"
+import type { StreamConnection } from "./StreamConnection.js"
 
 export const scanIntervalMs = 250
 

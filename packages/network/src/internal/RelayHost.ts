@@ -9,7 +9,8 @@ import type { Carrier } from "./Carrier.js"
 import { closeReasonOf } from "./closeReasonOf.js"
 import { endInSteps } from "./endInSteps.js"
 import { RelayOutput } from "./RelayOutput.js"
-import { open, type StreamConnection } from "./StreamConnection.js"
+import { open } from "./ConnectionState.js"
+import type { StreamConnection } from "./StreamConnection.js"
 
 /** Gives a connection to its protocol; undefined where nobody here speaks it. */
 export type RelayAcceptor = (opening: RelayOpening, carrier: Carrier, end: HostedConnection) => StreamConnection | undefined

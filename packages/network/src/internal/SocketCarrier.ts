@@ -40,7 +40,16 @@ export const socketCarrier: Carrier = {
     }
     connection.sentCallback ??= makeSentCallback(connection, socket)
     socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    socket.uncork()
     return socket.writableLength === 0
+  },
+  prepend(connection, header) {
+    // TLS would copy the payload to join it with the header.
+    if (header.length > smallSlabBytes || connection.transport !== "tcp") return false
+    const socket = connection.socket as Duplex
+    socket.cork()
+    socket.write(Buffer.from(header))
+    return true
   },
   end(connection) {
     ;(connection.socket as Duplex).end()

@@ -13,6 +13,7 @@ import { indirectWork } from "../ConnectionBudget.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { DeadlineSlot } from "./ConnectionDeadlines.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
+import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.js"
 import { largeSlabBytes, noSlab, releaseSlab, scrapSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
 import { StreamBudget } from "./StreamBudget.js"
 
@@ -24,17 +25,6 @@ interface Waiting {
   readonly slab: Buffer
   readonly bytes: Buffer
 }
-
-/** Life of a connection: each only goes to a later one. */
-export const open = 0
-/** `close` was called, output is still on its way out. */
-export const closing = 1
-/** The carrier was told to end or abort. */
-export const ending = 2
-export const closed = 3
-
-/** `sinceMs` of a deadline that begins at the next scan. */
-export const fromNextScan = -1
 
 let nextId = 1
 
@@ -149,20 +139,26 @@ export class StreamConnection implements Connection {
   }
 
   writeShared(bytes: Buffer): void {
-    if (bytes.length < sharedBytesMin) {
-      this.write(bytes)
-      return
-    }
+    if (bytes.length < sharedBytesMin) return this.write(bytes)
     if (this.state !== open) return
     const { large } = this.home.flush
     if (this.sending === undefined && !this.deferred && !large.allows(bytes.length)) {
       this.deferred = true
       large.defer(this)
     }
-    this.handOver()
+    if (!this.prependGathered()) this.handOver()
     if (this.state !== open) return
     this.dropSlab()
     this.sendOrWait(noSlab, bytes)
+  }
+
+  /** A header that is written alone costs a system call and a packet, and wakes the peer before it can use the bytes. */
+  private prependGathered(): boolean {
+    if (this.length === 0 || this.sending !== undefined || this.deferred) return false
+    const header = this.buffer.subarray(0, this.length)
+    if (this.carrier.prepend?.(this, header) !== true) return false
+    this.noteGiven(header)
+    return true
   }
 
   /** Called when it is its turn among large messages. */
@@ -375,10 +371,7 @@ export class StreamConnection implements Connection {
 
   /** The slow path of `reserve`. */
   private makeRoom(size: number): void {
-    if (this.state !== open) {
-      this.useScrap(size)
-      return
-    }
+    if (this.state !== open) return this.useScrap(size)
     const wanted = this.length + size
     if (this.capacity === smallSlabBytes && wanted <= largeSlabBytes) {
       const large = takeLargeSlab()
@@ -460,10 +453,14 @@ export class StreamConnection implements Connection {
   }
 
   private give(bytes: Buffer): boolean {
+    this.noteGiven(bytes)
+    return this.carrier.send(this, bytes)
+  }
+
+  private noteGiven(bytes: Buffer): void {
     this.home.sentBytes.value += bytes.length
     this.sentBytes += bytes.length
     this.tap?.(bytes)
-    return this.carrier.send(this, bytes)
   }
 
   private hear(): void {
