@@ -12,17 +12,17 @@ import { World } from "./support/World.js"
 
 const connection = 1000
 
-const willOf = (qos: QoS, atMs: number) =>
-  new Message("wills", Buffer.from("gone"), 0, 4, qos, false, undefined, atMs, 0, "client", undefined)
+const willOf = (qos: QoS, atMs: number, retain = false) =>
+  new Message("wills", Buffer.from("gone"), 0, 4, qos, retain, undefined, atMs, 0, "client", undefined)
 
 /** Group 1 has a client with a will, and group 2 keeps the will. */
-const withKeptWill = async ({ delaySeconds = 0, qos = 2 as QoS, tenant = "default", version = "1" } = {}) => {
+const withKeptWill = async ({ delaySeconds = 0, qos = 2 as QoS, retain = false, tenant = "default", version = "1" } = {}) => {
   const cluster = await PeerCluster.startAs(version, 1, 2)
   onTestFinished(() => cluster.remove())
   const peersOf = (nodeId: number) => cluster.space(nodeId).peers as TenantPeers
   const groupsOf = (nodeId: number) => peersOf(nodeId)["peers"] as PeerGroups
   for (const nodeId of [1, 2]) if (tenant !== "default") await cluster.open(nodeId, tenant)
-  peersOf(1).setWill("client", { message: willOf(qos, connection), delaySeconds })
+  peersOf(1).setWill("client", { message: willOf(qos, connection, retain), delaySeconds })
   await eventually(() => expect(peersOf(2).wills["willsByGroup"].get(1)?.size).toBe(1))
   await cluster.stop(1)
   const store = () => (groupsOf(2).tenant(tenant) as TenantPeers)["store"]
@@ -92,6 +92,14 @@ it.each(["delayed", "storing", "failed", "held"])("a will that is %s when its ke
   expect(await comeBack()).toBe(1)
 })
 
+it("a retained will of QoS 0 that its holders have not stored is not lost", async () => {
+  const { cluster, comeBack, restartKeeper } = await withKeptWill({ qos: 0, retain: true })
+  cluster.space(2).publish = () => 1
+  cluster.say(1, 1)
+  await restartKeeper()
+  expect(await comeBack()).toBe(1)
+})
+
 it("a keeper that stops while it forwards a will does not record it", async () => {
   const { cluster, groupsOf, records } = await withKeptWill()
   const queue = groupsOf(2).group(1)?.queue
@@ -147,6 +155,13 @@ it("wills beyond the limit are reported without a record", () => {
   handled.resume("a", connection + 1)
   handled.cancel("d", connection)
   expect(Array.from(records.all(), ([, clientId]) => clientId)).toEqual(["b", "d"])
+})
+
+it("a restarted keeper reads one record in each step", () => {
+  const rows = new Map(["a", "b", "c"].map((clientId) => [`will/1/${clientId}`, connection]))
+  const records = new WillRecords({ set() {} }, rows, () => true)
+  expect([...records.open(false)].length).toBe(3)
+  expect(records.takeRecalled().get(1)?.report().length).toBe(3)
 })
 
 it("a will that is stored after the report leaves no record", () => {

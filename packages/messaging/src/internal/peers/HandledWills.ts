@@ -4,7 +4,12 @@
  * Invariant: a will is reported only once it is stored. The returning group publishes all others, so none is lost.
  */
 import { LargeMap } from "../../core/LargeMap.js"
-import type { WillRecords } from "./WillRecords.js"
+
+/** Keeps handled wills across a restart of the keeper. */
+export interface WillRecorder {
+  add(groupId: number, clientId: string, connection: number): void
+  remove(groupId: number, clientId: string, connection: number): void
+}
 
 /** One publication of a will by its keeper. */
 export interface WillAttempt {
@@ -30,7 +35,7 @@ export class HandledWills {
 
   constructor(
     private readonly groupId: number,
-    private readonly records?: WillRecords
+    private readonly records?: WillRecorder
   ) {}
 
   /** An earlier activation of this group has handled the will. */

@@ -6,6 +6,7 @@
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import { type Copied, type Heard, peerStateSchema } from "@effectmq/schemas/state/PeerState"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -44,7 +45,7 @@ export class PeerStore {
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
-      store.wills.open(isRestored)
+      yield* inSteps(() => store.wills.open(isRestored))
       store.replace("history", history)
       if (store.log === undefined || isRestored) store.table.set("log", newName())
       return store

@@ -84,7 +84,7 @@ export class PeerWills {
     private readonly mark: () => void,
     private readonly records?: WillRecords
   ) {
-    for (const [groupId, clientId, connection] of records?.all() ?? []) this.handledOf(groupId)?.recall(clientId, connection)
+    for (const [groupId, handled] of records?.takeRecalled() ?? []) this.handledByGroup.set(groupId, handled)
   }
 
   /** Sets or withdraws the will of a client of this group. */
@@ -267,7 +267,8 @@ export class PeerWills {
     // A refused will may be on its way to a dead-letter topic.
     if (passed === undefined) return attempt?.end("volatile")
     const { message, trace } = passed
-    if (message.qos === 0) attempt?.end(space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
+    // At QoS 0, nothing reports when a held will is published, or when the holders of a retained will have stored it.
+    if (message.qos === 0) attempt?.end(message.retain || space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
     const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt?.end(error === undefined ? "stored" : "failed")
     const isWithdrawn = () => attempt?.isWithdrawn() === true
     const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, isWithdrawn, acknowledged }

@@ -6,16 +6,25 @@
  * A missing record causes a duplicate, and never a loss.
  */
 import type { StateTable } from "@effectmq/eventsource/StateTable"
+import { HandledWills, type WillRecorder } from "./HandledWills.js"
 
 /** The limit for one tenant. Further wills are remembered only in memory. */
 const recordedBytesMax = 64 * 1024 * 1024
 /** An estimate of the memory that a record takes besides its key. */
 const overheadBytes = 128
 
+type WillRecord = readonly [groupId: number, clientId: string, connection: number]
+
 const keyOf = (groupId: number, clientId: string): string => `will/${groupId}/${clientId}`
 const sizeBytesOf = (key: string): number => Buffer.byteLength(key) + overheadBytes
 
-export class WillRecords {
+const recordOf = (key: string, connection: unknown): WillRecord | undefined => {
+  const [, groupId, clientId] = /^will\/(\d+)\/(.*)$/s.exec(key) ?? []
+  return clientId === undefined ? undefined : [Number(groupId), clientId, connection as number]
+}
+
+export class WillRecords implements WillRecorder {
+  private recalledByGroup = new Map<number, HandledWills>()
   private sizeBytes = 0
   private isStopped = false
 
@@ -27,19 +36,36 @@ export class WillRecords {
     private readonly bytesMax = recordedBytesMax
   ) {}
 
-  /** Follows the replay. `isRestored` is true if the group's log may have lost wills that have a record. */
-  open(isRestored: boolean): void {
+  /** Follows the replay, and reads one row in each step. `isRestored` is true if the group's log may have lost wills that have a record. */
+  *open(isRestored: boolean): Generator<void> {
     const isTrusted = !isRestored && this.isEnabled()
-    for (const [groupId, clientId, connection] of this.all()) {
-      this.sizeBytes += sizeBytesOf(keyOf(groupId, clientId))
-      if (!isTrusted) this.remove(groupId, clientId, connection)
+    for (const [key, value] of this.rows) {
+      yield
+      const record = recordOf(key, value)
+      if (record === undefined) continue
+      this.sizeBytes += sizeBytesOf(key)
+      if (isTrusted) this.recall(record)
+      else this.remove(...record)
     }
   }
 
-  *all(): Generator<readonly [groupId: number, clientId: string, connection: number]> {
-    for (const [key, connection] of this.rows) {
-      const [, groupId, clientId] = /^will\/(\d+)\/(.*)$/s.exec(key) ?? []
-      if (clientId !== undefined) yield [Number(groupId), clientId, connection as number]
+  private recall([groupId, clientId, connection]: WillRecord): void {
+    const handled = this.recalledByGroup.get(groupId) ?? new HandledWills(groupId, this)
+    this.recalledByGroup.set(groupId, handled)
+    handled.recall(clientId, connection)
+  }
+
+  /** Hands over the wills that `open` has found, by the id of their clients' group. */
+  takeRecalled(): ReadonlyMap<number, HandledWills> {
+    const { recalledByGroup } = this
+    this.recalledByGroup = new Map()
+    return recalledByGroup
+  }
+
+  *all(): Generator<WillRecord> {
+    for (const [key, value] of this.rows) {
+      const record = recordOf(key, value)
+      if (record !== undefined) yield record
     }
   }
 
