@@ -2,6 +2,7 @@
  * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
  * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost, and the compatibility level stays.
  */
+import { newestLevel } from "@effectmq/schemas/config/Compatibility"
 import { expect, it } from "vitest"
 import { isFull } from "../support/Full.js"
 import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
@@ -25,7 +26,8 @@ const upgrade = async (version: string, level: number, options: Pick<LoadedClust
     await settled()
     const compatibility = (method: string, body?: object) => cluster.call(nodeId, method, "cluster/compatibility", body)
     expect((await compatibility("GET")).body).toMatchObject({ level })
-    if (nodeId < 3) expect((await compatibility("PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
+    if (nodeId < 3 && level < newestLevel)
+      expect((await compatibility("PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
     const other = (nodeId % 3) + 1
     await without(
       other,
@@ -38,10 +40,15 @@ const upgrade = async (version: string, level: number, options: Pick<LoadedClust
   await load.verify()
 }
 
-it.runIf(hasRelease("e605bd8f"))("a cluster of 0.7.0 is upgraded, with failovers while both releases run", async () => {
-  const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
-  await upgrade("0.7.0", 2, { bin: await bundleRelease("e605bd8f"), settings })
-})
+const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
+
+it.runIf(isFull && hasRelease("cf2f98f6"))("a cluster of 0.8.0 is upgraded, with failovers while both releases run", async () =>
+  upgrade("0.8.0", 6, { bin: await bundleRelease("cf2f98f6"), settings })
+)
+
+it.runIf(hasRelease("e605bd8f"))("a cluster of 0.7.0 is upgraded, with failovers while both releases run", async () =>
+  upgrade("0.7.0", 2, { bin: await bundleRelease("e605bd8f"), settings })
+)
 
 it.runIf(isFull && hasRelease("2d22d7e"))(
   "a cluster of 0.6.0 is upgraded, with failovers while both releases run",
