@@ -68,6 +68,9 @@ const marksMax = 32
 
 const nowhere = -1
 
+/** In `missedEnds`, it marks a live source. An array of flags would cost each of a million feeds 64 bytes. */
+const live = -1
+
 /** Shared by all feeds whose queue is empty or that have no marks, which are nearly all of a million. Nothing is added to it. */
 const none: Array<never> = []
 
@@ -76,9 +79,8 @@ export class LogFeed<M> implements ReplayRider {
   private queue: Array<Queued<M>> = none
   private head = 0
   private queuedBytes = 0
-  private readonly live: Array<boolean>
   private readonly positions: Array<number>
-  /** By source, one past the newest entry that may be for the reader and that the feed has not seen. */
+  /** By source, one past the newest entry that may be for the reader and that the feed has not seen, or `live`. */
   private readonly missedEnds: Array<number>
   /** The source that is read again for it. */
   private replaying = nowhere
@@ -104,7 +106,6 @@ export class LogFeed<M> implements ReplayRider {
     private readonly limits: FeedLimits
   ) {
     this.positions = positions.slice()
-    this.live = this.positions.map(() => false)
     // Nobody knows what lies between.
     this.missedEnds = this.positions.map((_, source) => log.dispatched(source))
   }
@@ -126,7 +127,7 @@ export class LogFeed<M> implements ReplayRider {
 
   /** The reader has accepted everything that has committed. */
   get isCurrent(): boolean {
-    return this.queuedCount === 0 && !this.live.includes(false)
+    return this.queuedCount === 0 && this.firstLagging() === nowhere
   }
 
   /** All that waits for the reader, there or away. */
@@ -171,18 +172,19 @@ export class LogFeed<M> implements ReplayRider {
     this.stopReplay()
     for (let source = 0; source < this.positions.length; source++) {
       const position = this.safePosition(source)
-      if (this.queuedCount > 0)
-        this.missedEnds[source] = Math.max(this.missedEnds[source] as number, this.positions[source] as number)
+      const queuedEnd = this.queuedCount > 0 ? (this.positions[source] as number) : 0
+      this.missedEnds[source] = Math.max(this.missedEnds[source] as number, queuedEnd)
       this.positions[source] = position
     }
     this.attached = false
-    this.live.fill(false)
     this.missedCount += this.queuedCount
     this.missedAway = 0
     this.emptyQueue()
   }
 
   private emptyQueue(): void {
+    // Adding -0 would make V8 keep the counts of every feed as boxed doubles.
+    if (this.queue === none) return
     this.addEntries(-this.queuedCount)
     this.queue = none
     this.head = 0
@@ -216,7 +218,7 @@ export class LogFeed<M> implements ReplayRider {
       // A piece of another source may begin behind what this feed has not read there.
       const isForIt = this.isAboard && source === this.replaying
       if (isForIt && offset >= (this.positions[source] as number)) this.offerAgain(entry, match)
-    } else if (this.live[source] !== true) {
+    } else if (!this.isLive(source)) {
       // Nothing that came before was for the reader.
       if (!this.isBehind(source)) this.positions[source] = Math.max(offset, this.positions[source] as number)
       this.missedEnds[source] = offset + 1
@@ -225,7 +227,6 @@ export class LogFeed<M> implements ReplayRider {
     } else if (offset >= (this.positions[source] as number) && !this.take(entry, match)) {
       this.positions[source] = offset
       this.missedEnds[source] = offset + 1
-      this.live[source] = false
       this.missedCount++
     }
   }
@@ -311,7 +312,7 @@ export class LogFeed<M> implements ReplayRider {
   /** Next offset to look at: everything before it was accepted by the reader, or is not for it. */
   safePosition(source: number): number {
     // Away, and nothing came by that is for the reader: it need not hold the log.
-    const isCaughtUp = this.live[source] === true || (!this.attached && !this.isBehind(source))
+    const isCaughtUp = this.isLive(source) || (!this.attached && !this.isBehind(source))
     let position = this.positions[source] as number
     if (isCaughtUp) position = Math.max(position, this.log.dispatched(source))
     for (let index = this.head; index < this.queue.length; index++) {
@@ -352,15 +353,24 @@ export class LogFeed<M> implements ReplayRider {
 
   // --- what was missed
 
+  private isLive(source: number): boolean {
+    return this.missedEnds[source] === live
+  }
+
+  private firstLagging(): number {
+    for (let source = 0; source < this.missedEnds.length; source++) if (!this.isLive(source)) return source
+    return nowhere
+  }
+
   private isBehind(source: number): boolean {
     return (this.positions[source] as number) < (this.missedEnds[source] as number)
   }
 
   private goLiveIfCaughtUp(source: number): void {
     if (this.isBehind(source)) return
-    this.live[source] = true
+    this.missedEnds[source] = live
     this.positions[source] = Math.max(this.positions[source] as number, this.log.dispatched(source))
-    if (this.live.includes(false)) return
+    if (this.firstLagging() !== nowhere) return
     // What was counted and did not come is gone, or not wanted any more.
     if (this.isTrimmed && this.missedCount > 0) this.reader.lost(this.missedCount, "retention")
     this.missedCount = 0
@@ -369,8 +379,8 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   private startReplay(): void {
-    const source = this.live.indexOf(false)
-    if (source === -1) return
+    const source = this.firstLagging()
+    if (source === nowhere) return
     this.replaying = source
     this.log.replay(source).join(this)
   }
@@ -393,7 +403,7 @@ export class LogFeed<M> implements ReplayRider {
   replayed(source: number, until: number): boolean {
     this.positions[source] = Math.max(this.positions[source] as number, until)
     this.goLiveIfCaughtUp(source)
-    if (this.live[source] !== true) return true
+    if (!this.isLive(source)) return true
     this.replaying = nowhere
     this.pump()
     return this.replaying === source
