@@ -99,7 +99,9 @@ export class MemoryAccount {
 
   /** Harmless after `close`. */
   give(bytes: number): void {
-    this.add(-Math.min(bytes, this.bytes))
+    const given = Math.min(bytes, this.bytes)
+    // Adding -0 would make V8 keep the balance of every account as a boxed double.
+    if (given !== 0) this.add(-given)
   }
 
   /** Gives everything back and refuses from now on. */

@@ -134,6 +134,17 @@ describe("the memory budget", () => {
     expect([account.take(40_000), account.take(40_000), account.freeBytes, memory.bytes]).toEqual([true, false, 10_000, 40_000])
   })
 
+  it("charges each listener's own budget under a common limit, and closes all accounts with their connection", () => {
+    const limit = new MemoryBudget(() => 50_000)
+    const [first, second] = [makeNode(), makeNode()]
+    const { budget } = first.connect()
+    for (const bytes of [1, 10, 100]) budget.memoryWithin(limit).take(bytes)
+    second.connect().budget.memoryWithin(limit).take(1000)
+    expect([limit.bytes, first.memory.bytes, second.memory.bytes]).toEqual([1111, 111, 1000])
+    budget.close()
+    expect([limit.bytes, first.memory.bytes, second.memory.bytes]).toEqual([1000, 0, 1000])
+  })
+
   it("holds an answer until it is sent", () => {
     const { connect, memory } = makeNode()
     const connection = connect()

@@ -61,6 +61,8 @@ interface Shared {
   readonly decisionsMax: number
 }
 
+const noRules: ReadonlyArray<SubjectRule> = []
+
 class AclPermissions implements Permissions {
   private image: Image | undefined
   private options: AclAuthorizerOptions | undefined
@@ -68,28 +70,25 @@ class AclPermissions implements Permissions {
   private clock: ValidityClock | undefined
   private tenant: Tenant | undefined
   private user: User | undefined
-  private rules: ReadonlyArray<SubjectRule> = []
+  private rules = noRules
   private keyRules: KeyRules | undefined
   private superuser = false
   private allowedByDefault = false
-  private readonly plain: DecisionCache
-  private readonly retained: DecisionCache
-  private readonly names: DecisionCache
+  /** Each cache is created on first use. Most clients need one of them, or none. */
+  private plain: DecisionCache | undefined
+  private retained: DecisionCache | undefined
+  private names: DecisionCache | undefined
 
   constructor(
     private readonly shared: Shared,
     private readonly subject: Subject
-  ) {
-    this.plain = new DecisionCache(shared.decisionsMax)
-    this.retained = new DecisionCache(shared.decisionsMax)
-    this.names = new DecisionCache(shared.decisionsMax)
-  }
+  ) {}
 
   publish(topic: string, retain: boolean): boolean {
     this.follow()
     // Without rules there is nothing to remember, and a client with many topics would only churn the cache.
     if (this.superuser || (this.rules.length === 0 && this.defaultFor(topic))) return true
-    const cache = retain ? this.retained : this.plain
+    const cache = retain ? (this.retained ??= this.newCache()) : (this.plain ??= this.newCache())
     let allowed = cache.get(topic)
     if (allowed === undefined) {
       const verdict = judgePublish(this.rules, publishedTopic(topic), retain, this.defaultFor(topic))
@@ -116,6 +115,7 @@ class AclPermissions implements Permissions {
     this.follow()
     if (this.superuser) return true
     const key = `${action} ${name}`
+    this.names ??= this.newCache()
     const known = this.names.get(key)
     if (known !== undefined) return known
     const { allowed, rule } = judgeName(this.rules, action, name, this.allowedByDefault)
@@ -149,6 +149,7 @@ class AclPermissions implements Permissions {
     this.follow()
     if (this.superuser || this.rules.length === 0) return false
     const key = `${side} ${action} ${target}`
+    this.names ??= this.newCache()
     const known = this.names.get(key)
     if (known !== undefined) return !known
     const { allowed, rule } = judgeOtherSide(this.rules, side, action, target)
@@ -236,14 +237,18 @@ class AclPermissions implements Permissions {
     const roles = rolesOf(image, principal, clock)
     const asked = { user: principal.user, clientId, address: isAway === true ? undefined : address, roles }
     const { user: name } = principal
-    if (acl.size === 0) this.rules = []
+    if (acl.size === 0) this.rules = noRules
     else if (isAnybody === true) this.rules = rulesOfAnybody(acl.candidatesFor({ user: name, clientId: "" }, true), name, clock)
     else this.rules = rulesOfSubject(acl.candidatesFor(asked), asked, clock)
     const limitsKeys = !this.superuser && this.rules.some(({ rule }) => rule.keys !== undefined)
     this.keyRules = limitsKeys ? new KeyRules(this.rules, { ...asked, virtualHost }) : undefined
-    this.plain.clear()
-    this.retained.clear()
-    this.names.clear()
+    this.plain = undefined
+    this.retained = undefined
+    this.names = undefined
+  }
+
+  private newCache(): DecisionCache {
+    return new DecisionCache(this.shared.decisionsMax)
   }
 
   private denied(action: "publish" | "subscribe" | "configure", target: string, rule: AclRule | undefined): void {

@@ -65,7 +65,8 @@ export class PacketParser {
   /** Shown every whole packet, while the client is traced. */
   tap: PacketTap | undefined = undefined
 
-  private readonly publish: ParsedPublish
+  /** Created for the first PUBLISH, because many clients only subscribe. */
+  private publish: ParsedPublish | undefined = undefined
   /** A packet that came in pieces so far: its bytes, how many there are, and its size (0: not known yet). */
   private partial: Buffer = nothing
   private partialLength = 0
@@ -83,11 +84,9 @@ export class PacketParser {
     private readonly handler: PacketHandler,
     public packetSizeMax: number,
     private readonly limits: PacketLimits,
-    topics: TopicCache = sharedTopics,
+    private readonly topics: TopicCache = sharedTopics,
     private readonly memory: Pick<PacketLimits, "take" | "give"> = limits
-  ) {
-    this.publish = new ParsedPublish(topics, limits)
-  }
+  ) {}
 
   /** Bytes received and not yet handed over: an incomplete packet, and what `stop` holds back. */
   get heldBytes(): number {
@@ -156,7 +155,7 @@ export class PacketParser {
       if (!wasClosed) this.handler.onMalformed(error)
     } finally {
       this.running = false
-      this.publish.release()
+      this.publish?.release()
     }
   }
 
@@ -297,8 +296,9 @@ export class PacketParser {
     }
     const type = first >> 4
     if (type === 3) {
-      this.publish.decode(chunk, start, body, end, version)
-      handler.onPublish(this.publish)
+      const publish = (this.publish ??= new ParsedPublish(this.topics, this.limits))
+      publish.decode(chunk, start, body, end, version)
+      handler.onPublish(publish)
       return
     }
     checkFirstByte(first, version)

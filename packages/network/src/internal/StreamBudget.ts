@@ -24,6 +24,19 @@ const unitsPerCheck = 1024
 /** The budget in a crowded turn. A quiet connection stays below it, and so never queues behind the busy ones. */
 const crowdedUnitsMax = 4 * unitsPerCheck
 
+type Budgets = ReadonlyArray<MemoryBudget>
+
+const latestByLimit = new WeakMap<MemoryBudget, { readonly outer: Budgets; readonly all: Budgets }>()
+
+/** Returns `limit` and the `outer` budgets in one list, which successive connections share. */
+const budgetsWithin = (limit: MemoryBudget, outer: Budgets): Budgets => {
+  const latest = latestByLimit.get(limit)
+  if (latest?.outer === outer) return latest.all
+  const all = [limit].concat(outer)
+  latestByLimit.set(limit, { outer, all })
+  return all
+}
+
 export class StreamBudget implements ConnectionBudget, MemoryHolder {
   tenant = ""
   /** Calls of `yield` and `holdInput` that have not been resumed. */
@@ -31,7 +44,9 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   /** The part of `memory` that is given back as output leaves. */
   unsentBytes = 0
   readonly memory: MemoryAccount
-  private accounts: ReadonlyArray<MemoryAccount>
+  /** The accounts of `memoryWithin`. Nearly all connections have one at most, which needs no array. */
+  private limited: MemoryAccount | undefined = undefined
+  private furtherLimited: Array<MemoryAccount> | undefined = undefined
   private postponed: Array<() => void> | undefined = undefined
   private sentTask: (() => void) | undefined = undefined
   private uncheckedUnits = 0
@@ -48,7 +63,6 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
     private readonly budgets: ReadonlyArray<MemoryBudget>
   ) {
     this.memory = new MemoryAccount(budgets, this)
-    this.accounts = [this.memory]
   }
 
   charge(units: number): boolean {
@@ -109,8 +123,9 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
   }
 
   memoryWithin(limit: MemoryBudget): MemoryAccount {
-    const account = new MemoryAccount([limit].concat(this.budgets), this)
-    this.accounts = this.accounts.concat(account)
+    const account = new MemoryAccount(budgetsWithin(limit, this.budgets), this)
+    if (this.limited === undefined) this.limited = account
+    else (this.furtherLimited ??= []).push(account)
     return account
   }
 
@@ -152,6 +167,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
 
   close(): void {
     this.isClosed = true
-    for (const account of this.accounts) account.close()
+    this.memory.close()
+    this.limited?.close()
+    for (const account of this.furtherLimited ?? []) account.close()
   }
 }
