@@ -47,9 +47,14 @@ class Node<V> {
 const nodeBytes = 96
 const mapBytes = 160
 
+/** V8 keeps a longer level as a slice of its topic, which a shared level would keep alive. */
+const sharedLengthMax = 12
+
 export class TopicIndex<V> {
   private readonly root = new Node<V>("")
   private count = 0
+  /** By depth, the latest short level that got a node. */
+  private readonly latestLevels: Array<string> = []
   /** An estimate of the memory of the tree, without its values. */
   memoryBytes = 0
 
@@ -69,19 +74,29 @@ export class TopicIndex<V> {
   /** Answers the value there was. */
   set(topic: string, value: V): V | undefined {
     let node = this.root
+    let depth = 0
     for (const level of topic.split("/")) {
       let child = node.child(level)
       if (child === undefined) {
-        child = new Node<V>(level)
+        child = new Node<V>(this.shared(level, depth))
         this.memoryBytes += nodeBytes + (node.hasChildren && !node.hasMap ? mapBytes : 0)
         node.add(child)
       }
       node = child
+      depth++
     }
     const before = node.value
     if (before === undefined) this.count++
     node.value = value
     return before
+  }
+
+  /** The topics of a fleet repeat their levels, as in `devices/17/state`. Their nodes then share one string. */
+  private shared(level: string, depth: number): string {
+    const latest = this.latestLevels[depth]
+    if (latest === level) return latest
+    if (level.length <= sharedLengthMax) this.latestLevels[depth] = level
+    return level
   }
 
   /** Answers the value there was. */
