@@ -56,6 +56,11 @@ export class TransactionIndex {
     return Number.POSITIVE_INFINITY
   }
 
+  /** Whether the producer has an open transaction. Unlike `firstOffsetsByProducer`, it creates no map. */
+  isOpen(producerId: number): boolean {
+    return this.open?.has(producerId) === true
+  }
+
   /** Batches come in the order of their offsets. */
   take(batch: Uint8Array): void {
     if (!batchIsTransactional(batch)) return

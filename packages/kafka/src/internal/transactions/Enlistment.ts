@@ -59,8 +59,7 @@ const problemOf = (errorCode: number, version: number): BatchProblem => {
 /** For a request without a transactional id. */
 export const plainProblem = ({ producers }: Partition, batch: Buffer): BatchProblem | undefined => {
   if (batchIsTransactional(batch)) return denied
-  const open = producers.transactions.firstOffsetsByProducer
-  return open.size > 0 && open.has(batchProducerId(batch)) ? unfinished : undefined
+  return producers.transactions.isOpen(batchProducerId(batch)) ? unfinished : undefined
 }
 
 export class Enlistment {
