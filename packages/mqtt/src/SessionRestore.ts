@@ -115,14 +115,12 @@ const makeSession = (
   if (header === undefined) throw new Error(`session ${clientId} has no header`)
   const { version, incarnation, createdAtMs } = header
   const session = new Session({ clientId, version, incarnation, createdAtMs, durable: true }, context)
-  const subscriptions = new Map<SubscribeTarget, StoredSubscription>()
+  const subscriptions: Array<readonly [SubscribeTarget, StoredSubscription]> = []
   for (const [text, stored] of loaded.subscriptionsByFilter) {
     const parsed = parseFilter(text, noLimits)
     if (typeof parsed === "string") continue
-    subscriptions.set(
-      { text, filter: stored.filter ?? parsed.filter, group: parsed.kind === "shared" ? parsed.group : undefined },
-      stored
-    )
+    const group = parsed.kind === "shared" ? parsed.group : undefined
+    subscriptions.push([{ text, filter: stored.filter ?? parsed.filter, group }, stored])
   }
   session.restore(header, subscriptions, progress)
   return session

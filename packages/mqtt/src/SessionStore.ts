@@ -330,6 +330,8 @@ interface Loaded {
   readonly sessionsByClientId: Map<string, LoadedSession>
   readonly willsByOrigin: Map<string, StoredWill>
   checkpoint: ReadonlyArray<number>
+  /** The session of the previous record. */
+  latest?: { readonly clientId: string; readonly session: LoadedSession }
 }
 
 /** The records are small, so a mebibyte of them takes too long for one turn. */
@@ -349,6 +351,18 @@ const load = (shard: Shard, loaded: Loaded): Effect.Effect<void, StorageError | 
     )
   )
 
+/** The records of a session often follow each other, and a lookup among a million sessions costs more than decoding a record. */
+const sessionOf = (loaded: Loaded, clientId: string): LoadedSession => {
+  if (loaded.latest?.clientId === clientId) return loaded.latest.session
+  let session = loaded.sessionsByClientId.get(clientId)
+  if (session === undefined) {
+    session = { header: undefined, subscriptionsByFilter: new Map(), progress: undefined }
+    loaded.sessionsByClientId.set(clientId, session)
+  }
+  loaded.latest = { clientId, session }
+  return session
+}
+
 const take = (loaded: Loaded, key: SessionKey, value: Buffer | undefined): void => {
   if (key.part === "checkpoint") {
     loaded.checkpoint = value === undefined ? [] : decodeCheckpoint(value)
@@ -360,11 +374,7 @@ const take = (loaded: Loaded, key: SessionKey, value: Buffer | undefined): void 
     else loaded.willsByOrigin.set(key.origin, decodeWill(value))
     return
   }
-  let session = loaded.sessionsByClientId.get(key.clientId)
-  if (session === undefined) {
-    session = { header: undefined, subscriptionsByFilter: new Map(), progress: undefined }
-    loaded.sessionsByClientId.set(key.clientId, session)
-  }
+  const session = sessionOf(loaded, key.clientId)
   if (key.part === "header") session.header = value && decodeHeader(value)
   else if (key.part === "progress") session.progress = value && decodeProgress(value)
   else if (value === undefined) session.subscriptionsByFilter.delete(key.filter)

@@ -469,7 +469,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** Takes up what was stored, before the client returns. `deliveries` in the order of `progress().inflight`. */
   restore(
     header: StoredHeader,
-    subscriptions: ReadonlyMap<SubscribeTarget, StoredSubscription>,
+    subscriptions: Iterable<readonly [SubscribeTarget, StoredSubscription]>,
     progress: StoredProgress | undefined
   ): void {
     this.expirySeconds = header.expirySeconds

@@ -181,8 +181,14 @@ const putNumbers = (writer: ByteWriter, numbers: ReadonlyArray<number>): void =>
 const getNumbers = (reader: ByteReader): Array<number> => {
   const numbers: Array<number> = []
   for (let left = reader.unsignedVarint(); left > 0; left--) numbers.push(reader.varlong())
-  return numbers
+  // The copy has no spare room, which would be 130 bytes for each list.
+  return numbers.slice()
 }
+
+const none: ReadonlyArray<never> = []
+
+/** Empty lists share one array, because the progress of all sessions is in memory during a restore. */
+const orNone = <A>(list: ReadonlyArray<A>): ReadonlyArray<A> => (list.length === 0 ? none : list)
 
 const putProperties = (writer: ByteWriter, properties: MessageProperties): void => {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties
@@ -271,7 +277,7 @@ export const decodeHeader = (value: Uint8Array): StoredHeader => {
   const { reader, layout } = openUpTo(value, headerVersion)
   const version = reader.uint8() as ProtocolVersion
   const flags = reader.uint8()
-  return {
+  const header = {
     version,
     incarnation: reader.varlong(),
     expirySeconds: reader.varlong(),
@@ -279,9 +285,9 @@ export const decodeHeader = (value: Uint8Array): StoredHeader => {
     disconnectedAtMs: reader.varlong(),
     user: (flags & 1) === 0 ? undefined : getString(reader),
     will: (flags & 2) === 0 ? undefined : getWill(reader),
-    connection: layout < 2 ? 0 : reader.varlong(),
-    ...getExternal(reader, flags)
+    connection: layout < 2 ? 0 : reader.varlong()
   }
+  return (flags & 4) === 0 ? header : { ...header, ...getExternal(reader, flags) }
 }
 
 export const encodeWill = (will: StoredWill): Buffer => {
@@ -330,8 +336,7 @@ export const decodeSubscription = (value: Uint8Array): StoredSubscription => {
     replay: (flags & 32) !== 0,
     retainHandling: (flags >> 6) as 0 | 1 | 2,
     subscriptionId: (flags & 16) === 0 ? undefined : reader.varlong(),
-    // The copy has no spare room, which would be 130 bytes for each subscription.
-    since: getNumbers(reader).slice(),
+    since: getNumbers(reader),
     filter: reader.remaining === 0 ? undefined : getString(reader)
   }
 }
@@ -412,7 +417,7 @@ export const decodeProgress = (value: Uint8Array): StoredProgress => {
   for (let left = reader.unsignedVarint(); left > 0; left--) {
     replays.push({ filter: getString(reader), position: reader.varlong(), until: reader.varlong() })
   }
-  const progress = { positions, nextUse, uses, nextHandOut, inflight, replays }
+  const progress = { positions, nextUse, uses: orNone(uses), nextHandOut, inflight: orNone(inflight), replays: orNone(replays) }
   return reader.remaining > 0 && reader.uint8() === 1 ? { ...progress, isOvertaken: true } : progress
 }
 
