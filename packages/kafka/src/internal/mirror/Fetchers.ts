@@ -8,6 +8,7 @@ import { mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import { table as fetchTable } from "../../apis/Fetch.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
@@ -131,8 +132,10 @@ export class Fetchers {
     const { context, copiesByKey } = this
     for (const [key, { partition }] of copiesByKey) if (partition.isClosed) copiesByKey.delete(key)
     let failure: unknown
+    const steps = new Steps()
     for (const { topic } of context.copiedTopics().values()) {
       for (let index = 0; index < topic.partitions && context.isCopying; index++) {
+        if (steps.isDue()) await steps.pause()
         if (copiesByKey.has(copyKey(topic, index)) || !context.topics.leads(topic, index)) continue
         try {
           const partition = await context.host.run(context.topics.open(topic, index))
@@ -145,16 +148,19 @@ export class Fetchers {
     if (failure !== undefined) throw failure
   }
 
-  /** Gives each partition to the loop of its leader. */
-  assign(source: SourceMetadata): void {
+  /** Gives each partition to the loop of its leader. The loops keep their old partitions until all are assigned. */
+  async assign(source: SourceMetadata): Promise<void> {
     const copied = this.context.copiedTopics()
-    const assignments: Array<Assignment> = []
+    const [assignmentsByBroker, steps] = [new Map<string, Array<Assignment>>(), new Steps()]
     for (const copy of this.copiesByKey.values()) {
+      if (steps.isDue()) await steps.pause()
       const local = copied.get(copy.partition.topic.name)
       const assignment = local && isCopyable(local.state) ? this.assignmentOf(copy, local, source) : undefined
-      if (assignment !== undefined) assignments.push(assignment)
+      if (assignment === undefined) continue
+      const key = addressKey(assignment.leader)
+      if (assignmentsByBroker.get(key)?.push(assignment) === undefined) assignmentsByBroker.set(key, [assignment])
     }
-    this.assignmentsByBroker = groupBy(assignments, ({ leader }) => addressKey(leader))
+    this.assignmentsByBroker = assignmentsByBroker
     for (const key of this.assignmentsByBroker.keys()) if (!this.fetchingBrokers.has(key)) void this.fetchFrom(key)
   }
 

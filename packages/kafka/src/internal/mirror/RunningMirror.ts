@@ -155,7 +155,7 @@ export class RunningMirror {
   private async followPartitions(): Promise<Findings> {
     const { context, fetchers } = this
     const failure = await fetchers.openPartitions().catch((error) => error)
-    if (this.source !== undefined && context.isCopying) fetchers.assign(this.source)
+    if (this.source !== undefined && context.isCopying) await fetchers.assign(this.source)
     await checkAdopted(context, fetchers.copiesByKey)
     await this.storeStops()
     if (failure !== undefined) throw failure
