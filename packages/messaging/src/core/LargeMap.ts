@@ -34,8 +34,13 @@ export class LargeMap<K, V> extends Map<K, V> {
   }
 
   override get(key: K): V | undefined {
-    const value = super.get(key)
-    return value === undefined ? this.#further?.parts[partIndexOf(key)].get(key) : value
+    const further = this.#further
+    if (further === undefined) return super.get(key)
+    // A lookup that finds nothing misses the processor's caches several times, so the side with more entries is asked first.
+    const isFirstLarger = further.size <= super.size
+    const value = isFirstLarger ? super.get(key) : further.parts[partIndexOf(key)].get(key)
+    if (value !== undefined) return value
+    return isFirstLarger ? further.parts[partIndexOf(key)].get(key) : super.get(key)
   }
 
   override has(key: K): boolean {
@@ -53,9 +58,11 @@ export class LargeMap<K, V> extends Map<K, V> {
   }
 
   override delete(key: K): boolean {
-    if (super.delete(key)) return true
     const further = this.#further
-    if (further === undefined || !further.parts[partIndexOf(key)].delete(key)) return false
+    if (further === undefined) return super.delete(key)
+    const isFirstLarger = further.size <= super.size
+    if (isFirstLarger && super.delete(key)) return true
+    if (!further.parts[partIndexOf(key)].delete(key)) return !isFirstLarger && super.delete(key)
     if (--further.size === 0) this.#further = undefined
     return true
   }
