@@ -8,7 +8,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Definition, DefinitionChange, Policy } from "./exchanges/Definitions.js"
-import { bindingKey } from "./exchanges/Binding.js"
+import { type Binding, bindingKey } from "./exchanges/Binding.js"
 
 /** They cannot be kept: there is no leader, a limit is reached, or something else that `message` says. */
 export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{
@@ -55,6 +55,8 @@ export interface DefinitionsService {
   find?(tenant: string, definition: Definition): Definition | undefined
   /** Whether the exchange is the source of a stored binding. */
   isSource?(tenant: string, exchange: string): boolean
+  /** The exchange's stored bindings as they are now, in the order in which they are cheapest to delete. Each is decoded when it is read. */
+  bindingsFrom?(tenant: string, exchange: string): Iterator<Binding>
   /**
    * Answers when the changes are durable, and `onChange` has told them.
    *

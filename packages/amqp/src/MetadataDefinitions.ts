@@ -20,6 +20,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { type FieldTable, isInteger } from "./codec/FieldTable.js"
 import { Definitions, definitionKey, policyKind } from "./Definitions.js"
+import type { Binding } from "./exchanges/Binding.js"
 import type { Definition, DefinitionChange } from "./exchanges/Definitions.js"
 
 /** `withBinders`: false while a node could not read them. */
@@ -77,6 +78,17 @@ function* definitionsOf({ amqpByKey }: Image, tenant: string): Generator<Definit
 const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | undefined =>
   image.tenantsById.has(tenant) ? [...definitionsOf(image, tenant)] : undefined
 
+/** The start of the keys of all bindings that begin with these fields, in the order of `amqpDefinitionKey`. */
+const bindingsPrefix = (tenant: string, ...fields: ReadonlyArray<string>): string =>
+  nameKey(tenant, `binding/${JSON.stringify(fields).slice(0, -1)},`)
+
+function* bindingsWith({ amqpByKey }: Image, prefix: string): Generator<Binding> {
+  for (const stored of amqpByKey.valuesWithPrefix(prefix)) {
+    const definition = fromStored(stored)
+    if (definition.kind === "binding") yield definition.binding
+  }
+}
+
 const hasSpellings = (table: FieldTable): boolean =>
   [...table.values()].some((field) => isInteger(field) || field.type === "A" || field.type === "F")
 
@@ -90,11 +102,15 @@ const equalBindings = (
     change === "deleted" && definition.kind === "binding" && hasSpellings(definition.binding.arguments) ? [definition] : []
   )
   if (deleted.length === 0) return Effect.succeed([])
-  const destinations = new Set(deleted.map(({ binding }) => binding.destination))
+  const prefixes = new Set(
+    deleted.map(({ binding: one }) => bindingsPrefix(tenant, one.source, one.destinationKind, one.destination, one.routingKey))
+  )
   const identities = new Set(deleted.map(definitionKey))
   const keys: Array<string> = []
-  const look = visitInSteps(image.amqpByKey.valuesWithPrefix(nameKey(tenant, "binding/")), (stored) => {
-    if (stored.kind !== "binding" || !destinations.has(stored.destination)) return
+  function* candidates() {
+    for (const prefix of prefixes) yield* image.amqpByKey.valuesWithPrefix(prefix)
+  }
+  const look = visitInSteps(candidates(), (stored) => {
     if (identities.has(definitionKey(fromStored(stored)))) keys.push(amqpDefinitionKey(stored))
   })
   return Effect.as(look, keys)
@@ -157,10 +173,8 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const stored = metadata.image().amqpByKey.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
-    isSource: (tenant, exchange) => {
-      const prefix = nameKey(tenant, `binding/[${JSON.stringify(exchange)},`)
-      return metadata.image().amqpByKey.withPrefix(prefix).next().done !== true
-    },
+    isSource: (tenant, exchange) => metadata.image().amqpByKey.withPrefix(bindingsPrefix(tenant, exchange)).next().done !== true,
+    bindingsFrom: (tenant, exchange) => bindingsWith(metadata.image(), bindingsPrefix(tenant, exchange)),
     submit: (tenant, changes, objects = []) =>
       Effect.gen(function* () {
         const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))

@@ -358,6 +358,7 @@ export class VirtualHosts {
         )
       },
       find: definitions.find && ((definition) => definitions.find?.(tenant, definition)),
+      bindingsFrom: (exchange) => definitions.bindingsFrom?.(tenant, exchange),
       whenOwned: queues.whenOwned,
       endQueue: (queue, done) => {
         const { done: ended, ready } = queue.remove()

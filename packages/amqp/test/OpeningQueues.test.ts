@@ -62,7 +62,7 @@ const start = async () => {
       .sort(),
     stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
   })
-  return { declare, failOpening, finishOpening, host, keys, write }
+  return { declare, definitions, failOpening, finishOpening, host, keys, write }
 }
 
 it.each([
@@ -169,4 +169,86 @@ it("counts an exchange as used until its queue that has failed to open is delete
   expect(() => host.deleteExchange("orders", true, () => {})).toThrow("in use")
   await write("deleted", { kind: "queue", queue: jobs })
   await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { interval: 1 })
+})
+
+/** Stores so many further bindings of the queue, and makes every step of a job seem long. */
+const addMany = async ({ definitions }: Awaited<ReturnType<typeof start>>, count: number, source?: string) => {
+  for (let from = 0; from < count; from += 100) {
+    const some = Array.from(
+      { length: 100 },
+      (_, at) => ({ kind: "binding", binding: bindingOf(`key-${from + at}`, source) }) as const
+    )
+    await Effect.runPromise(
+      definitions.submit(
+        "default",
+        some.map((definition) => ({ change: "put", definition }))
+      )
+    )
+  }
+  let nowMs = performance.now()
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+}
+
+it("leaves the waiting bindings alone in a further attempt that fails", async () => {
+  const { failOpening, host } = await start()
+  await failOpening()
+  const bind = vi.spyOn(host.topology, "bind")
+  await failOpening()
+  expect(bind).not.toHaveBeenCalled()
+})
+
+/** Calls `act` in the turn after the queue has got its first binding. Returns how many it had then. */
+const whileBinding = ({ host }: Awaited<ReturnType<typeof start>>, act: () => void) =>
+  new Promise<number>((resolve) => {
+    host.topology.watcher = ({ definition }) => {
+      if (definition.kind !== "binding") return
+      host.topology.watcher = undefined
+      setImmediate(() => {
+        resolve(host.topology.bindingCount)
+        act()
+      })
+    }
+  })
+
+it("gives a queue that opens at last its bindings in steps, and answers its declaration when it has them all", async () => {
+  const started = await start()
+  await started.failOpening()
+  await addMany(started, 300)
+  const countMeanwhile = whileBinding(started, () => {})
+  expect(await started.declare()).toBeUndefined()
+  expect(started.host.topology.bindingCount).toBe(302)
+  expect(await countMeanwhile).toBeLessThan(302)
+})
+
+it("deletes all stored bindings of a queue that is deleted during those steps", async () => {
+  const started = await start()
+  const { host, keys } = started
+  await started.failOpening()
+  await addMany(started, 300)
+  const deleted = new Promise((resolve) =>
+    whileBinding(started, () => host.deleteQueue(host.queueNamed("jobs", undefined), resolve))
+  )
+  await started.declare()
+  expect([await deleted, keys()]).toEqual([undefined, { inMemory: [], stored: [] }])
+})
+
+it("deletes the bindings of a large exchange in the order of the store", async () => {
+  const started = await startWithExchange(true)
+  const { definitions, finishOpening, host, keys, write } = started
+  await write("put", {
+    kind: "binding",
+    binding: { ...bindingOf("loop", "orders"), destination: "orders", destinationKind: "exchange" }
+  })
+  await finishOpening()
+  await addMany(started, 4500, "orders")
+  vi.restoreAllMocks()
+  const stored = keys().stored?.slice(2) ?? []
+  const submit = vi.spyOn(definitions, "submit")
+  expect(await new Promise((resolve) => host.deleteExchange("orders", false, resolve))).toBeUndefined()
+  const firstWrite = submit.mock.calls[0]?.[1].map(
+    ({ definition }) => definition.kind === "binding" && definition.binding.routingKey
+  )
+  expect(firstWrite).toEqual(stored.slice(0, 2000))
+  expect([keys(), host.topology.bindingCount]).toEqual([{ inMemory: ["kept", "old"], stored: ["kept", "old"] }, 2])
 })

@@ -23,6 +23,8 @@ interface Deletion {
   readonly object: Definition
   /** The bindings that are still to be removed before the object, if it has too many for one write. */
   readonly early: Array<Binding>
+  /** More of them, which refill `early`. */
+  readonly unread: Iterator<Binding> | undefined
   readonly changes: ReadonlyArray<DefinitionChange>
   /** The requests that wait for the outcome. It is undefined after a write that has failed. */
   waiting?: Array<(error: AmqpError | undefined) => void> | undefined
@@ -52,7 +54,8 @@ export class Deletions {
     private readonly topology: Topology,
     private readonly keep: HostPorts["keep"],
     private readonly removals?: Pick<Removals, "defers">,
-    private readonly opening?: Pick<OpeningQueues, "bindingsFrom" | "hasBindingsFrom">
+    private readonly opening?: Pick<OpeningQueues, "bindingsFrom" | "hasBindingsFrom">,
+    private readonly storedFrom?: HostPorts["bindingsFrom"]
   ) {}
 
   /** Stores a new binding, or the removal of one, unless one of its ends is deleted first. */
@@ -106,7 +109,10 @@ export class Deletions {
   store(handle: HostedQueue | Exchange, done: Done): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
-    const outgoing = isExchange ? handle.bindingsByKey.valueArray().concat(this.opening?.bindingsFrom(name) ?? []) : []
+    // In the order of the store, neighbours are deleted together. In any other order, each deletion misses the processor's caches.
+    const unread = isExchange && handle.bindingsByKey.size > bindingsPerWriteMax ? this.storedFrom?.(name) : undefined
+    const outgoing =
+      isExchange && unread === undefined ? handle.bindingsByKey.valueArray().concat(this.opening?.bindingsFrom(name) ?? []) : []
     const early = outgoing.concat(this.topology.bindingsTo(kind, name))
     const bindings = early.splice(-bindingsPerWriteMax)
     for (const { binding } of this.storingBindings) {
@@ -115,7 +121,7 @@ export class Deletions {
     }
     const object = definitionOf(handle)
     const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
-    this.write(keyOf(kind, name), { object, early, changes, waiting: [] }, done, () => handle.isDeleted)
+    this.write(keyOf(kind, name), { object, early, unread, changes, waiting: [] }, done, () => handle.isDeleted)
   }
 
   /** Whether a deletion of the name is being stored. */
@@ -150,8 +156,13 @@ export class Deletions {
       if (!isUnfinished) this.deletionsByKey.delete(key)
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
     }
-    const { changes, early, object } = deletion
+    const { changes, early, object, unread } = deletion
     const writeNext = (): void => {
+      while (early.length < bindingsPerWriteMax) {
+        const next = unread?.next()
+        if (next === undefined || next.done === true) break
+        early.push(next.value)
+      }
       if (early.length === 0) return this.keep(changes, stored, [object])
       const some = early.slice(-bindingsPerWriteMax)
       const written: Done = (error) => {

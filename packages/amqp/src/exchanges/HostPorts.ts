@@ -52,6 +52,8 @@ export interface HostPorts extends RouterPorts {
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done, expected?: ReadonlyArray<Definition>) => void
   /** As `DefinitionsService.find`. */
   readonly find?: ((definition: Definition) => Definition | undefined) | undefined
+  /** As `DefinitionsService.bindingsFrom`. */
+  readonly bindingsFrom?: ((exchange: string) => Iterator<Binding> | undefined) | undefined
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
   /** As `QueuesService.whenOwned`. */

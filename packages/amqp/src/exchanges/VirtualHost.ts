@@ -39,7 +39,7 @@ export class VirtualHost implements QueueHost {
   isRestoring = false
   /** In a cluster. */
   readonly peers?: HostPeers
-  private readonly opening = new OpeningQueues()
+  private readonly opening = new OpeningQueues((binding) => this.addBinding(binding))
   /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
   private readonly unbound = new Set<string>()
   protected readonly deletions: Deletions
@@ -57,7 +57,7 @@ export class VirtualHost implements QueueHost {
     this.topology = new Topology(ports.random, ports.mayBind && new Suspensions(ports.mayBind, ports.onSuspended), ports.limits)
     this.router = new Router(this.topology, ports)
     this.removals = new Removals(this.topology, { leave: (gone) => this.leave(gone), endQueue: (one) => this.endQueue(one) })
-    this.deletions = new Deletions(this.topology, ports.keep, this.removals, this.opening)
+    this.deletions = new Deletions(this.topology, ports.keep, this.removals, this.opening, ports.bindingsFrom)
     this.conditionalDeletions = new ConditionalDeletions(this)
   }
 
@@ -320,6 +320,7 @@ export class VirtualHost implements QueueHost {
 
   private removeQueue(hosted: HostedQueue, done: Done<number>): void {
     const { name } = hosted.definition
+    this.opening.finish(name)
     if (this.deletions.defers("queue", name, done, () => this.removeQueue(hosted, done))) return
     if (hosted.isDeleted) return done(undefined, 0)
     if (!isKept(hosted)) return this.endQueue(hosted, done)
@@ -381,6 +382,7 @@ export class VirtualHost implements QueueHost {
 
   /** It goes at once: its messages are not wanted any more, and no consumer may join it meanwhile. */
   ended(queue: Queue): void {
+    this.opening.finish(queue.name)
     const hosted = this.topology.handleOf(queue)
     if (hosted === undefined) return
     if (isKept(hosted) && !this.deletions.isPending("queue", queue.name)) this.deletions.store(hosted, () => {})
@@ -393,27 +395,29 @@ export class VirtualHost implements QueueHost {
   }
 
   private put(definition: Exclude<Definition, { kind: "policy" }>, done: Done): void {
-    const { topology } = this
     switch (definition.kind) {
       case "exchange":
         this.removals.finish("exchange", definition.exchange.name)
-        if (topology.exchange(definition.exchange.name) === undefined)
-          this.followPolicy(topology.addExchange(definition.exchange))
+        if (this.topology.exchange(definition.exchange.name) === undefined)
+          this.followPolicy(this.topology.addExchange(definition.exchange))
         break
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
       case "binding": {
         const again = () => this.put(definition, done)
         if (this.opening.defersBinding(definition.binding, again, () => done(undefined))) return
-        if (topology.bind(definition.binding)) {
-          if (definition.binding.source === sharedExchange) this.ports.changed(definition.binding, 1)
-          giveRecent(topology, this.router, definition.binding)
-        } else if (topology.destinationOf(definition.binding) === undefined) this.opening.holdIfFailed(definition.binding)
-        else topology.rebind(definition.binding)
-        break
+        this.addBinding(definition.binding)
       }
     }
     done(undefined)
+  }
+
+  private addBinding(binding: Binding): void {
+    if (this.topology.bind(binding)) {
+      if (binding.source === sharedExchange) this.ports.changed(binding, 1)
+      giveRecent(this.topology, this.router, binding)
+    } else if (this.topology.destinationOf(binding) === undefined) this.opening.holdIfFailed(binding)
+    else this.topology.rebind(binding)
   }
 
   private remove(definition: Exclude<Definition, { kind: "policy" }>): void {
@@ -428,7 +432,7 @@ export class VirtualHost implements QueueHost {
         // A transient queue may have the name of a stored one that has no id.
         if (hosted !== undefined && isKept(hosted) && amqpIdOf(hosted.definition) === amqpIdOf(definition.queue))
           this.endQueue(hosted)
-        this.endUnusedSources(this.opening.release(definition.queue.name))
+        this.endUnusedSources([...this.opening.release(definition.queue.name)])
         break
       }
       case "binding":
@@ -466,21 +470,16 @@ export class VirtualHost implements QueueHost {
   private openQueue(definition: QueueDefinition, owner: object | undefined, done: Done<HostedQueue>): void {
     const { name } = definition
     this.removals.finish("queue", name)
+    if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
     const known = this.topology.queuesByName.get(name)
     if (known !== undefined) return done(undefined, known)
-    if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
     this.opening.begin(name, done)
-    const isStored = definition.durable && owner === undefined
-    if (isStored) for (const binding of this.opening.release(name)) this.put({ kind: "binding", binding }, () => {})
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.
     const opened = owner === undefined ? definition : { ...definition, durable: false }
     this.ports.openQueue(opened, policyFor(this.policies, definition), this, (queue) => {
-      const answered = this.opening.end(name)
       const hosted = queue && { id: amqpIdOf(definition) || randomUUID(), isDeleted: false, definition, queue, owner }
       if (hosted !== undefined) this.topology.addQueue(hosted)
-      else if (isStored) this.opening.fail(name)
-      const error = hosted === undefined ? new AmqpError("internalError", `queue '${name}' cannot be opened`) : undefined
-      for (const answer of answered) answer(error, hosted)
+      this.opening.end(name, hosted, definition.durable && owner === undefined)
     })
   }
 

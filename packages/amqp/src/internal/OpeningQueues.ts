@@ -4,7 +4,11 @@
  * Invariants
  * - A waiting binding is applied only if it has not been deleted or replaced since it began to wait.
  * - If a stored queue fails to open, its bindings wait for the next attempt. They are still stored, so the deletion of their exchange must find them.
+ * - When it opens at last, it gets them in steps, and counts as being opened until it has them all.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
+import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { Done } from "../exchanges/HostPorts.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
@@ -18,36 +22,58 @@ export class OpeningQueues {
   /** The latest version of each waiting binding, by its exchange and then by `bindingKey`. No inner map is empty. */
   private readonly bindingsBySource = new Map<string, Map<string, WaitingBinding>>()
   /** The stored queues that have failed to open, each with its waiting bindings by `bindingKey`. */
-  private readonly bindingsByFailedQueue = new Map<string, Map<string, Binding>>()
+  private readonly bindingsByFailedQueue = new Map<string, Map<string, WaitingBinding>>()
+  /** The jobs that give such queues their bindings. */
+  private readonly jobsByName = new Map<string, Iterator<void>>()
+
+  constructor(private readonly bind: (binding: Binding) => void) {}
 
   begin(name: string, done: Done<HostedQueue>): void {
     this.waitersByName.set(name, [done])
   }
 
-  /** Returns the waiters in their order. The caller must call each of them. */
-  end(name: string): ReadonlyArray<Done<HostedQueue>> {
-    const waiters = this.waitersByName.get(name) ?? []
-    this.waitersByName.delete(name)
-    return waiters
+  /** Ends an attempt, and answers its waiters in their order. `hosted` is undefined if it has failed. */
+  end(name: string, hosted: HostedQueue | undefined, isStored: boolean): void {
+    const hadFailed = isStored && this.bindingsByFailedQueue.has(name)
+    if (hadFailed && hosted !== undefined) {
+      const job = this.bindAndAnswer(name, hosted)
+      this.jobsByName.set(name, job)
+      return runInSteps(job)
+    }
+    if (isStored && !hadFailed && hosted === undefined) this.bindingsByFailedQueue.set(name, new LargeMap())
+    this.answer(name, hosted)
   }
 
-  /** A stored queue has failed to open. */
-  fail(name: string): void {
-    this.bindingsByFailedQueue.set(name, new Map())
+  /** Gives an opened queue its remaining bindings at once. Its deletion needs this, because that must find them all. */
+  finish(name: string): void {
+    const job = this.jobsByName.get(name)
+    if (job !== undefined) finishAtOnce(job)
+  }
+
+  private *bindAndAnswer(name: string, hosted: HostedQueue): Generator<void> {
+    for (const binding of this.release(name)) yield this.bind(binding)
+    this.jobsByName.delete(name)
+    this.answer(name, hosted)
+  }
+
+  private answer(name: string, hosted: HostedQueue | undefined): void {
+    const waiters = this.waitersByName.get(name) ?? []
+    this.waitersByName.delete(name)
+    const error = hosted === undefined ? new AmqpError("internalError", `queue '${name}' cannot be opened`) : undefined
+    for (const waiter of waiters) waiter(error, hosted)
   }
 
   /** Lets the binding wait if its queue has failed to open. */
   holdIfFailed(binding: Binding): void {
     if (binding.destinationKind !== "queue") return
-    const held = this.bindingsByFailedQueue.get(binding.destination)
-    held?.set(this.remember({ binding }), binding)
+    const waiting = { binding }
+    this.bindingsByFailedQueue.get(binding.destination)?.set(this.remember(waiting), waiting)
   }
 
-  /** Forgets that the queue has failed to open. Returns its bindings, which no longer wait. */
-  release(name: string): ReadonlyArray<Binding> {
-    const held = [...(this.bindingsByFailedQueue.get(name) ?? [])]
+  /** Yields the bindings of a queue that has failed to open, and then forgets the failure. Each binding waits until it is yielded. */
+  *release(name: string): Generator<Binding> {
+    for (const [key, waiting] of this.bindingsByFailedQueue.get(name) ?? []) if (this.take(key, waiting)) yield waiting.binding
     this.bindingsByFailedQueue.delete(name)
-    return held.flatMap(([key, binding]) => (this.forget(binding.source, key) ? [binding] : []))
   }
 
   /** Whether the queue is being opened. If it is, `again` is called when that has succeeded or failed. */
@@ -58,14 +84,9 @@ export class OpeningQueues {
   /** Does the same for the queue of a new binding. If the binding is cancelled or replaced meanwhile, `skipped` is called instead. */
   defersBinding(binding: Binding, again: () => void, skipped: () => void): boolean {
     if (binding.destinationKind !== "queue" || !this.waitersByName.has(binding.destination)) return false
-    const { destination, source } = binding
     const waiting = { binding }
     const key = this.remember(waiting)
-    return this.defers(destination, () => {
-      if (this.bindingsBySource.get(source)?.get(key) !== waiting) return skipped()
-      this.forget(source, key)
-      again()
-    })
+    return this.defers(binding.destination, () => (this.take(key, waiting) ? again() : skipped()))
   }
 
   /** Returns the waiting binding that equals this one, as it is stored. */
@@ -93,9 +114,15 @@ export class OpeningQueues {
   private remember(waiting: WaitingBinding): string {
     const { source } = waiting.binding
     const key = bindingKey(waiting.binding)
-    const bindings = this.bindingsBySource.get(source) ?? new Map<string, WaitingBinding>()
+    const bindings = this.bindingsBySource.get(source) ?? new LargeMap<string, WaitingBinding>()
     this.bindingsBySource.set(source, bindings.set(key, waiting))
     return key
+  }
+
+  /** Ends the wait. Returns false if the binding has been cancelled or replaced. */
+  private take(key: string, waiting: WaitingBinding): boolean {
+    const { source } = waiting.binding
+    return this.bindingsBySource.get(source)?.get(key) === waiting && this.forget(source, key)
   }
 
   private forget(source: string, key: string): boolean {
