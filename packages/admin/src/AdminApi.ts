@@ -42,6 +42,7 @@ import * as EncryptionResource from "./EncryptionResource.js"
 import * as EventsResource from "./EventsResource.js"
 import * as FleetResource from "./FleetResource.js"
 import * as HistoryResource from "./HistoryResource.js"
+import { wholeResponseOf } from "./internal/Portion.js"
 import { auditedRoute, auditWrongTokens } from "./internal/auditedRoute.js"
 import { checkRoute } from "./internal/checkRoute.js"
 import * as BackupParticipant from "./internal/backup/BackupParticipant.js"
@@ -184,7 +185,8 @@ const look =
       return Effect.succeed({ status: 400, text: JSON.stringify(refusal) })
     }
     const request = HttpServerRequest.fromWeb(new Request(`http://localhost/api/v1${path}`))
-    return withErrors(api).pipe(
+    return Effect.flatMap(api, wholeResponseOf).pipe(
+      withErrors,
       Effect.map(({ body, status }) => ({
         status,
         text: body._tag === "Uint8Array" ? Buffer.from(body.body).toString() : ""

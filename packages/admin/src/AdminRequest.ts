@@ -25,8 +25,10 @@ import * as FiberRef from "effect/FiberRef"
 import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import type { Stream } from "effect/Stream"
 import { AdminCaller } from "./AdminCaller.js"
-import { encodeInSlices, listInSlices, parseInSlices } from "./internal/slicedJson.js"
+import { firstPortionOf, responseOf } from "./internal/Portion.js"
+import { encodeList, encodeObject, type Items, parseInSlices } from "./internal/slicedJson.js"
 import { TenantQuery } from "./Queries.js"
 
 export class AdminError extends Data.TaggedError("AdminError")<{
@@ -214,13 +216,16 @@ const json = (value: unknown, status: number) =>
 
 export const ok = (value: unknown) => json(value, 200)
 
-/** As `ok` for a list that may be long. Its items are converted and serialised in steps. */
-export const okList = <A>(items: Iterable<A>, convert: (item: A) => unknown = (item) => item) =>
-  Effect.map(listInSlices(items, convert), (bytes) => HttpServerResponse.uint8Array(bytes, { contentType: "application/json" }))
+/**
+ * As `ok` for a list that may be long. Its items are converted and serialised while the client reads, which may be after the route has
+ * returned. A failure after the first 256 KiB closes the connection.
+ */
+export const okList = <A, E = never>(items: Items<A, E>, convert: (item: A) => unknown = (item) => item) =>
+  Effect.map(firstPortionOf(encodeList(items, convert)), responseOf)
 
-/** As `ok` for an object that may have long lists. */
-export const okWithLists = (value: object) =>
-  Effect.map(encodeInSlices(value), (bytes) => HttpServerResponse.uint8Array(bytes, { contentType: "application/json" }))
+/** The same for an object whose members may be long lists, or streams of items that fail with `E`. */
+export const okWithLists = <E = never>(value: object) =>
+  Effect.map(firstPortionOf(encodeObject(value) as Stream<Uint8Array, E>), responseOf)
 
 export const created = (value: unknown) => json(value, 201)
 export const done = HttpServerResponse.empty({ status: 204 })

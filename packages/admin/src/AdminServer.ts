@@ -35,6 +35,7 @@ import { addressOf, type Gate, guard, type SignInOptions } from "./AdminGuard.js
 import * as Dashboard from "./Dashboard.js"
 import { AdminError, bodyBytesMax, errorResponse, headerBytesMax } from "./AdminRequest.js"
 import * as Health from "./Health.js"
+import { sendLongAnswer } from "./internal/sendLongAnswer.js"
 import * as Scrape from "./Scrape.js"
 import { SignIns } from "./SignIns.js"
 import { WrongGuesses } from "./WrongGuesses.js"
@@ -204,7 +205,10 @@ const make = (options: AdminServerOptions) =>
     const app = Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
       request.url.startsWith(apiPrefix) ? guarded : (dashboard?.(request) ?? (metrics.current ? healthAndMetrics : Health.router))
     )
-    const limited = HttpIncomingMessage.withMaxBodySize(withErrors(app), Option.some(FileSystem.Size(bodyBytesMax)))
+    const limited = HttpIncomingMessage.withMaxBodySize(
+      Effect.flatMap(withErrors(app), sendLongAnswer),
+      Option.some(FileSystem.Size(bodyBytesMax))
+    )
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
     // Only now: a request that arrives before there is a handler is never answered.
     const server = yield* bound({ host, port, setting: "admin.http", timeouts }, (options) => createServer(options, handler))

@@ -5,13 +5,17 @@
 import type * as HttpApp from "@effect/platform/HttpApp"
 import type * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
 import type { AdminError } from "./AdminRequest.js"
 
 /** `path` is below `/api/v1`. Answers the parsed JSON, and fails with the refusal. */
 export type AdminCall = <A = unknown>(method: string, path: string, body?: unknown) => Effect.Effect<A, AdminError>
 
+/** The items of a list that may be long. Each run of the stream is one `GET`, whose answer is read as the items are taken. */
+export type AdminList = <A = unknown>(path: string) => Stream.Stream<A, AdminError>
+
 export interface ViewApp {
-  answer(call: AdminCall): HttpApp.Default<AdminError>
+  answer(call: AdminCall, list: AdminList): HttpApp.Default<AdminError>
   refusal(error: AdminError): HttpServerResponse.HttpServerResponse
 }
 

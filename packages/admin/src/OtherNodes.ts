@@ -46,6 +46,7 @@ import { type Answered, textOf } from "./internal/longAnswers.js"
 import { mayImport, takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
+import * as Portion from "./internal/Portion.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
 
@@ -70,35 +71,36 @@ const importTooLarge = new AdminError({
 const faultMsMax = 500
 const progressMsMax = 2_000
 
-/** What this node itself answers, refusals included. */
-const answerOf = (app: Api, { body, caller = administrator, method, url }: Asked): Effect.Effect<Answered> => {
+/** What this node itself answers, refusals included. The answer is whole unless the request has `takesStream`. */
+const answerOf = (app: Api, { body, caller = administrator, method, takesStream, url }: Asked): Effect.Effect<Answered> => {
   const request = requestOf(method, url, body)
-  return app.pipe(
+  const answered = (response: HttpServerResponse.HttpServerResponse): Effect.Effect<Answered> => {
+    const long = Portion.longBodyOf(response)
+    const first = long ? Portion.firstPortionOf(long) : Effect.promise(async () => ({ body: await bodyOf(response) }))
+    return Effect.map(first, (portion) => ({ ...portion, status: response.status, stale: response.headers[staleHeader] }))
+  }
+  return (takesStream === true ? app : Effect.flatMap(app, Portion.wholeResponseOf)).pipe(
     withErrors,
+    Effect.flatMap(answered),
     Effect.catchAllCause((cause) =>
-      Effect.as(
+      Effect.zipRight(
         Effect.logError("a request of another node to the admin API failed", cause),
-        errorResponse(
-          new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
+        answered(
+          errorResponse(
+            new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
+          )
         )
       )
     ),
     Effect.provideService(HttpServerRequest.HttpServerRequest, request),
-    Effect.provideService(AdminCaller, caller),
-    Effect.flatMap((response) =>
-      Effect.promise(async (): Promise<Answered> => {
-        const body = await bodyOf(response)
-        return { status: response.status, body, stale: response.headers[staleHeader] }
-      })
-    )
+    Effect.provideService(AdminCaller, caller)
   )
 }
 
-const responseOf = ({ body, stale, status }: Answered) => {
+const responseOf = (answer: Answered) => {
+  const { body, stale, status } = answer
   const headers = stale === undefined ? {} : { [staleHeader]: stale }
-  if (body.length === 0) return HttpServerResponse.empty({ status, headers })
-  const bytes = typeof body === "string" ? Buffer.from(body) : body
-  return HttpServerResponse.uint8Array(bytes, { status, headers, contentType: "application/json" })
+  return body.length === 0 ? HttpServerResponse.empty({ status, headers }) : Portion.responseOf(answer, { status, headers })
 }
 
 /** Of a 404. Tenants and topics are in the metadata, which all nodes share. */
@@ -160,11 +162,17 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       if (url === "/metrics") return metrics
       return tracedAnswer(answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked), traceparent)
     })
-    const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> =>
-      Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent })).pipe(
-        Timeouts.timeoutOption(waitMsMax),
-        Effect.map(Option.getOrUndefined)
-      )
+    const within = (waitMsMax: number, answer: Effect.Effect<Answered | undefined>) =>
+      Effect.map(Timeouts.timeoutOption(answer, waitMsMax), Option.getOrUndefined)
+    /** Returns the first portion of the answer, for a caller that only passes it on. */
+    const begin = (target: NodeTarget, asked: Asked) =>
+      Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent }))
+    /** Returns the whole answer. One that breaks off counts as none. */
+    const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> => {
+      const completed = (first: Answered | undefined) =>
+        first === undefined ? Effect.succeed(first) : Effect.catchAllDefect(Portion.whole(first), () => Effect.succeed(undefined))
+      return within(waitMsMax, Effect.flatMap(begin(target, asked), completed))
+    }
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)
     const ofAllRoles = () =>
       [...metadata.image().nodesById.values()].flatMap(({ fencedAtMs, nodeId, rpcAddress: address }) =>
@@ -258,7 +266,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       Effect.gen(function* () {
         const isRead = asked.method === "GET"
         for (const target of others().slice(0, isRead ? undefined : 1)) {
-          const answer = yield* ask(target, { ...asked, isForwarded: true }, isRead ? readMsMax : importMsMax)
+          const answer = yield* within(isRead ? readMsMax : importMsMax, begin(target, { ...asked, isForwarded: true }))
           if (answer !== undefined) return responseOf(answer)
         }
         return yield* Effect.fail(unavailable("this node serves no protocol, and no broker answers: try again later"))
@@ -303,7 +311,8 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
       if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {
-        const answer = yield* ask(home.target, asked, isImport ? importMsMax : request.method === "GET" ? readMsMax : answerMsMax)
+        const waitMsMax = isImport ? importMsMax : request.method === "GET" ? readMsMax : answerMsMax
+        const answer = yield* within(waitMsMax, begin(home.target, asked))
         // During a rolling upgrade, a large import is done here, through the metadata.
         if (answer === takesNoParts) return yield* app
         if (answer !== undefined) return responseOf(answer)

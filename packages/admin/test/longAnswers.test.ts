@@ -2,7 +2,11 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it } from "vitest"
-import { type Answered, HeldAnswers, heldAnswersMax, partBytes, textOf, wholeAnswer } from "../src/internal/longAnswers.js"
+import { type Answered, fetchedAnswer, HeldAnswers, heldAnswersMax, partBytes, textOf } from "../src/internal/longAnswers.js"
+import { type Portion, whole } from "../src/internal/Portion.js"
+
+const wholeAnswer = (...given: Parameters<typeof fetchedAnswer<never>>) =>
+  Effect.flatMap(fetchedAnswer(...given), (first) => (first === undefined ? Effect.succeed(undefined) : whole(first)))
 
 const held = new HeldAnswers(1)
 afterEach(() => held.clear())
@@ -50,4 +54,33 @@ it("refuses quick and slow answers beyond its limit of bytes, but takes one of a
     return [...before, yield* Effect.flatMap(small.firstReply(Fiber.succeed(long)), statusOf)]
   }).pipe(Effect.runPromise)
   expect([statuses, small.size]).toEqual([[503, 503, 200, 200], 0])
+})
+
+const portionsOf = (bodies: ReadonlyArray<string>, end?: Effect.Effect<Portion>, computed: Array<number> = []): Answered => {
+  const portionAt = (at: number): Portion => {
+    computed.push(at)
+    return { body: bodies[at] as string, next: at + 1 < bodies.length ? Effect.sync(() => portionAt(at + 1)) : end }
+  }
+  return { status: 200, ...portionAt(0) }
+}
+
+const fetchFirst = (answer: Answered) =>
+  Effect.runPromise(
+    Effect.flatMap(held.firstReply(Fiber.succeed(answer)), (first) => fetchedAnswer(first, (wanted) => held.part(wanted)))
+  ) as Promise<Answered>
+
+it.each(["d", ""])(
+  "an answer in portions is computed one portion ahead of the asking node, and may end with '%s'",
+  async (last) => {
+    const [bodies, computed] = [["a", "b".repeat(partBytes + 1), "c", last], [] as Array<number>]
+    const first = await fetchFirst(portionsOf(bodies, undefined, computed))
+    expect(computed.length).toBeLessThanOrEqual(2)
+    expect([textOf(await Effect.runPromise(whole(first))) === bodies.join(""), held.size]).toEqual([true, 0])
+  }
+)
+
+it("an answer that fails after its first portion fails on the asking node too", async () => {
+  const first = await fetchFirst(portionsOf(["a", "b"], Effect.dieMessage("broken")))
+  await expect(Effect.runPromise(whole(first))).rejects.toThrow("has dropped its answer")
+  expect(held.size).toBe(0)
 })

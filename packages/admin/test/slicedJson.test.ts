@@ -1,9 +1,9 @@
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
-import { encodeInSlices, listInSlices, parseAnswer, parseInSlices, stringifyInSlices } from "../src/internal/slicedJson.js"
+import { encodeList, encodeObject, parseInSlices, parseList, stringifyInSlices } from "../src/internal/slicedJson.js"
 
 const limits = { valuesMax: 1_000_000, depthMax: 10 }
 const queues = Array.from({ length: 20_000 }, (_, at) => ({ name: `q${at} "],[{`, arguments: { list: [at, 2n ** 62n] } }))
@@ -40,16 +40,26 @@ it.each([
   )
 })
 
-it("writes long answers as plain JSON, which a view reads in parts", async () => {
-  for (const items of [[], ["one\n,"], queues.slice(0, 500), [...queues.slice(0, 1200), "a\n,b"]]) {
-    const bytes = await Effect.runPromise(listInSlices<unknown>(items, (item) => item))
-    expect([parseWithBigInts(bytes.toString()), finishAtOnce(parseAnswer(bytes))]).toEqual([items, items])
+const runAll = async <A>(stream: Stream.Stream<A, unknown>) => [...(await Effect.runPromise(Stream.runCollect(stream)))]
+const bytesOf = async (stream: Stream.Stream<Uint8Array, unknown>) => Buffer.concat(await runAll(stream))
+
+it("writes long answers as plain JSON, which a view reads in parts that are cut anywhere", async () => {
+  for (const items of [[], ["one\n,"], queues.slice(0, 500), [...queues.slice(0, 1200), "é\n,b"]]) {
+    const bytes = await bytesOf(encodeList<unknown, never>(items, (item) => item))
+    expect(parseWithBigInts(bytes.toString())).toEqual(items)
+    for (const cut of [1, bytes.indexOf("\n"), bytes.indexOf("\n") + 1, bytes.length - 7])
+      expect(await runAll(parseList(Stream.make(bytes.subarray(0, cut), bytes.subarray(cut))))).toEqual(items)
   }
-  const bytes = await Effect.runPromise(encodeInSlices({ absent: undefined, ...file }))
-  expect(stringifyWithBigInts(finishAtOnce(parseAnswer(bytes)))).toBe(text)
+  expect(stringifyWithBigInts(parseWithBigInts(String(await bytesOf(encodeObject({ absent: undefined, ...file })))))).toBe(text)
 })
 
-it("lets its caller pause after each item of a long answer", async () => {
-  const bytes = await Effect.runPromise(listInSlices(queues.slice(0, 1200), (item) => item))
-  expect([...parseAnswer(bytes)]).toHaveLength(1200)
+it.each([0, 1, 2000, 2001, 5200])("writes a stream of %i items as it writes their array", async (count) => {
+  const items = Array.from({ length: count }, (_, at) => at)
+  const [ofArray, ofStream] = [encodeObject({ items }), encodeObject({ items: Stream.fromIterable(items) })]
+  expect(String(await bytesOf(ofStream))).toBe(String(await bytesOf(ofArray)))
+})
+
+it("parses only the line of the item that is taken", async () => {
+  const items = parseList(Stream.succeed(Buffer.from("[1,2\n,not JSON\n,3]")))
+  expect(await runAll(Stream.take(items, 2))).toEqual([1, 2])
 })

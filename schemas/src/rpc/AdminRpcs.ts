@@ -22,6 +22,8 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     isForwarded: Schema.optional(Schema.Boolean),
     /** The asking node can fetch a large or slow answer with `AdminAnswerPart`. */
     takesParts: Schema.optional(Schema.Boolean),
+    /** The asking node also accepts parts of an answer whose size is not known yet. See `sizeBytes`. */
+    takesStream: Schema.optional(Schema.Boolean),
     /** `body` continues the body with this id at the position `from`. Only the last part is a request to carry out. */
     bodyPart: Schema.optional(Schema.Struct({ id: Schema.String, from: Schema.NonNegativeInt, isLast: Schema.Boolean }))
   },
@@ -43,6 +45,7 @@ export const AdminAnswerPart = Rpc.make("AdminAnswerPart", {
     Schema.Struct({
       status: Schema.Int,
       stale: Schema.optional(Schema.String),
+      /** The size of the answer. With `takesStream`, it may be any position beyond this part until the last part is sent. */
       sizeBytes: Schema.NonNegativeInt,
       bytes: Schema.Uint8ArrayFromSelf
     })

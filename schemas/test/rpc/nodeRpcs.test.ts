@@ -75,7 +75,8 @@ const samplesByCall: Readonly<
     payloads: [
       request,
       { ...request, caller: { role: "operator", user: "ann" }, traceparent: "00-ab-cd-01", isForwarded: true },
-      { ...request, takesParts: true }
+      { ...request, takesParts: true },
+      { ...request, takesParts: true, takesStream: true }
     ],
     results: [
       { status: 200, body: "[]" },

@@ -282,6 +282,39 @@ it("gives way on its usual port, and not on one that is set", async () => {
   }
 })
 
+describe("long lists of the management API", () => {
+  it("are sent in chunks, whole and in order, from whichever node has their virtual host", { timeout: 120_000 }, async () => {
+    const cluster = await ClusterProcesses.start({ nodes: isFull ? 3 : 1, hasAllProtocols: true })
+    try {
+      const ports = await Promise.all(cluster.nodeIds.map((id) => managementPort(cluster.node(id))))
+      const queues = Array.from({ length: 150 }, (_, at) => ({ name: `q-${1000 + at}`, durable: true }))
+      const keys = Array.from({ length: 6000 }, (_, at) => `key.${at}`)
+      const bindings = keys.map((key) => ({
+        source: "events",
+        destination: "q-1149",
+        destination_type: "queue",
+        routing_key: key
+      }))
+      const file = { queues, exchanges: [{ name: "events", type: "topic", durable: true }], bindings }
+      expect((await managementClient(ports[0] as number)("POST", "definitions/%2F", file)).status).toBe(204)
+      const names = queues.map(({ name }) => name)
+      const keysOf = (listed: typeof bindings) => listed.map((one) => one.routing_key)
+      for (const port of ports) {
+        const read = async (path: string) => (await managementClient(port)("GET", path)).body
+        const response = await fetch(`http://127.0.0.1:${port}/api/bindings`)
+        expect(response.headers.get("transfer-encoding")).toBe("chunked")
+        expect(keysOf((await response.json()) as typeof bindings)).toEqual([...names, ...keys])
+        expect(keysOf(await read("bindings?sort_reverse=true"))).toEqual([...names, ...keys].reverse())
+        expect(await read("queues?columns=name")).toEqual(names.map((name) => ({ name })))
+        expect(await read("definitions")).toMatchObject(file)
+        expect(keysOf((await read("definitions?columns=bindings.routing_key")).bindings)).toEqual(keys)
+      }
+    } finally {
+      await cluster.remove()
+    }
+  })
+})
+
 describe.runIf(isFull)("the management API of several processes", { timeout: 200_000 }, () => {
   it("answers the same on each node of a cluster, and finds the connections of all", async () => {
     const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })

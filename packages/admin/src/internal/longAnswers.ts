@@ -3,7 +3,7 @@
  * objects has more and takes seconds.
  *
  * The answering node holds the answer under an id, and the asking node fetches one part after the other. Each call returns within
- * `pollMs`, so the asking node can tell a slow answer from a silent node.
+ * `pollMs`, so the asking node can tell a slow answer from a silent node. Of an answer that comes in portions, each node has one portion at a time.
  */
 import { randomUUID } from "node:crypto"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
@@ -11,14 +11,14 @@ import type { AdminAnswerPart, AdminRequest } from "@effectmq/schemas/rpc/AdminR
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import { bytesOf, type Portion, unreadMsMax } from "./Portion.js"
 
 type FirstReply = typeof AdminRequest.successSchema.Type
 type PartWanted = typeof AdminAnswerPart.payloadSchema.Type
 type Part = typeof AdminAnswerPart.successSchema.Type
 
-export interface Answered {
+export interface Answered extends Portion {
   readonly status: number
-  readonly body: string | Uint8Array
   /** The value of `staleHeader`. */
   readonly stale?: string | undefined
 }
@@ -26,14 +26,13 @@ export interface Answered {
 export const textOf = ({ body }: Pick<Answered, "body">): string =>
   typeof body === "string" ? body : new TextDecoder().decode(body)
 
-export const asOneReply = (answer: Answered): FirstReply => ({ ...answer, body: textOf(answer) })
+/** The answer must be whole. */
+export const asOneReply = ({ next: _, ...answer }: Answered): FirstReply => ({ ...answer, body: textOf(answer) })
 
 export const partBytes = 1024 * 1024
 export const heldAnswersMax = 64
 /** One answer may be larger if no other is ready, so that every list can be read. */
 const heldBytesMax = 256 * 1024 * 1024
-/** An answer is dropped if no part of it is fetched for so long. */
-const heldMsMax = 30_000
 
 export const overloaded: FirstReply = {
   status: 503,
@@ -45,12 +44,21 @@ export const overloaded: FirstReply = {
 
 type Encoded = Answered & { readonly body: Uint8Array }
 
-const encoded = ({ body, ...rest }: Answered): Encoded => ({ ...rest, body: typeof body === "string" ? Buffer.from(body) : body })
+const encoded = (answer: Answered): Encoded => ({ ...answer, body: bytesOf(answer) })
 
 interface Held {
-  readonly answer: Fiber.Fiber<Encoded>
+  /** The current portion, or undefined if that has failed. */
+  answer: Fiber.Fiber<Encoded | undefined>
+  /** The position of that portion in the answer. */
+  from: number
   readonly expiry: NodeJS.Timeout
 }
+
+const following = (next: Effect.Effect<Portion>, head: Pick<Answered, "stale" | "status">): Effect.Effect<Encoded | undefined> =>
+  Effect.catchAllDefect(
+    Effect.map(next, (portion) => encoded({ ...head, ...portion })),
+    (defect) => Effect.as(Effect.logError("a long answer for another node failed after it had begun", defect), undefined)
+  )
 
 export class HeldAnswers {
   private readonly heldById = new Map<string, Held>()
@@ -69,27 +77,37 @@ export class HeldAnswers {
 
   firstReply(answer: Fiber.Fiber<Answered>): Effect.Effect<FirstReply> {
     return Effect.map(this.polled(answer), (ready) => {
-      if (ready !== undefined && ready.body.length <= partBytes) return asOneReply(ready)
+      if (ready !== "pending" && ready.next === undefined && ready.body.length <= partBytes) return asOneReply(ready)
       if (this.heldById.size >= heldAnswersMax) return overloaded
       const heldAs = randomUUID()
       this.bytesById.set(heldAs, 0)
       const admitted = Effect.runFork(Effect.map(Fiber.join(answer), (whole) => this.admit(heldAs, encoded(whole))))
-      this.heldById.set(heldAs, { answer: admitted, expiry: setTimeout(() => this.drop(heldAs), heldMsMax).unref() })
+      this.heldById.set(heldAs, { answer: admitted, from: 0, expiry: setTimeout(() => this.drop(heldAs), unreadMsMax).unref() })
       return { status: 202, body: "", heldAs }
     })
   }
 
   part({ from, heldAs }: PartWanted): Effect.Effect<Part> {
-    return Effect.suspend((): Effect.Effect<Part> => {
+    return Effect.gen(this, function* () {
       const held = this.heldById.get(heldAs)
-      if (held === undefined) return Effect.succeed("unknown")
-      held.expiry.refresh()
-      return Effect.map(this.polled(held.answer), (ready) => {
-        if (ready === undefined) return "pending"
-        const { body: whole, stale, status } = ready
-        if (from + partBytes >= whole.length) this.drop(heldAs)
-        return { status, stale, sizeBytes: whole.length, bytes: whole.subarray(from, from + partBytes) }
-      })
+      held?.expiry.refresh()
+      const ready = held && (yield* this.polled(held.answer))
+      if (ready === "pending") return ready
+      if (held === undefined || ready === undefined || from < held.from) {
+        this.drop(heldAs)
+        return "unknown"
+      }
+      const { body, next, stale, status } = ready
+      const end = held.from + body.length
+      const bytes = body.subarray(from - held.from, from - held.from + partBytes)
+      if (from + bytes.length >= end) {
+        if (next === undefined) this.drop(heldAs)
+        else {
+          held.from = end
+          held.answer = yield* Effect.forkDaemon(following(next, { stale, status }))
+        }
+      }
+      return { status, stale, sizeBytes: next === undefined ? end : end + 1, bytes }
     })
   }
 
@@ -105,8 +123,11 @@ export class HeldAnswers {
     return answer
   }
 
-  private polled<A>(answer: Fiber.Fiber<A>): Effect.Effect<A | undefined> {
-    return Effect.map(Timeouts.timeoutOption(Fiber.join(answer), this.pollMs), Option.getOrUndefined)
+  private polled<A>(answer: Fiber.Fiber<A>): Effect.Effect<A | "pending"> {
+    return Effect.map(
+      Timeouts.timeoutOption(Fiber.join(answer), this.pollMs),
+      Option.getOrElse(() => "pending" as const)
+    )
   }
 
   private drop(heldAs: string): void {
@@ -116,21 +137,26 @@ export class HeldAnswers {
   }
 }
 
-/** Completes the first reply. Succeeds with undefined if the other node no longer holds the answer. */
-export const wholeAnswer = <E>(
+/**
+ * Completes the first reply with the first part. Succeeds with undefined if the other node no longer holds the answer.
+ * If that happens to a later part, or its call fails, `next` dies.
+ */
+export const fetchedAnswer = <E>(
   { heldAs, ...first }: FirstReply,
   fetchPart: (wanted: PartWanted) => Effect.Effect<Part, E>
-): Effect.Effect<Answered | undefined, E> =>
-  Effect.gen(function* () {
-    if (heldAs === undefined) return first
-    let body: Buffer | undefined
-    for (let from = 0; ; ) {
-      const part = yield* fetchPart({ heldAs, from })
-      if (part === "unknown") return undefined
-      if (part === "pending") continue
-      body ??= Buffer.allocUnsafe(part.sizeBytes)
-      body.set(part.bytes, from)
-      from += part.bytes.length
-      if (from === body.length) return { status: part.status, stale: part.stale, body }
-    }
-  })
+): Effect.Effect<Answered | undefined, E> => {
+  if (heldAs === undefined) return Effect.succeed(first)
+  const fetchFrom = (from: number): Effect.Effect<Answered | undefined, E> =>
+    Effect.flatMap(fetchPart({ heldAs, from }), (part) => {
+      if (part === "pending") return fetchFrom(from)
+      if (part === "unknown") return Effect.succeed(undefined)
+      const { bytes, sizeBytes, stale, status } = part
+      const end = from + bytes.length
+      return Effect.succeed({ status, stale, body: bytes, next: end < sizeBytes ? laterFrom(end) : undefined })
+    })
+  const laterFrom = (from: number): Effect.Effect<Portion> =>
+    Effect.flatMap(Effect.orDie(Effect.suspend(() => fetchFrom(from))), (portion) =>
+      portion === undefined ? Effect.dieMessage("the other node has dropped its answer") : Effect.succeed(portion)
+    )
+  return fetchFrom(0)
+}

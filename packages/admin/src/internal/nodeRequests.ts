@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
-import { type Answered, asOneReply, HeldAnswers, wholeAnswer } from "./longAnswers.js"
+import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
 import { GatheredBodies, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
 
 export type Asked = Omit<typeof AdminRequest.payloadSchema.Type, "caller"> & { readonly caller?: AdminCallerService }
@@ -34,7 +34,10 @@ const toSent = ({ caller, ...asked }: Asked): Asked => {
 const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
   asked.caller?.tenant === undefined ? asked : { ...asked, caller: { ...asked.caller, role: asked.caller.tenantRole } }
 
-/** Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up. */
+/**
+ * Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up.
+ * `answer` must return a whole answer unless the request has `takesStream`.
+ */
 export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effect.Effect<Answered>) =>
   Effect.gen(function* () {
     const run = Runtime.runFork(yield* Effect.runtime<never>())
@@ -61,8 +64,9 @@ export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effec
       )
     const read = (target: NodeTarget, asked: Asked) => {
       const peer = peers.at(target)
-      return Effect.flatMap(Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true }), answerMsMax), (first) =>
-        wholeAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
+      return Effect.flatMap(
+        Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax),
+        (first) => fetchedAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
       )
     }
     return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {

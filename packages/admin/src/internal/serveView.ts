@@ -2,26 +2,31 @@
  * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
  * An identity provider is asked for each request: only its own cache may outlast a revocation.
  */
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import { createHmac, randomBytes } from "node:crypto"
 import { TLSSocket } from "node:tls"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import { addressOf, banned, noRole, sameText, tooManyGuesses } from "../AdminGuard.js"
 import { AdminError } from "../AdminRequest.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
-import type { AdminCall, AdminView } from "../AdminView.js"
+import type { AdminCall, AdminList, AdminView } from "../AdminView.js"
 import { IsViewCall } from "./IsViewCall.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "./principalCallers.js"
-import { parseAnswer, stringifyInSlices } from "./slicedJson.js"
+import { longBodyOf, wholeResponseOf } from "./Portion.js"
+import { sendLongAnswer } from "./sendLongAnswer.js"
+import { parseList, stringifyInSlices } from "./slicedJson.js"
 
 type Client = HttpServerRequest.HttpServerRequest
 
@@ -29,9 +34,13 @@ const rememberedMax = 1000
 
 const socketOf = (client: Client) => NodeHttpServerRequest.toIncomingMessage(client).socket
 
-const callAs =
-  (api: ApiApp, client: Client, authorization: string | undefined): AdminCall =>
-  <A>(method: string, path: string, body?: unknown) =>
+const bufferOf = ({ body }: HttpServerResponse): Buffer =>
+  body._tag === "Uint8Array" ? Buffer.from(body.body.buffer, body.body.byteOffset, body.body.length) : Buffer.alloc(0)
+
+/** Returns the response of the admin API, and fails with its refusal. */
+const askAs =
+  (api: ApiApp, client: Client, authorization: string | undefined) =>
+  (method: string, path: string, body?: unknown): Effect.Effect<HttpServerResponse, AdminError> =>
     Effect.gen(function* () {
       const text = body === undefined ? null : yield* stringifyInSlices(body)
       const { host, origin, traceparent } = client.headers
@@ -46,12 +55,29 @@ const callAs =
         Effect.provideService(IsViewCall, true),
         Effect.scoped
       )
-      const bytes = response.body._tag === "Uint8Array" ? response.body.body : undefined
-      const answer = bytes && (yield* inSteps(() => parseAnswer(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))))
-      if (response.status < 400) return answer as A
-      const { error, message } = answer as Pick<AdminError, "error" | "message">
+      if (response.status < 400) return response
+      const { error, message } = JSON.parse(bufferOf(response).toString()) as Pick<AdminError, "error" | "message">
       return yield* new AdminError({ status: response.status, error, message })
     })
+
+type Ask = ReturnType<typeof askAs>
+
+const callBy =
+  (ask: Ask): AdminCall =>
+  <A>(method: string, path: string, body?: unknown) =>
+    Effect.gen(function* () {
+      const bytes = bufferOf(yield* Effect.flatMap(ask(method, path, body), wholeResponseOf))
+      if (bytes[0] === 0x5b) return Chunk.toReadonlyArray(yield* Stream.runCollect(parseList(Stream.succeed(bytes)))) as A
+      return (bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())) as A
+    })
+
+const listBy =
+  (ask: Ask): AdminList =>
+  <A>(path: string) =>
+    Stream.flatMap(
+      Stream.fromEffect(ask("GET", path)),
+      (response) => parseList(longBodyOf(response) ?? Stream.succeed(bufferOf(response))) as Stream.Stream<A>
+    )
 
 const foreignPage = new AdminError({ status: 403, error: "Forbidden", message: "this API refuses requests from browsers" })
 const internal = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
@@ -87,7 +113,7 @@ export const serveView = (view: AdminView) =>
         const known = tokensByLogin.get(key)
         if (known !== undefined && (yield* stillHolds(known, client, user, password))) return known
         tokensByLogin.delete(key)
-        const { token } = yield* callAs(api, client, undefined)<SignedIn>("POST", "/sign-in", { user, password })
+        const { token } = yield* callBy(askAs(api, client, undefined))<SignedIn>("POST", "/sign-in", { user, password })
         tokensByLogin.set(key, token)
         if (tokensByLogin.size > rememberedMax) tokensByLogin.delete(tokensByLogin.keys().next().value as string)
         return token
@@ -127,12 +153,14 @@ export const serveView = (view: AdminView) =>
         const client = yield* HttpServerRequest.HttpServerRequest
         // A browser adds the Basic credentials that it remembers to the requests of any page, and a view has no page of its own.
         if (client.headers["origin"] !== undefined) return yield* foreignPage
-        return yield* answer(callAs(api, client, yield* authorizationOf(client)))
+        const ask = askAs(api, client, yield* authorizationOf(client))
+        return yield* answer(callBy(ask), listBy(ask))
       }).pipe(
         Effect.catchAllDefect((defect) =>
           Effect.zipRight(Effect.logError(`a request to ${view.title} failed`, defect), internal)
         ),
-        Effect.catchAll((error) => Effect.succeed(refusal(error)))
+        Effect.catchAll((error) => Effect.succeed(refusal(error))),
+        Effect.flatMap(sendLongAnswer)
       )
     )
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(app))

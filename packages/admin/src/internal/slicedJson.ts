@@ -5,9 +5,12 @@
 import { randomUUID } from "node:crypto"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { type JsonLimits, JsonScan } from "@effectmq/schemas/limits/JsonLimits"
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
-import { isRecord } from "effect/Predicate"
-import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import * as Option from "effect/Option"
+import { hasProperty, isRecord } from "effect/Predicate"
+import * as Stream from "effect/Stream"
+import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
 
 const scannedPerTurn = 1024 * 1024
 const writtenItemsPerTurn = 2000
@@ -69,61 +72,86 @@ export const stringifyInSlices = (value: unknown): Effect.Effect<string> =>
     return `{${members.join()}}`
   })
 
-/** As `Buffer.concat`. */
-function* concat(parts: ReadonlyArray<Buffer>): Generator<undefined, Buffer> {
-  const whole = Buffer.allocUnsafe(parts.reduce((sum, { length }) => sum + length, 0))
-  let at = 0
-  for (const part of parts) {
-    at += part.copy(whole, at)
-    yield
-  }
-  return whole
+export type Items<A, E = never> = Iterable<A> | Stream.Stream<A, E>
+
+export const isStream = (value: unknown): value is Stream.Stream<unknown, unknown> => hasProperty(value, Stream.StreamTypeId)
+
+const itemsPerLine = 500
+
+const slicesOf = <A, E>(items: Items<A, E>): Stream.Stream<ReadonlyArray<A>, E> => {
+  if (isStream(items)) return Stream.map(Stream.grouped(items as Stream.Stream<A, E>, itemsPerLine), Chunk.toReadonlyArray)
+  const all: ReadonlyArray<A> = Array.isArray(items) ? items : [...(items as Iterable<A>)]
+  return Stream.unfold(0, (at) =>
+    at < all.length ? Option.some([all.slice(at, at + itemsPerLine), at + itemsPerLine]) : Option.none()
+  )
 }
 
-const itemsPerPart = 500
-
-/** A line break stands before each further part, where `parseAnswer` finds it. JSON texts have none inside. */
-const listParts = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<ReadonlyArray<Buffer>> =>
-  Effect.gen(function* () {
-    const parts = [Buffer.from("[")]
-    const converted: Array<unknown> = []
-    const write = () =>
-      parts.push(Buffer.from((parts.length > 1 ? "\n," : "") + stringifyWithBigInts(converted.splice(0)).slice(1, -1)))
-    yield* visitInSteps(items, (item) => converted.push(convert(item)) >= itemsPerPart && write())
-    if (converted.length > 0) write()
-    return [...parts, Buffer.from("]")]
+/**
+ * The JSON array of the converted items. An item is converted when its bytes are needed.
+ *
+ * A list of more than `unbrokenMax` slices has a line break before each further slice, where `parseList` finds it. JSON texts have none inside.
+ */
+export const encodeList = <A, E>(
+  items: Items<A, E>,
+  convert: (item: A) => unknown,
+  unbrokenMax = 0
+): Stream.Stream<Uint8Array, E> =>
+  Stream.suspend(() => {
+    const pause = makePause()
+    let isFirst = true
+    const encode = (slices: Chunk.Chunk<ReadonlyArray<A>>) => {
+      const lines = Array.from(slices, (slice) => stringifyWithBigInts(slice.map((item) => convert(item))).slice(1, -1))
+      const text = isFirst ? `[${lines.join(lines.length > unbrokenMax ? "\n," : ",")}` : `\n,${lines.join("\n,")}`
+      isFirst = false
+      return Effect.as(Chunk.unsafeHead(slices).length < itemsPerLine ? Effect.void : pause, Buffer.from(text))
+    }
+    const end = Stream.sync(() => Buffer.from(isFirst ? "[]" : "]"))
+    return Stream.concat(Stream.mapEffect(Stream.grouped(slicesOf(items), unbrokenMax + 1), encode), end)
   })
 
-/** The JSON array of the converted items. */
-export const listInSlices = <A>(items: Iterable<A>, convert: (item: A) => unknown): Effect.Effect<Buffer> =>
-  Effect.flatMap(listParts(items, convert), (parts) => inSteps(() => concat(parts)))
+const isSliced = (member: unknown): member is Items<unknown, unknown> => isLongList(member) || isStream(member)
 
-/** As `stringifyInSlices`, for an answer that may be too long to be encoded at once. */
-export const encodeInSlices = (value: object): Effect.Effect<Buffer> =>
-  Effect.gen(function* () {
-    if (!Object.values(value).some(isLongList) || Array.isArray(value)) return Buffer.from(stringifyWithBigInts(value))
-    const members: Array<ReadonlyArray<Buffer>> = []
-    for (const [key, member] of Object.entries(value)) {
-      if (member === undefined) continue
-      const parts = isLongList(member) ? yield* listParts(member, (item) => item) : [Buffer.from(stringifyWithBigInts(member))]
-      members.push([Buffer.from(`${members.length === 0 ? "{" : ","}${JSON.stringify(key)}:`), ...parts])
-    }
-    return yield* inSteps(() => concat([...members.flat(), Buffer.from("}")]))
-  })
-
-/** Parses an answer of this API. One that `listInSlices` has written is parsed a part at a time. */
-export function* parseAnswer(bytes: Buffer): Generator<undefined, unknown> {
-  if (bytes[0] !== 0x5b || !bytes.includes("\n,")) return parseWithBigInts(bytes.toString())
-  const items: Array<unknown> = []
-  for (let start = 1; start < bytes.length; ) {
-    const lineEnd = bytes.indexOf(0x0a, start)
-    const end = lineEnd < 0 ? bytes.length - 1 : lineEnd
-    // A job's first few steps never pause, so a step must be an item and not a part.
-    for (const item of parseWithBigInts(`[${bytes.toString("utf8", start, end)}]`) as ReadonlyArray<unknown>) {
-      items.push(item)
-      yield
-    }
-    start = end + 2
-  }
-  return items
+/** The JSON of an object whose members may be long lists, or streams of items. */
+export const encodeObject = (value: object): Stream.Stream<Uint8Array, unknown> => {
+  const text = (make: () => string) => Stream.sync(() => Buffer.from(make()))
+  if (Array.isArray(value) || !Object.values(value).some(isSliced)) return text(() => stringifyWithBigInts(value))
+  const members = Object.entries(value)
+    .filter(([, member]) => member !== undefined)
+    .flatMap(([key, member], at) => [
+      text(() => `${at === 0 ? "{" : ","}${JSON.stringify(key)}:`),
+      isSliced(member)
+        ? encodeList(member, (item) => item, writtenItemsPerTurn / itemsPerLine)
+        : text(() => stringifyWithBigInts(member))
+    ])
+  return Stream.flatten(
+    Stream.make(
+      ...members,
+      text(() => "}")
+    )
+  )
 }
+
+/** The items of a JSON array of this API, parsed a line at a time. The bytes may be cut anywhere. */
+export const parseList = <E>(bytes: Stream.Stream<Uint8Array, E>): Stream.Stream<unknown, E> =>
+  Stream.suspend(() => {
+    const pause = makePause()
+    const pending: Array<Uint8Array> = []
+    const linesEndingIn = (part: Uint8Array): ReadonlyArray<Buffer> => {
+      const lines: Array<Buffer> = []
+      let start = 0
+      for (let end = part.indexOf(0x0a); end >= 0; end = part.indexOf(0x0a, start)) {
+        lines.push(Buffer.concat([...pending.splice(0), part.subarray(start, end)]))
+        start = end + 1
+      }
+      pending.push(part.subarray(start))
+      return lines
+    }
+    // A line begins with the opening bracket or a comma, and the last one ends with the closing bracket.
+    const parse = (line: Buffer, end: string) =>
+      Chunk.unsafeFromArray(parseWithBigInts(`[${line.toString("utf8", 1)}${end}`) as ReadonlyArray<unknown>)
+    return Stream.mapConcat(bytes, linesEndingIn).pipe(
+      Stream.mapEffect((line) => Effect.map(pause, () => parse(line, "]"))),
+      Stream.concat(Stream.sync(() => parse(Buffer.concat(pending), ""))),
+      Stream.flattenChunks
+    )
+  })

@@ -80,8 +80,8 @@ const queueDetailsIn = (host: VirtualHost) =>
     const tenantId = tenantOfHost(host.name, root)
     const image = metadata.image()
     const applied = appliedIn(host)
-    const nowMs = performance.now()
     return (hosted: HostedQueue): AmqpQueueDetails => {
+      const nowMs = performance.now()
       const { definition, queue } = hosted
       const replicas = groupOf(image, definition.placement?.group ?? hostGroupOf(image, tenantId))?.replicas ?? []
       const stores = replicas.flatMap((nodeId) => image.nodesById.get(String(nodeId)) ?? [])

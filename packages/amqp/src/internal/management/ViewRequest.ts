@@ -1,24 +1,32 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
-import type { AdminCall } from "@effectmq/admin/AdminView"
+import type { AdminCall, AdminList } from "@effectmq/admin/AdminView"
+import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpHostSummary, AmqpOverview } from "@effectmq/schemas/admin/AmqpCluster"
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
+import { hasProperty } from "effect/Predicate"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 
 export type Answer<A> = Effect.Effect<A, AdminError, HttpServerRequest>
 
-/** By method and path below `/api`. What is not a response is sent as JSON, a list by the rules of `listResponse`. */
+/** A list that may be long. Its items are read from the admin API as they are taken, and again in each run of the stream. */
+export type Items<A> = Stream.Stream<A, AdminError>
+
+/** By method and path below `/api`. What is not a response is sent as JSON, an array or `Items` by the rules of `listResponse`. */
 export type ViewRoutes = Readonly<Record<string, (request: ViewRequest) => Answer<object>>>
 
-const firstPageSize = 1000
+/** The first page of each virtual host is read before an answer begins, so that a refusal still becomes its status. */
+const firstPageSize = 100
 /** Each page looks at all names, so a long list is read in the largest pages that the admin API allows. */
 const laterPageSize = 10_000
 const hostsAtOnce = 8
@@ -39,16 +47,22 @@ export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B
     return Effect.as(visitInSteps(items, add), results)
   })
 
+export const isItems = (value: unknown): value is Items<unknown> => hasProperty(value, Stream.StreamTypeId)
+
+export const collected = <A>(items: Items<A>): Answer<ReadonlyArray<A>> =>
+  Effect.map(Stream.runCollect(items), Chunk.toReadonlyArray)
+
 /** The admin API, about one virtual host. */
 export class Host {
   constructor(
     readonly vhost: string,
     readonly tenant: string,
-    private readonly admin: AdminCall
+    private readonly admin: AdminCall,
+    private readonly list: AdminList
   ) {}
 
   call<A = unknown>(method: string, path: string, content?: unknown): Answer<A> {
-    return this.admin<A>(method, `${path}${path.includes("?") ? "&" : "?"}tenant=${escaped(this.tenant)}`, content)
+    return this.admin<A>(method, this.scoped(path), content)
   }
 
   get<A>(path: string): Answer<A> {
@@ -60,26 +74,47 @@ export class Host {
   }
 
   /** All pages of a list of names. */
-  all<A extends { readonly name: string }, B>(path: string, convert: (item: A) => B): Answer<Array<B>> {
-    return Effect.gen(this, function* () {
-      const all: Array<B> = []
-      for (let after = ""; ; ) {
-        const pageSize = after === "" ? firstPageSize : laterPageSize
-        const page = yield* this.get<ReadonlyArray<A>>(`${path}?limit=${pageSize}${after}`)
-        yield* inSteps(function* () {
-          for (const item of page) yield all.push(convert(item))
-        })
-        if (page.length < pageSize) return all
-        after = `&after=${escaped(page.at(-1)?.name ?? "")}`
-        yield* nextTurn
-      }
-    })
+  named<A extends { readonly name: string }>(path: string): Answer<Items<A>> {
+    const following = (last: A): Items<A> =>
+      Stream.suspend(() => {
+        let [count, newest] = [0, last]
+        const note = (item: A): A => {
+          count++
+          return (newest = item)
+        }
+        const page = this.list<A>(this.scoped(`${path}?limit=${laterPageSize}&after=${escaped(last.name)}`))
+        return Stream.concat(
+          Stream.map(page, note),
+          Stream.suspend(() => (count < laterPageSize ? Stream.empty : following(newest)))
+        )
+      })
+    return Effect.map(this.get<ReadonlyArray<A>>(`${path}?limit=${firstPageSize}`), (first) =>
+      Stream.concat(Stream.fromIterable(first), first.length < firstPageSize ? Stream.empty : following(first[firstPageSize - 1]))
+    )
+  }
+
+  /** The same as an array. */
+  all<A extends { readonly name: string }, B>(path: string, convert: (item: A) => B): Answer<ReadonlyArray<B>> {
+    return Effect.flatMap(this.named<A>(path), (items) => collected(Stream.map(items, convert)))
+  }
+
+  /** Bindings have no pages, so a list that fills its first page is read again without a limit. */
+  bindings(ends: Readonly<Record<string, string>> = {}): Answer<Items<AmqpBindingBody>> {
+    const pathOf = (parameters: typeof ends) => `/amqp/bindings?${new URLSearchParams(parameters)}`
+    return Effect.map(this.get<ReadonlyArray<AmqpBindingBody>>(pathOf({ ...ends, limit: String(firstPageSize) })), (first) =>
+      first.length < firstPageSize ? Stream.fromIterable(first) : this.list<AmqpBindingBody>(this.scoped(pathOf(ends)))
+    )
+  }
+
+  private scoped(path: string): string {
+    return `${path}${path.includes("?") ? "&" : "?"}tenant=${escaped(this.tenant)}`
   }
 }
 
 export class ViewRequest {
   constructor(
     readonly call: AdminCall,
+    private readonly list: AdminList,
     readonly caller: Caller,
     readonly settings: Settings,
     readonly params: Readonly<Record<string, string>>,
@@ -101,7 +136,7 @@ export class ViewRequest {
 
   /** That of the path. */
   get host(): Host {
-    return new Host(this.part("vhost"), tenantOfHost(this.part("vhost"), this.settings["amqp.tenant"]), this.call)
+    return new Host(this.part("vhost"), tenantOfHost(this.part("vhost"), this.settings["amqp.tenant"]), this.call, this.list)
   }
 
   /** The tenant of the path or, where that names none, all. */
@@ -130,11 +165,28 @@ export class ViewRequest {
   ofHosts<A>(list: (host: Host) => Answer<ReadonlyArray<A>>): Answer<ReadonlyArray<A>> {
     if ("vhost" in this.params) return list(this.host)
     return Effect.gen(this, function* () {
-      const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call))
+      const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call, this.list))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
       const ofHost = (host: Host) => Effect.map(unlessMissing(list(host)), (items) => items ?? [])
       return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })
+  }
+
+  /** The same for lists that may be long. */
+  itemsOfHosts<A>(list: (host: Host) => Answer<Items<A>>): Answer<Items<A>> {
+    return Effect.map(
+      this.ofHosts((host) => Effect.map(list(host), (items) => [items])),
+      (lists) => this.chained(lists)
+    )
+  }
+
+  /** Joins one list of each virtual host. Unless the path names the virtual host, its list just ends if it is deleted meanwhile. */
+  chained<A>(lists: ReadonlyArray<Items<A>>): Items<A> {
+    const endsQuietly = ({ status }: AdminError) => status === 404 && !("vhost" in this.params)
+    return Stream.flatMap(
+      Stream.fromIterable(lists),
+      Stream.catchAll((error) => (endsQuietly(error) ? Stream.empty : Stream.fail(error)))
+    )
   }
 }
 

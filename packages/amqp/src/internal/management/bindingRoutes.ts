@@ -6,15 +6,16 @@ import { notFound } from "@effectmq/admin/AdminRequest"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { exchangeName, exchangeNamed } from "./exchangeRoutes.js"
 import { queueNamed, queuesPath } from "./queueRoutes.js"
 import {
   bodyOf,
-  converted,
+  collected,
   deleted,
   escaped,
   type Host,
-  joined,
+  type Items,
   table,
   type ViewRequest,
   type ViewRoutes
@@ -36,14 +37,15 @@ const propertiesKey = ({ arguments: given, routingKey }: AmqpBindingBody): strin
   return `${quoted(routingKey)}~${createHash("sha256").update(stringifyWithBigInts(entries)).digest("base64url").slice(0, 12)}`
 }
 
-export const bindingFields = ({ vhost }: Host, binding: AmqpBindingBody) => ({
-  source: binding.source,
-  vhost,
-  destination: binding.destination,
-  destination_type: binding.destinationKind,
-  routing_key: binding.routingKey,
-  arguments: binding.arguments
-})
+/**
+ * It returns a copy of the literal. If V8 finds a whole batch of a literal's objects alive, it allocates all later ones in the old
+ * generation, and a million bindings then cause full collections.
+ */
+export const bindingFields = ({ vhost }: Host, binding: AmqpBindingBody) => {
+  const { arguments: given, destination, destinationKind, routingKey, source } = binding
+  const fields = { source, vhost, destination, destination_type: destinationKind, routing_key: routingKey, arguments: given }
+  return Object.assign({}, fields)
+}
 
 const bindingOf = (host: Host, binding: AmqpBindingBody) =>
   Object.assign(bindingFields(host, binding), { properties_key: propertiesKey(binding) })
@@ -60,21 +62,24 @@ const toDefault = ({ name }: { readonly name: string }): AmqpBindingBody => ({
 const find = (host: Host, { destinationKind, ...names }: Ends) =>
   Effect.gen(function* () {
     const { destination, source = "" } = names
-    const stored = yield* host.get<ReadonlyArray<AmqpBindingBody>>(`/amqp/bindings?${new URLSearchParams(names)}`)
-    const implicit =
+    const stored = yield* host.bindings(names)
+    const queues: Items<{ readonly name: string }> =
       source !== "" || destinationKind === "exchange"
-        ? []
+        ? Stream.empty
         : destination === undefined
-          ? yield* host.all(queuesPath, toDefault)
-          : [toDefault(yield* queueNamed(host, destination))]
-    return joined([
-      implicit,
-      destinationKind === undefined ? stored : stored.filter((one) => one.destinationKind === destinationKind)
-    ])
+          ? yield* host.named(queuesPath)
+          : Stream.succeed(yield* queueNamed(host, destination))
+    return Stream.concat(
+      Stream.map(queues, toDefault),
+      destinationKind === undefined ? stored : Stream.filter(stored, (one) => one.destinationKind === destinationKind)
+    )
   })
 
 const list = (host: Host, ends: Ends = {}) =>
-  Effect.flatMap(find(host, ends), (all) => converted(all, (one) => bindingOf(host, one)))
+  Effect.map(
+    find(host, ends),
+    Stream.map((one) => bindingOf(host, one))
+  )
 
 const endsOf = (request: ViewRequest) =>
   Effect.gen(function* () {
@@ -89,7 +94,7 @@ const endsOf = (request: ViewRequest) =>
 const named = (request: ViewRequest) =>
   Effect.gen(function* () {
     const key = request.part("key")
-    const all = yield* find(request.host, yield* endsOf(request))
+    const all = yield* collected(yield* find(request.host, yield* endsOf(request)))
     // Some clients put the key into the path without escaping it again.
     const binding =
       all.find((one) => propertiesKey(one) === key) ?? all.find((one) => decodeURIComponent(propertiesKey(one)) === key)
@@ -105,7 +110,7 @@ const ofExchange = (request: ViewRequest, ends: (name: string) => Ends) =>
   Effect.flatMap(exchangeNamed(request.host, request.part("name")), ({ name }) => list(request.host, ends(name)))
 
 export const bindingRoutes: ViewRoutes = {
-  "GET /bindings": (request) => request.ofHosts(list),
+  "GET /bindings": (request) => request.itemsOfHosts(list),
   "GET /bindings/:vhost": (request) => list(request.host),
   "GET /queues/:vhost/:name/bindings": (request) =>
     list(request.host, { destination: request.part("name"), destinationKind: "queue" }),

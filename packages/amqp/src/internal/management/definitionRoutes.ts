@@ -7,6 +7,7 @@ import { version } from "@effectmq/schemas/Version"
 import { exportedHash } from "@effectmq/security/core/RabbitHash"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { tagNotKept } from "../../admin/import/importUsers.js"
 import { definitionsLimits } from "../../admin/AmqpImport.js"
 import { bindingFields } from "./bindingRoutes.js"
@@ -17,28 +18,49 @@ import { globalParameters, parametersOf } from "./parameterRoutes.js"
 import { policiesOf } from "./policyRoutes.js"
 import { argumentsOf, queuesPath } from "./queueRoutes.js"
 import { limitsOfUser, permissionsAt, rightsIn, roleOfTags, tagsOf, topicsAt } from "./userRoutes.js"
-import { converted, escaped, type Host, joined, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
+import { escaped, type Host, type Items, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
 
-/** Without what exists anyway, and what belongs to a connection. */
+/** Notes the names of the items that pass. `noteAll` reads them if none has passed, as when `columns` leaves their list out. */
+const noting = <A extends { readonly name: string }>(given: Items<A>) => {
+  const names = new Set<string>()
+  const items = Stream.map(given, (item) => {
+    names.add(item.name)
+    return item
+  })
+  return { items, names, noteAll: Stream.suspend(() => (names.size === 0 ? Stream.drain(items) : Stream.empty)) }
+}
+
+/** Without what exists anyway, and what belongs to a connection. Bindings are read last, and only those between exported ends are kept. */
 const topologyOf = (host: Host) =>
   Effect.gen(function* () {
     const { vhost } = host
-    const names = new Set<string>()
-    const queues = yield* host.all(queuesPath, (one: AmqpQueueDetails) => {
-      if (one.exclusive) return undefined
-      names.add(one.name)
-      return { name: one.name, vhost, durable: one.durable, auto_delete: one.autoDelete, arguments: argumentsOf(one) }
-    })
-    const bindings = yield* host.get<ReadonlyArray<AmqpBindingBody>>("/amqp/bindings")
-    const exchanges = (yield* exchangesOf(host)).filter(({ name }) => name !== "" && !name.startsWith("amq."))
+    const queues = noting(Stream.filter(yield* host.named<AmqpQueueDetails>(queuesPath), ({ exclusive }) => !exclusive))
+    const bindings = yield* host.bindings()
+    const exchanges = noting(yield* exchangesOf(host))
     const operatorPolicies = yield* policiesOf("operator-policies")(host)
+    const hasEnds = ({ destination, destinationKind, source }: AmqpBindingBody) =>
+      exchanges.names.has(source) && (destinationKind === "queue" ? queues : exchanges).names.has(destination)
     return {
-      parameters: operatorPolicies.map(({ name, vhost, ...value }) => ({ component: "operator_policy", name, vhost, value })),
-      policies: yield* policiesOf("policies")(host),
-      queues: queues.filter((one) => one !== undefined),
-      exchanges: exchanges.map(({ policy: _, ...exchange }) => exchange),
-      bindings: yield* converted(bindings, (one) =>
-        one.destinationKind === "exchange" || names.has(one.destination) ? bindingFields(host, one) : undefined
+      parameters: Stream.fromIterable(
+        operatorPolicies.map(({ name, vhost, ...value }) => ({ component: "operator_policy", name, vhost, value }))
+      ),
+      policies: Stream.fromIterable(yield* policiesOf("policies")(host)),
+      queues: Stream.map(queues.items, (one) => ({
+        name: one.name,
+        vhost,
+        durable: one.durable,
+        auto_delete: one.autoDelete,
+        arguments: argumentsOf(one)
+      })),
+      exchanges: exchanges.items.pipe(
+        Stream.filter(({ name }) => name !== "" && !name.startsWith("amq.")),
+        Stream.map(({ policy: _, ...exchange }) => exchange)
+      ),
+      bindings: queues.noteAll.pipe(
+        Stream.concat(exchanges.noteAll),
+        Stream.concat(bindings),
+        Stream.filter(hasEnds),
+        Stream.map((one) => bindingFields(host, one))
       )
     }
   })
@@ -50,8 +72,9 @@ const exported = (request: ViewRequest) =>
     const hosts = yield* request.ofHosts((host) => Effect.map(Effect.all([hostFields(host), topologyOf(host)]), (one) => [one]))
     const { clusterName } = yield* request.overview
     const all = (kind: keyof (typeof hosts)[number][1], more: ReadonlyArray<object> = []) =>
-      converted(joined([...hosts.map(([, topology]): ReadonlyArray<object> => topology[kind]), more]), (one) =>
-        isWhole ? one : { ...one, vhost: undefined }
+      Stream.map(
+        request.chained([...hosts.map(([, topology]): Items<object> => topology[kind]), Stream.fromIterable(more)]),
+        (one) => (isWhole ? one : { ...one, vhost: undefined })
       )
     const ofCluster = {
       users: users.map((user) => {
@@ -77,13 +100,13 @@ const exported = (request: ViewRequest) =>
       product_version: version,
       rabbitmq_definition_format: isWhole ? "cluster" : "single_virtual_host",
       ...(isWhole ? ofCluster : { original_vhost_name: request.host.vhost, metadata: hosts[0]?.[0].metadata }),
-      parameters: yield* all("parameters", yield* parametersOf(request)),
-      policies: yield* all("policies"),
-      queues: yield* all("queues"),
-      exchanges: yield* all("exchanges"),
-      bindings: yield* all("bindings")
+      parameters: all("parameters", yield* parametersOf(request)),
+      policies: all("policies"),
+      queues: all("queues"),
+      exchanges: all("exchanges"),
+      bindings: all("bindings")
     }
-    return yield* okWithLists(withColumns(file, request.query) as object)
+    return yield* okWithLists<AdminError>(withColumns(file, request.query) as object)
   })
 
 const File = Schema.Record({ key: Schema.String, value: Schema.Unknown })

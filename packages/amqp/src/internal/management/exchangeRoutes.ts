@@ -3,6 +3,7 @@ import { AdminError } from "@effectmq/admin/AdminRequest"
 import type { AmqpExchangeDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { bodyOf, deleted, escaped, flag, type Host, put, table, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
 
 const path = "/amqp/details/exchanges"
@@ -20,7 +21,11 @@ const exchangeOf = ({ vhost }: Host, exchange: AmqpExchangeDetails) => ({
   vhost
 })
 
-export const exchangesOf = (host: Host) => host.all(path, (one: AmqpExchangeDetails) => exchangeOf(host, one))
+export const exchangesOf = (host: Host) =>
+  Effect.map(
+    host.named<AmqpExchangeDetails>(path),
+    Stream.map((one) => exchangeOf(host, one))
+  )
 
 export const exchangeNamed = (host: Host, inPath: string) => host.get<AmqpExchangeDetails>(`${path}/${escaped(inPath)}`)
 
@@ -35,8 +40,8 @@ const PutBody = Schema.Struct({
 })
 
 export const exchangeRoutes: ViewRoutes = {
-  "GET /exchanges": (request) => request.ofHosts(exchangesOf),
-  "GET /exchanges/:vhost": (request) => request.ofHosts(exchangesOf),
+  "GET /exchanges": (request) => request.itemsOfHosts(exchangesOf),
+  "GET /exchanges/:vhost": (request) => request.itemsOfHosts(exchangesOf),
   "GET /exchanges/:vhost/:name": (request) =>
     Effect.map(exchangeNamed(request.host, request.part("name")), (one) => exchangeOf(request.host, one)),
   "PUT /exchanges/:vhost/:name": (request) =>

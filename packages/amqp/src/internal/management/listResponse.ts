@@ -5,8 +5,9 @@ import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { ok, okList } from "@effectmq/admin/AdminRequest"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
+import * as Stream from "effect/Stream"
 import { withName } from "./namePattern.js"
-import { converted } from "./ViewRequest.js"
+import { collected, converted, type Items, isItems } from "./ViewRequest.js"
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
 import { inSteps } from "@effectmq/schemas/Ticks"
 
@@ -17,6 +18,7 @@ const valueAt = (item: unknown, path: ReadonlyArray<string>): unknown =>
 
 const picked = (item: unknown, paths: ReadonlyArray<ReadonlyArray<string>>): unknown => {
   if (Array.isArray(item)) return item.map((one) => picked(one, paths))
+  if (isItems(item)) return Stream.map(item, (one) => picked(one, paths))
   if (!isRecord(item) || paths.some((path) => path.length === 0)) return item
   return Object.fromEntries(
     Object.entries(item).flatMap(([key, value]) => {
@@ -92,10 +94,12 @@ const pageOf = (items: ReadonlyArray<unknown>, query: URLSearchParams) =>
     }))
   })
 
-export const listResponse = (given: ReadonlyArray<unknown>, query: URLSearchParams) =>
+/** Another order or a page needs all items at once. Otherwise they are passed on as they come. */
+export const listResponse = (given: ReadonlyArray<unknown> | Items<unknown>, query: URLSearchParams) =>
   Effect.gen(function* () {
-    const items = yield* sorted(given, query)
-    if (query.has("page")) return yield* pageOf(items, query)
     const columns = columnsOf(query)
-    return yield* okList(items, (item) => (columns === undefined ? item : picked(item, columns)))
+    const shown = (item: unknown) => (columns === undefined ? item : picked(item, columns))
+    if (!query.has("sort") && query.get("sort_reverse") !== "true" && !query.has("page")) return yield* okList(given, shown)
+    const items = yield* sorted(isItems(given) ? yield* collected(given) : given, query)
+    return yield* query.has("page") ? pageOf(items, query) : okList(items, shown)
   })

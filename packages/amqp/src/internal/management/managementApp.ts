@@ -21,7 +21,7 @@ import { parameterRoutes } from "./parameterRoutes.js"
 import { policyRoutes } from "./policyRoutes.js"
 import { queueRoutes } from "./queueRoutes.js"
 import { userRoutes } from "./userRoutes.js"
-import { ViewRequest } from "./ViewRequest.js"
+import { isItems, ViewRequest } from "./ViewRequest.js"
 
 /** The first that fits counts. */
 const routes = [
@@ -74,7 +74,7 @@ const refusal = ({ error: name, message, status }: AdminError) => {
 
 export const managementApp = (settings: Settings): ViewApp => ({
   refusal,
-  answer: (call) =>
+  answer: (call, list) =>
     Effect.gen(function* () {
       const caller = yield* call<Caller>("GET", "/sign-in")
       const { method, url } = yield* HttpServerRequest.HttpServerRequest
@@ -99,13 +99,13 @@ export const managementApp = (settings: Settings): ViewApp => ({
       if (url.length - path.length > queryLengthMax || (query.get("columns") ?? "").split(",").length > columnsMax)
         return yield* badRequest(`a query may have ${queryLengthMax} characters and ${columnsMax} columns`)
       const result = yield* Effect.mapError(
-        route.handle(new ViewRequest(call, caller, settings, Object.fromEntries(params), query)),
+        route.handle(new ViewRequest(call, list, caller, settings, Object.fromEntries(params), query)),
         (error) =>
           error.status === 404 && (method === "PUT" || method === "POST")
             ? new AdminError({ status: 404, error: notFoundForChange, message: error.message })
             : error
       )
       if (HttpServerResponse.isServerResponse(result)) return result
-      return Array.isArray(result) ? yield* listResponse(result, query) : ok(withColumns(result, query))
+      return Array.isArray(result) || isItems(result) ? yield* listResponse(result, query) : ok(withColumns(result, query))
     })
 })

@@ -10,7 +10,7 @@ import { exchangeTypes } from "../../exchanges/Exchange.js"
 import { connectedTo } from "./connectionRoutes.js"
 import { exchangesOf } from "./exchangeRoutes.js"
 import { queueStats, queueSums, queueTotals } from "./queueRoutes.js"
-import { type Answer, type Host, type ViewRequest, type ViewRoutes, withRates } from "./ViewRequest.js"
+import { type Answer, collected, type Host, type ViewRequest, type ViewRoutes, withRates } from "./ViewRequest.js"
 
 export const status = ({ call }: ViewRequest) => call<Status>("GET", "/status")
 export const cluster = ({ call }: ViewRequest) => call<ClusterStatus>("GET", "/cluster")
@@ -110,7 +110,7 @@ const overview = (request: ViewRequest) =>
         channels: connections.reduce((all, { channels }) => all + channels.length, 0),
         connections: connections.length,
         consumers: queues.reduce((all, { consumers }) => all + consumers, 0),
-        exchanges: (yield* ofServed(request, exchangesOf)).length,
+        exchanges: (yield* ofServed(request, (host) => Effect.flatMap(exchangesOf(host), collected))).length,
         queues: sums.reduce((all, { count }) => all + count, 0)
       }
     }

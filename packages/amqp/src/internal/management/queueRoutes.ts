@@ -2,6 +2,7 @@
 import type { AmqpQueueDetails, AmqpQueueRange, AmqpQueueSums } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { consumersOf } from "./connectionRoutes.js"
 import { pageResponse } from "./listResponse.js"
 import {
@@ -118,7 +119,8 @@ const list = (request: ViewRequest): Answer<object> =>
     const isInOrder = sort === null || sort === "vhost" || (sort === "name" && hosts.length === 1)
     // The page is missing if a virtual host has just been deleted, or is on a node before 0.7.1.
     const page = hosts.length > 0 && isInOrder ? yield* unlessMissing(pageOf(request, hosts)) : undefined
-    return page ?? (yield* request.ofHosts((host) => host.all(queuesPath, queueOf(request, host))))
+    const itemsOf = (host: Host) => Effect.map(host.named<AmqpQueueDetails>(queuesPath), Stream.map(queueOf(request, host)))
+    return page ?? (yield* request.itemsOfHosts(itemsOf))
   })
 
 export const queueNamed = (host: Host, name: string) => host.get<AmqpQueueDetails>(`${queuesPath}/${escaped(name)}`)

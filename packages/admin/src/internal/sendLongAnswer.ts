@@ -1,0 +1,39 @@
+/**
+ * Writes a long JSON answer to its client, as fast as the client reads it.
+ *
+ * The HTTP server of `@effect/platform-node` would wait for a stalled client without a limit, and would end a failed stream as if it were
+ * complete. Here both close the connection before the last chunk, so the client sees an error.
+ */
+import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { disconnect } from "../AdminGuard.js"
+import { longBodyOf, unreadMsMax } from "./Portion.js"
+
+/** Any other response is left to the HTTP server, which skips a response that has ended. */
+export const sendLongAnswer = (response: HttpServerResponse, waitMsMax = unreadMsMax) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+    const body = longBodyOf(response)
+    if (body === undefined || request.method === "HEAD") return Effect.succeed(response)
+    const outgoing = NodeHttpServerRequest.toServerResponse(request).writeHead(response.status, response.headers)
+    const write = (bytes: Uint8Array) =>
+      Effect.async<void, Error>((resume) => {
+        outgoing.write(bytes, (error) => resume(error ? Effect.fail(error) : Effect.void))
+      })
+    return Stream.runForEach(body, (bytes) => Timeouts.timeout(write(bytes), waitMsMax)).pipe(
+      Effect.interruptible,
+      Effect.catchAllCause((cause) => {
+        disconnect(request)
+        return Cause.isDie(cause) ? Effect.logError("a long answer failed after it had begun", cause) : Effect.void
+      }),
+      Effect.map(() => {
+        outgoing.end()
+        return response
+      }),
+      Effect.uninterruptible
+    )
+  })
