@@ -16,3 +16,13 @@ it.each([
   for (const [key] of map) if (map.delete(key)) visits++
   expect([visits, map.size, [...map.values()]]).toEqual([last, 0, []])
 })
+
+it("finds and deletes the entries of both sides when the further parts hold most of them", () => {
+  const map = new LargeMap<string, number>()
+  const last = 2 * partSizeMax + 100
+  for (let at = 0; at <= last; at++) map.set(`key-${at}`, at)
+  const keys = ["key-0", `key-${last}`, "other"]
+  expect(keys.map((key) => map.get(key))).toEqual([0, last, undefined])
+  expect(keys.map((key) => map.delete(key))).toEqual([true, true, false])
+  expect([map.size, keys.some((key) => map.has(key))]).toEqual([last - 1, false])
+})
