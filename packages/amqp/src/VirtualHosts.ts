@@ -3,7 +3,7 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
-import { forEachInSteps, inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, inSteps } from "@effectmq/schemas/Ticks"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -32,6 +32,7 @@ import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
 import { smallDeltaEntriesMax } from "./internal/largeChange.js"
+import { wakeInSteps } from "./internal/wakeQueues.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -88,16 +89,6 @@ type MakeHost<Host> = (name: string, ports: HostPorts, tenant: string) => Host
 const plainHost: MakeHost<VirtualHost> = (name, ports) => new VirtualHost(name, ports)
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
-
-/** A queue does its work after the turn in which it is woken, so that work is bounded by a count and not by the clock. */
-const wokenPerTurn = 100
-
-/** As `VirtualHost.restored`, in steps. Each queue reads its first messages when it is woken, to see whether they have expired. */
-const resume = (host: VirtualHost): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    let count = 0
-    for (const _ of host.resumeQueues()) if (++count % wokenPerTurn === 0) yield* nextTurn
-  })
 
 const failureToKeep = (
   error: Pick<DefinitionsError, "message" | "withdraw">,
@@ -222,7 +213,7 @@ export class VirtualHosts {
         Effect.sync(() => this.updateBehind(host))
       )
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
-      yield* resume(host)
+      yield* wakeInSteps(host.resumeQueues())
       topics.start?.(host)
       return host
     })

@@ -1,6 +1,7 @@
 /**
  * Classic and quorum queues that are opened when they are first used, so that a node with very many serves its clients at once. Until then each
  * is an `OpeningQueue`. The others are opened in the background, because only an open queue expires its messages and knows its counts.
+ * The background leaves a queue alone until its virtual host is restored, because clients wait for that restore.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -16,7 +17,7 @@ import type { WritePressure } from "./WritePressure.js"
 const openedPerTurn = 25
 /** The background begins no queue while so many are in their first try, so that a client's queue does not wait behind all their reads. */
 const firstTriesMax = 250
-/** The background waits until no queue has been deferred for so long, so that it does not slow the restore of a virtual host. */
+/** The background waits until no queue has been handed to it for so long, so that it does not slow the start of a virtual host. */
 const quietMs = 100
 
 export interface DeferredQueuesPorts {
@@ -37,6 +38,8 @@ class DeferredQueue implements OpeningQueuePorts {
   readonly queueId: string | undefined
   /** Set when it begins to open. */
   fiber: Fiber.Fiber<unknown, unknown> | undefined
+  /** It waits for the restore of its virtual host, and is not among the unbegun yet. */
+  awaitsRestore = false
 
   constructor(
     private readonly all: DeferredQueues,
@@ -70,6 +73,10 @@ class DeferredQueue implements OpeningQueuePorts {
   want(isAwaited: boolean): void {
     this.all.want(this, isAwaited)
   }
+
+  configured(): void {
+    if (this.awaitsRestore && !this.host.isRestoring) this.all.enqueue(this)
+  }
 }
 
 export class DeferredQueues {
@@ -90,6 +97,7 @@ export class DeferredQueues {
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     this.unbegun.clear()
     this.wanted.clear()
+    for (const queue of this.queuesByKey.values()) queue.awaitsRestore = false
     const begun = [...this.queuesByKey.values()].filter(({ fiber }) => fiber !== undefined)
     return Effect.forEach(begun, ({ interrupt }) => interrupt, { discard: true })
   })
@@ -103,14 +111,22 @@ export class DeferredQueues {
     const queue = new DeferredQueue(this, tenant, declaration, host)
     queue.host.standIn = new OpeningQueue(declaration, queue)
     this.queuesByKey.set(keyOf(tenant, declaration.name), queue)
+    if (host.isRestoring === true) queue.awaitsRestore = true
+    else this.enqueue(queue)
+    return queue.host.standIn
+  }
+
+  /** Hands the queue to the background. */
+  enqueue(queue: DeferredQueue): void {
+    queue.awaitsRestore = false
     this.unbegun.add(queue)
     this.hasJustDeferred = true
     if (this.isQuiet) this.awaitQuiet()
-    return queue.host.standIn
   }
 
   /** A queue that a client waits for begins to open at once. One message can want thousands of queues, so the others take turns. */
   want(queue: DeferredQueue, isAwaited: boolean): void {
+    if (queue.awaitsRestore) this.enqueue(queue)
     if (!this.unbegun.has(queue)) return
     if (isAwaited) return this.begin(queue)
     this.wanted.add(queue)
@@ -120,6 +136,7 @@ export class DeferredQueues {
   forget(queue: DeferredQueue): void {
     const key = keyOf(queue.tenant, queue.declaration.name)
     if (this.queuesByKey.get(key) === queue) this.queuesByKey.delete(key)
+    queue.awaitsRestore = false
     this.unbegun.delete(queue)
     this.wanted.delete(queue)
     this.endFirstTry(queue)

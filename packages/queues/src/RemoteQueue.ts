@@ -54,6 +54,8 @@ const noStream: StreamFacts = {}
 const nothing: LinkedQueueState = { counts: { ready: 0, unacknowledged: 0, consumers: 0, readyBytes: 0 } }
 /** Among the names of queues, none of which is empty. */
 const topicsName = ""
+/** Further queues of a link are attached only after the restore of their virtual host, because clients wait for that restore. */
+const attachedInRestoreMax = 1000
 
 export class RemoteQueue implements Queue, LinkedQueue {
   readonly name: string
@@ -68,6 +70,8 @@ export class RemoteQueue implements Queue, LinkedQueue {
   isOverdue = false
   /** It waits for its turn to be attached, and no client needs it yet. */
   private isInBacklog = false
+  /** It counts as in the backlog, but the link hears of it only when its virtual host is restored. */
+  private awaitsRestore = false
   private hasFailedToOpen = false
   private end: "deleted" | "closed" | undefined
   private state = nothing
@@ -238,6 +242,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
   configure(settings: QueueSettings): void {
     this.settings = settings
     if (this.manager !== undefined) this.session?.wire.control({ is: "configure", handle: this.handle, settings })
+    if (this.awaitsRestore && this.manager?.host.isRestoring !== true) this.joinBacklog()
   }
 
   /** Without a manager the queue is gone already, and only this stand-in ends. */
@@ -257,6 +262,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
   close(end: "deleted" | "closed"): void {
     if (this.end !== undefined) return
     this.end = end
+    this.awaitsRestore = false
     this.session?.wire.control({ is: "detach", handle: this.handle })
     this.session = undefined
     this.link.queuesByHandle.delete(this.handle)
@@ -376,12 +382,19 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   private wantInBackground(): void {
     if (this.wantedSinceMs !== undefined || this.isInBacklog) return
+    const isRestoring = this.manager?.host.isRestoring === true && this.kind !== "stream"
+    if (isRestoring && this.link.queuesByHandle.size > attachedInRestoreMax) this.isInBacklog = this.awaitsRestore = true
+    else this.joinBacklog()
+  }
+
+  private joinBacklog(): void {
+    this.awaitsRestore = false
     if (this.link.hasRoomFor(this)) this.want()
     else this.isInBacklog = true
   }
 
   private want(): void {
-    this.isInBacklog = false
+    this.isInBacklog = this.awaitsRestore = false
     if (this.wantedSinceMs !== undefined) return
     this.wantedSinceMs = this.link.nowMs()
     this.link.want(this)

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { DeferredQueues } from "../src/DeferredQueues.js"
 import { MemoryBudget } from "../src/MemoryBudget.js"
 import { MessageQueue } from "../src/MessageQueue.js"
-import type { Queue, QueueHost } from "../src/Queue.js"
+import type { Queue } from "../src/Queue.js"
 import { plainSettings } from "../src/QueueSettings.js"
 import { noStorage } from "../src/QueueStorage.js"
 import { LinkedWorld } from "./LinkedWorld.js"
@@ -17,7 +17,7 @@ const start = () => {
   const world = new LinkedWorld()
   const opening: Array<() => void> = []
   const ended: Array<string> = []
-  const host: QueueHost = { deadLetter: () => {}, ended: ({ name }) => void ended.push(name) }
+  const host = { isRestoring: false, deadLetter: () => {}, ended: ({ name }: Queue) => void ended.push(name) }
   const deferred = new DeferredQueues({
     time: world.time,
     pressure: world.pressure.branch(),
@@ -48,7 +48,7 @@ const start = () => {
       for (const open of opening.splice(0)) open()
       return condition()
     })
-  return { add, answerUntil, ended, opening, until, world }
+  return { add, answerUntil, ended, host, opening, until, world }
 }
 
 it("reports neither counts nor a drained consumer before a slow store has opened the queue", async () => {
@@ -102,4 +102,25 @@ it("gives a slow store only some queues at a time in the background, and a clien
   queues[599]?.whenCurrent?.(() => {})
   await until(() => opening.length === 251)
   await answerUntil(() => queues.every(({ fault }) => fault === undefined))
+})
+
+it("opens only wanted queues during the restore of their virtual host, and the others afterwards", async () => {
+  const { add, answerUntil, host, opening, until, world } = start()
+  host.isRestoring = true
+  const [idle, wanted, deleted] = [add("idle"), add("wanted"), add("deleted")]
+  // A policy configures the queues before the restore has ended.
+  idle.configure(plainSettings)
+  await Effect.runPromise(deleted.remove().done)
+  wanted.publish(messageOf(1), undefined, 0)
+  for (let round = 0; round < 5; round++) await world.settle(100)
+  await until(() => opening.length > 0)
+  expect(opening.length).toBe(1)
+
+  host.isRestoring = false
+  for (const queue of [idle, wanted, deleted]) queue.configure(plainSettings)
+  for (let round = 0; round < 5; round++) await world.settle(100)
+  await until(() => opening.length > 1)
+  expect(opening.length).toBe(2)
+  await answerUntil(() => idle.fault === undefined && wanted.fault === undefined)
+  expect([idle.counts().ready, wanted.counts().ready]).toEqual([1, 2])
 })

@@ -113,6 +113,7 @@ export class QueueWorld implements QueueHost, Publisher {
   readonly endedQueues: Array<string> = []
   readonly accepted: Array<number> = []
   readonly refused: Array<number> = []
+  isRestoring = false
   /** What becomes of dead letters. */
   onLetter: (letter: DeadLetter, publisher: Publisher | undefined, tag: number) => void = (_letter, publisher, tag) =>
     publisher?.settled(tag, true)

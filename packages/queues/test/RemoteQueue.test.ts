@@ -420,3 +420,24 @@ it("gets to the queues behind those that cannot be opened", async () => {
   for (let round = 0; round < 4; round++) await world.settle(11_000)
   expect(new Set(queues.map(({ fault }) => fault))).toEqual(new Set(["its shard group cannot open it"]))
 })
+
+it("attaches only the first thousand queues and the used ones while their virtual host is restored", async () => {
+  const world = new LinkedWorld()
+  world.isRestoring = true
+  const queues = manyRemotes(world, 1500)
+  const stream = world.remote({}, { name: "stream", kind: "stream" }, "stream")
+  const attachedCount = () => queues.filter(({ isAttached }) => isAttached).length
+  // A policy configures the queues before the restore has ended.
+  for (const queue of queues) queue.configure(queue.settings)
+  queues[1200]?.publish(messageOf(1), world, 7)
+  await world.settle()
+  await world.settle(1000)
+  expect([attachedCount(), stream.isAttached, world.accepted]).toEqual([1001, true, [7]])
+  expect(queues[1300]?.fault).toBe("its shard group has not opened it yet")
+
+  queues[1400]?.close("deleted")
+  world.isRestoring = false
+  for (const queue of queues) queue.configure(queue.settings)
+  await world.settle()
+  expect(attachedCount()).toBe(1499)
+})

@@ -17,6 +17,7 @@ import { OpeningQueues } from "../internal/OpeningQueues.js"
 import { PolicyPass } from "../internal/PolicyPass.js"
 import { queueLocked } from "../internal/queueLocked.js"
 import { Removals } from "../internal/Removals.js"
+import { wakeQueues } from "../internal/wakeQueues.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
@@ -74,11 +75,10 @@ export class VirtualHost implements QueueHost {
     Array.from(this.resumeQueues())
   }
 
-  /** Does the same, and yields after each queue. */
-  *resumeQueues(): Generator<void> {
+  /** Does the same, and yields each queue after it has been woken. */
+  *resumeQueues(): Generator<Queue> {
     this.isRestoring = false
-    for (const { queue } of this.topology.queuesByName.values())
-      if (queue.kind !== "stream") yield queue.configure(queue.settings)
+    yield* wakeQueues(this.topology)
   }
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */

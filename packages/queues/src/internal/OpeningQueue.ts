@@ -46,6 +46,8 @@ export interface OpeningQueuePorts {
   readonly discard: Effect.Effect<void, StorageError>
   /** Asks for a queue that is opened on demand. `isAwaited` is true if a client waits for an answer. */
   want?(isAwaited: boolean): void
+  /** The queue has been configured before it is open. */
+  configured?(): void
 }
 
 /** A queue that is opened on demand counts as down only when it has been needed for so long, or a try has failed. */
@@ -263,6 +265,7 @@ export class OpeningQueue implements Queue {
   configure(settings: QueueSettings): void {
     this.settings = settings
     this.queue?.configure(settings)
+    this.ports?.configured?.()
   }
 
   remove(): ReturnType<Queue["remove"]> {
