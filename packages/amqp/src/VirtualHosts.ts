@@ -32,7 +32,7 @@ import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
 import { smallDeltaEntriesMax } from "./internal/largeChange.js"
-import { wakeInSteps } from "./internal/wakeQueues.js"
+import { wakeInSteps, wakeQueues } from "./internal/wakeQueues.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
 export interface SharedTopics {
@@ -213,7 +213,8 @@ export class VirtualHosts {
         Effect.sync(() => this.updateBehind(host))
       )
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
-      yield* wakeInSteps(host.resumeQueues())
+      host.isRestoring = false
+      yield* wakeInSteps(wakeQueues(host.topology))
       topics.start?.(host)
       return host
     })

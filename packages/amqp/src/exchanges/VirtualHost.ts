@@ -75,10 +75,10 @@ export class VirtualHost implements QueueHost {
     Array.from(this.resumeQueues())
   }
 
-  /** Does the same, and yields each queue after it has been woken. */
-  *resumeQueues(): Generator<Queue> {
+  /** Does the same, and yields after each queue. */
+  *resumeQueues(): Generator<void> {
     this.isRestoring = false
-    yield* wakeQueues(this.topology)
+    for (const _ of wakeQueues(this.topology)) yield
   }
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
