@@ -84,7 +84,9 @@ export class RemoteQueue implements Queue, LinkedQueue {
     private readonly id: string,
     private readonly link: QueueLink,
     private readonly stream: StreamFacts = noStream,
-    private readonly manager?: QueueManager
+    private readonly manager?: QueueManager,
+    /** Called each time its group answers that the queue is not open. */
+    private readonly onUnopened?: (name: string) => void
   ) {
     this.name = declaration.name
     this.kind = declaration.kind
@@ -286,7 +288,8 @@ export class RemoteQueue implements Queue, LinkedQueue {
     session.call({ is: "attach", handle, id, open }, (answer) => {
       this.isAttaching = false
       this.hasFailedToOpen = manager !== undefined && answer !== undefined && answer.state === undefined
-      if (answer?.state === undefined) return
+      if (answer === undefined) return
+      if (answer.state === undefined) return this.onUnopened?.(this.name)
       if (this.end !== undefined) return session.wire.control({ is: "detach", handle })
       this.session = session
       this.stated(answer.state)

@@ -61,6 +61,8 @@ export const FromMirror = orLaterKinds(
     }),
     /** The connection has ended. */
     kind("release", { owner: Schema.Number }),
+    /** A client waits for the queue, and its group has not opened it. Only after `takesWants`: an older home would end the link. */
+    kind("want", { name: Schema.String }),
     kind("marked", { mark: Schema.Number }),
     /** With a message that an exchange of recent history has routed. */
     kind("remember", { exchange: Schema.String })
@@ -74,8 +76,8 @@ export const FromHome = orLaterKinds(
   Schema.Union(
     HostReply,
     kind(["put", "deleted"], { definition: SentDefinition, queue: Schema.optional(SentQueue) }),
-    /** All that there was at `hello` has been put. */
-    kind("ready", {}),
+    /** All that there was at `hello` has been put. `takesWants`: the home understands `want`. Releases before 0.8.1 omit it. */
+    kind("ready", { takesWants: Schema.optional(Schema.Boolean) }),
     /** While the home is behind, the changes that it sends are parts of a large one, and the mirror must confirm no message. */
     kind("behind", { isBehind: Schema.Boolean }),
     kind("mark", { mark: Schema.Number }),

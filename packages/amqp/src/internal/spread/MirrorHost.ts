@@ -58,6 +58,11 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
   /** It has the definitions that existed when it connected. */
   private isReady = false
+  private homeTakesWants = false
+  /** Only the home can have a queue opened. The proxy calls this after each failed try, so a request may be dropped. */
+  private readonly want = (name: string): void => {
+    if (this.homeTakesWants) this.sendIfRoom({ is: "want", name })
+  }
 
   constructor(
     name: string,
@@ -141,6 +146,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
         return this.removed(fromSent(received.definition))
       case "ready":
         this.isReady = true
+        this.homeTakesWants = received.takesWants === true
         return this.mirror.ready()
       case "behind":
         return this.router.gate.setBehind(received.isBehind)
@@ -206,7 +212,9 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
         { ...declarationOf(definition), settings },
         sent.id,
         group.link(sent.group),
-        group.streamFacts(this.tenant, definition.name, sent)
+        group.streamFacts(this.tenant, definition.name, sent),
+        undefined,
+        this.want
       )
     }
     const queue = group.server.queue(sent.id) ?? remote()
@@ -254,7 +262,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   }
 
   /** For what is promised at most once. */
-  private sendIfRoom(sent: FromMirror, message: AmqpMessage): void {
+  private sendIfRoom(sent: FromMirror, message?: AmqpMessage): void {
     if (this.wire?.isSaturated === false) this.wire.control(sent, message)
   }
 

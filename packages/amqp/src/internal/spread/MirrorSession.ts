@@ -120,6 +120,10 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
         return this.applied(received.mark)
       case "release":
         return this.release(received.owner)
+      case "want": {
+        const queue = host.topology.queue(received.name)
+        return queue instanceof RemoteQueue ? queue.takeTurn() : undefined
+      }
       case "remember": {
         const routed = message && new RoutedMessage(message, message.routingKey)
         return routed && host.topology.exchange(received.exchange)?.matcher.match(routed, () => {})
@@ -179,7 +183,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
         const next = messages.next()
         if (next.done === true) {
           this.later = undefined
-          return this.wire.control({ is: "ready" })
+          return this.wire.control({ is: "ready", takesWants: true })
         }
         this.send(next.value)
         if (steps.isDue()) return steps.resume(sendMore)

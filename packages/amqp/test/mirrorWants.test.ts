@@ -1,0 +1,91 @@
+/**
+ * A client of a mirror uses a queue that its shard group has not opened yet. Only the home can have it opened.
+ */
+import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import { QueueLink } from "@effectmq/queues/QueueLink"
+import { QueueServer } from "@effectmq/queues/QueueServer"
+import { plainSettings } from "@effectmq/queues/QueueSettings"
+import { WritePressure } from "@effectmq/queues/WritePressure"
+import { expect, it, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import type { HostPorts } from "../src/exchanges/VirtualHost.js"
+import type { GroupQueues } from "../src/internal/spread/GroupQueues.js"
+import { HomeHost } from "../src/internal/spread/HomeHost.js"
+import { MirrorHost } from "../src/internal/spread/MirrorHost.js"
+import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
+import type { PlacingPorts } from "../src/internal/spread/PlacingHost.js"
+import { messageOf, QueueWorld } from "./QueueWorld.js"
+
+const linkTo = (peerNodeId: number, peer: () => NodeLinkHandler) => ({
+  peerNodeId,
+  peerAddress: "",
+  saturated: false,
+  send: (frame: Uint8Array) => peer().onFrame(frame),
+  close: (reason: string) => peer().onClose(reason)
+})
+
+/** The home is group 1, the mirror group 2, and group 3 has the queues. It opens only the last one, so the home's backlog never gets there. */
+const start = async () => {
+  const world = new QueueWorld()
+  const { time, turns } = world
+  const server = new QueueServer({
+    time,
+    open: (_, { name }, __, done) => (name === "q1099" ? done(world.queue()) : undefined),
+    prepare: () => {},
+    remove: () => {}
+  })
+  const groupOf = (groupId: number) => {
+    const link = new QueueLink({
+      turns,
+      pressure: new WritePressure(),
+      hello: { name: 3, epoch: 1 },
+      connect: (accept) => {
+        const served: NodeLinkHandler = server.accept(linkTo(groupId, () => user))
+        const user: NodeLinkHandler = accept(linkTo(3, () => served))
+      }
+    })
+    const own = { localUsers: new Set(), queue: () => undefined }
+    return { groupId, time, server: own, link: () => link, streamFacts: () => ({}) } as unknown as GroupQueues
+  }
+  const ports = { random: () => 0, settingsOf: () => plainSettings } as unknown as HostPorts
+  const home = new HomeHost("/", ports, "default", {} as PlacingPorts, groupOf(1))
+  home.isRestoring = true
+  for (let at = 0; at < 1100; at++) {
+    const placement = { group: 3, id: `id${at}` }
+    const queue = { name: `q${at}`, durable: true, autoDelete: false, arguments: emptyTable, placement }
+    home.apply({ change: "put", definition: { kind: "queue", queue } })
+  }
+  home.restored()
+  const session: MirrorSession = new MirrorSession(
+    linkTo(2, () => wire),
+    { time, open: (_, done) => done(home), reply: () => {} }
+  )
+  const ready = vi.fn()
+  const mirrorPorts = { group: groupOf(2), pressure: new WritePressure(), ready, ended: () => {}, reply: () => {} }
+  const mirror = new MirrorHost("/", ports, "default", mirrorPorts)
+  const wire: ReturnType<MirrorHost["connected"]> = mirror.connected(linkTo(1, () => session.wire))
+  await vi.waitUntil(() => ready.mock.calls.length > 0, { interval: 1, timeout: 10_000 })
+  const publish = async () => {
+    mirror.queueNamed("q1099", undefined).queue.publish(messageOf(1), world, 7)
+    while (world.accepted.length + world.refused.length === 0) {
+      await new Promise(setImmediate)
+      time.endTick()
+      time.advance(100)
+    }
+    return world.accepted.length > 0
+  }
+  return { mirror, publish, session }
+}
+
+it("has the home attach a queue ahead of its backlog when a client of a mirror uses it", async () => {
+  const { publish } = await start()
+  expect(await publish()).toBe(true)
+})
+
+it("sends no such request to the home of an older release, which would end the link", async () => {
+  const { mirror, publish, session } = await start()
+  mirror.control({ is: "ready" }, undefined)
+  const control = vi.spyOn(session, "control")
+  expect(await publish()).toBe(false)
+  expect(control).not.toHaveBeenCalled()
+})
