@@ -151,6 +151,22 @@ it("unbinds a transient queue that has taken the name of a queue that has failed
   expect(keys().inMemory).toEqual(["kept", "old"])
 })
 
+it("keeps changes of stored bindings away from a transient queue that has taken the name of a queue that has failed to open", async () => {
+  const { declare, failOpening, host, keys, write } = await start()
+  await failOpening()
+  const owner = {}
+  await new Promise((resolve) =>
+    host.declareQueue({ name: "jobs", durable: false, autoDelete: false, arguments: emptyTable }, owner, {}, resolve)
+  )
+  expect(await new Promise((resolve) => host.bind(bindingOf("old"), resolve))).toBeUndefined()
+  await write("put", { kind: "binding", binding: bindingOf("later") })
+  await write("deleted", { kind: "binding", binding: bindingOf("old") })
+  expect(keys().inMemory).toEqual(["old"])
+  host.release(owner)
+  expect(await declare()).toBeUndefined()
+  expect(keys()).toEqual({ inMemory: ["kept", "later"], stored: ["kept", "later"] })
+})
+
 it("deletes the stored binding of a queue that has failed to open, in whatever order the client gives its arguments", async () => {
   const { failOpening, host, keys, write } = await start()
   const withArguments = (...names: ReadonlyArray<string>) => ({

@@ -215,7 +215,7 @@ export class VirtualHost implements QueueHost {
       else done(error)
     }
     const definition = { kind: "binding", binding } as const
-    if (!this.topology.isDurable(binding)) return this.put(definition, bound)
+    if (!this.topology.isDurable(binding)) return this.put(definition, bound, false)
     this.deletions.storeBinding("put", binding, (error) => {
       if (error !== undefined) bound(error)
       else if (from.isDeleted || to.isDeleted) bound(missing())
@@ -394,7 +394,7 @@ export class VirtualHost implements QueueHost {
     this.ports.keep([given], (error) => (error === undefined ? this.apply(given, done) : done(error)))
   }
 
-  private put(definition: Exclude<Definition, { kind: "policy" }>, done: Done): void {
+  private put(definition: Exclude<Definition, { kind: "policy" }>, done: Done, isStored = true): void {
     switch (definition.kind) {
       case "exchange":
         this.removals.finish("exchange", definition.exchange.name)
@@ -404,9 +404,10 @@ export class VirtualHost implements QueueHost {
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
       case "binding": {
-        const again = () => this.put(definition, done)
+        const again = () => this.put(definition, done, isStored)
         if (this.opening.defersBinding(definition.binding, again, () => done(undefined))) return
-        this.addBinding(definition.binding)
+        if (isStored && this.opening.hasFailed(definition.binding)) this.opening.hold(definition.binding)
+        else this.addBinding(definition.binding)
       }
     }
     done(undefined)
@@ -416,8 +417,7 @@ export class VirtualHost implements QueueHost {
     if (this.topology.bind(binding)) {
       if (binding.source === sharedExchange) this.ports.changed(binding, 1)
       giveRecent(this.topology, this.router, binding)
-    } else if (this.topology.destinationOf(binding) === undefined) this.opening.holdIfFailed(binding)
-    else this.topology.rebind(binding)
+    } else if (this.topology.destinationOf(binding) !== undefined) this.topology.rebind(binding)
   }
 
   private remove(definition: Exclude<Definition, { kind: "policy" }>): void {
@@ -437,7 +437,8 @@ export class VirtualHost implements QueueHost {
       }
       case "binding":
         if (this.opening.cancel(definition.binding)) this.endUnusedSources([definition.binding])
-        if (this.topology.unbind(definition.binding)) this.leave([definition.binding])
+        if (!this.opening.hasFailed(definition.binding) && this.topology.unbind(definition.binding))
+          this.leave([definition.binding])
         break
     }
   }

@@ -63,9 +63,13 @@ export class OpeningQueues {
     for (const waiter of waiters) waiter(error, hosted)
   }
 
-  /** Lets the binding wait if its queue has failed to open. */
-  holdIfFailed(binding: Binding): void {
-    if (binding.destinationKind !== "queue") return
+  /** Whether the queue of a stored binding has failed to open. Any queue of that name in the topology is then a transient one. */
+  hasFailed({ destination, destinationKind }: Binding): boolean {
+    return destinationKind === "queue" && this.bindingsByFailedQueue.has(destination) && !this.jobsByName.has(destination)
+  }
+
+  /** Lets a stored binding wait for its queue, which has failed to open. */
+  hold(binding: Binding): void {
     const waiting = { binding }
     this.bindingsByFailedQueue.get(binding.destination)?.set(this.remember(waiting), waiting)
   }
