@@ -20,14 +20,18 @@ import { argumentsOf, queuesPath } from "./queueRoutes.js"
 import { limitsOfUser, permissionsAt, rightsIn, roleOfTags, tagsOf, topicsAt } from "./userRoutes.js"
 import { escaped, type Host, type Items, Tags, unlessMissing, type ViewRequest, type ViewRoutes } from "./ViewRequest.js"
 
-/** Notes the names of the items that pass. `noteAll` reads them if none has passed, as when `columns` leaves their list out. */
+/** Notes the names of the items that pass. `noteAll` reads them unless they have been read, as when `columns` leaves their list out. */
 const noting = <A extends { readonly name: string }>(given: Items<A>) => {
   const names = new Set<string>()
-  const items = Stream.map(given, (item) => {
-    names.add(item.name)
-    return item
+  let isRead = false
+  const items = Stream.suspend(() => {
+    isRead = true
+    return Stream.map(given, (item) => {
+      names.add(item.name)
+      return item
+    })
   })
-  return { items, names, noteAll: Stream.suspend(() => (names.size === 0 ? Stream.drain(items) : Stream.empty)) }
+  return { items, names, noteAll: Stream.suspend(() => (isRead ? Stream.empty : Stream.drain(items))) }
 }
 
 /** Without what exists anyway, and what belongs to a connection. Bindings are read last, and only those between exported ends are kept. */
