@@ -3,36 +3,51 @@
  */
 import { once } from "node:events"
 import { createServer, get, type IncomingMessage } from "node:http"
-import type { AddressInfo } from "node:net"
+import { type AddressInfo, connect } from "node:net"
 import { text } from "node:stream/consumers"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
+import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { expect, it, onTestFinished } from "vitest"
+import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { okList } from "../src/AdminRequest.js"
 import { withErrors } from "../src/AdminServer.js"
+import { fetchedAnswer, HeldAnswers } from "../src/internal/longAnswers.js"
+import { firstPortionOf, longBodyOf, responseOf, unreadMsMax } from "../src/internal/Portion.js"
 import { sendLongAnswer } from "../src/internal/sendLongAnswer.js"
+import { parseList } from "../src/internal/slicedJson.js"
 
 const padding = "x".repeat(1000)
 
-/** Requests a list of so many items of 1 KB. `ended` resolves when the server has finished with the request. */
-const request = async (count: number, { failAt = -1, waitMsMax = 600_000 } = {}) => {
-  const seen = { converted: 0 }
-  const convert = (at: number) => {
-    if (seen.converted++ === failAt) throw new Error("broken")
-    return { at, padding }
-  }
+/** `ended` resolves when the server has finished with the first request. */
+const serve = async (answer: Effect.Effect<HttpServerResponse>, waitMsMax = 600_000) => {
   const ended = Effect.unsafeMakeLatch()
-  const app = withErrors(okList(Array(count).keys(), convert)).pipe(
+  const app = withErrors(answer).pipe(
     Effect.flatMap((response) => sendLongAnswer(response, waitMsMax)),
     Effect.ensuring(ended.open)
   )
   const server = createServer(await Effect.runPromise(NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(app))))
   onTestFinished(() => server.close().closeAllConnections())
   await once(server.listen(0, "127.0.0.1"), "listening")
-  const { port } = server.address() as AddressInfo
-  const response = await new Promise<IncomingMessage>((resolve) => get({ host: "127.0.0.1", port, agent: false }, resolve))
-  return { ended: Effect.runPromise(ended.await), response, seen }
+  return { ended: Effect.runPromise(ended.await), port: (server.address() as AddressInfo).port }
+}
+
+const responseAt = (port: number, method = "GET") =>
+  new Promise<IncomingMessage>((resolve) => get({ host: "127.0.0.1", port, method, agent: false }, resolve))
+
+/** A list of so many items of 1 KB. */
+const listOf = (count: number, failAt = -1, seen = { converted: 0 }) =>
+  okList(Array(count).keys(), (at) => {
+    if (seen.converted++ === failAt) throw new Error("broken")
+    return { at, padding }
+  })
+
+const request = async (count: number, { failAt = -1, waitMsMax = 600_000 } = {}) => {
+  const seen = { converted: 0 }
+  const { ended, port } = await serve(listOf(count, failAt, seen), waitMsMax)
+  return { ended, response: await responseAt(port), seen }
 }
 
 it.each([
@@ -62,4 +77,39 @@ it("answers 500 to an early failure, and closes the connection after a later one
   expect((await request(3000, { failAt: 10 })).response.statusCode).toBe(500)
   const { response } = await request(3000, { failAt: 2900 })
   await expect(text(response)).rejects.toThrow("aborted")
+})
+
+it("sends a list whole to a client of HTTP/1.0, which would take a closed connection for its end", async () => {
+  const headOf = async (failAt: number) => {
+    const socket = connect((await serve(listOf(3000, failAt))).port, "127.0.0.1")
+    socket.write("GET / HTTP/1.0\r\n\r\n")
+    return (await text(socket)).split("\r\n\r\n")[0]
+  }
+  expect(await headOf(2900)).toContain(" 500 ")
+  expect(await headOf(-1)).toMatch(/ 200 .*content-length: 3\d{6}/is)
+})
+
+/** The long list of another node, which `held` stands for. */
+const forwarded = (held: HeldAnswers, answer: Effect.Effect<HttpServerResponse>) =>
+  Effect.gen(function* () {
+    const first = yield* firstPortionOf(longBodyOf(yield* answer) ?? Stream.empty)
+    const reply = yield* held.firstReply(Fiber.succeed({ status: 200, ...first }))
+    return responseOf((yield* fetchedAnswer(reply, (wanted) => held.part(wanted))) ?? { body: "" })
+  })
+
+const viewed = (answer: Effect.Effect<HttpServerResponse>) =>
+  Effect.flatMap(answer, (response) => okList(parseList(longBodyOf(response) ?? Stream.empty)))
+
+it.each([
+  { method: "GET", isViewed: false },
+  { method: "GET", isViewed: true },
+  { method: "HEAD", isViewed: true }
+])("frees the places of a forwarded list when its client has left: %o", async ({ isViewed, method }) => {
+  const [home, broker] = [new HeldAnswers(), new HeldAnswers()]
+  const answer = forwarded(broker, forwarded(home, listOf(200_000)))
+  const { ended, port } = await serve(isViewed ? viewed(answer) : answer)
+  const response = await responseAt(port, method)
+  response.destroy()
+  await ended
+  await vi.waitUntil(() => home.size + broker.size === 0, { timeout: unreadMsMax / 10 })
 })

@@ -37,7 +37,7 @@ export const AdminRequest = Rpc.make("AdminRequest", {
   })
 })
 
-/** Fetches the bytes of a held answer from the position `from` on. */
+/** Fetches the bytes of a held answer from the position `from` on. The position `Number.MAX_SAFE_INTEGER` drops the answer. */
 export const AdminAnswerPart = Rpc.make("AdminAnswerPart", {
   payload: { heldAs: Schema.String, from: Schema.NonNegativeInt },
   success: Schema.Union(

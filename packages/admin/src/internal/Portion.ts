@@ -3,11 +3,12 @@
  * asks for it. The reader is a client's connection, another node or a view.
  *
  * An answer that fits into its first portion is an ordinary response. A longer one is a response with a stream, whose status is sent
- * before the rest is known. A reader may stop at any point, because these streams hold nothing but memory.
+ * before the rest is known. A reader may stop at any point, and then releases the answer.
  */
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -16,6 +17,8 @@ export interface Portion {
   readonly body: string | Uint8Array
   /** Computes the following portion, and must run at most once. It is absent in the last portion. */
   readonly next?: Effect.Effect<Portion> | undefined
+  /** Frees what other nodes hold for the rest of the answer. Without it, they do so after `unreadMsMax`. */
+  readonly release?: Effect.Effect<void> | undefined
 }
 
 /** Every portion but the last has at least this size. */
@@ -31,7 +34,9 @@ export const bytesOf = ({ body }: Portion): Uint8Array => (typeof body === "stri
 /** A failure in a later portion is a defect, because it can no longer become a status. */
 export const firstPortionOf = <E>(parts: Stream.Stream<Uint8Array, E>): Effect.Effect<Portion, E> =>
   Effect.gen(function* () {
-    const pull = yield* Scope.extend(Stream.toPull(parts), yield* Scope.make())
+    const scope = yield* Scope.make()
+    const release = Scope.close(scope, Exit.void)
+    const pull = yield* Scope.extend(Stream.toPull(parts), scope)
     const pullUnlessEnded = Effect.catchAll(pull, (error) =>
       Option.isNone(error) ? Effect.succeed(undefined) : Effect.fail(error.value)
     )
@@ -45,15 +50,15 @@ export const firstPortionOf = <E>(parts: Stream.Stream<Uint8Array, E>): Effect.E
           size += part.length
         }
       }
-      return { body: taken.length === 1 ? taken[0] : Buffer.concat(taken), next: Effect.orDie(portion) }
+      return { body: taken.length === 1 ? taken[0] : Buffer.concat(taken), next: Effect.orDie(portion), release }
     })
-    return yield* portion
+    return yield* Effect.onError(portion, () => release)
   })
 
 const streamOf = (first: Portion): Stream.Stream<Uint8Array> =>
   Stream.unfoldEffect(Effect.succeed(first) as Portion["next"], (next) =>
     next === undefined ? Effect.succeedNone : Effect.map(next, (portion) => Option.some([bytesOf(portion), portion.next]))
-  )
+  ).pipe(Stream.ensuring(first.release ?? Effect.void))
 
 export const responseOf = (first: Portion, options: Pick<HttpServerResponse.Options, "status" | "headers"> = {}) =>
   first.next === undefined

@@ -27,12 +27,15 @@ export const textOf = ({ body }: Pick<Answered, "body">): string =>
   typeof body === "string" ? body : new TextDecoder().decode(body)
 
 /** The answer must be whole. */
-export const asOneReply = ({ next: _, ...answer }: Answered): FirstReply => ({ ...answer, body: textOf(answer) })
+export const asOneReply = ({ next: _, release: __, ...answer }: Answered): FirstReply => ({ ...answer, body: textOf(answer) })
 
 export const partBytes = 1024 * 1024
 export const heldAnswersMax = 64
 /** One answer may be larger if no other is ready, so that every list can be read. */
 const heldBytesMax = 256 * 1024 * 1024
+
+/** A call for this position drops the answer. Earlier releases do that too, because it is beyond the end. */
+const releasePosition = Number.MAX_SAFE_INTEGER
 
 export const overloaded: FirstReply = {
   status: 503,
@@ -60,6 +63,10 @@ const following = (next: Effect.Effect<Portion>, head: Pick<Answered, "stale" | 
     (defect) => Effect.as(Effect.logError("a long answer for another node failed after it had begun", defect), undefined)
   )
 
+/** A node without protocols asks a broker, which may itself be reading the answer from a third node. */
+const releaseWhenReady = (answer: Fiber.Fiber<Portion | undefined>): void =>
+  void Effect.runFork(Effect.flatMap(Fiber.join(answer), (ready) => ready?.release ?? Effect.void))
+
 export class HeldAnswers {
   private readonly heldById = new Map<string, Held>()
 
@@ -78,7 +85,10 @@ export class HeldAnswers {
   firstReply(answer: Fiber.Fiber<Answered>): Effect.Effect<FirstReply> {
     return Effect.map(this.polled(answer), (ready) => {
       if (ready !== "pending" && ready.next === undefined && ready.body.length <= partBytes) return asOneReply(ready)
-      if (this.heldById.size >= heldAnswersMax) return overloaded
+      if (this.heldById.size >= heldAnswersMax) {
+        releaseWhenReady(answer)
+        return overloaded
+      }
       const heldAs = randomUUID()
       this.bytesById.set(heldAs, 0)
       const admitted = Effect.runFork(Effect.map(Fiber.join(answer), (whole) => this.admit(heldAs, encoded(whole))))
@@ -89,11 +99,11 @@ export class HeldAnswers {
 
   part({ from, heldAs }: PartWanted): Effect.Effect<Part> {
     return Effect.gen(this, function* () {
-      const held = this.heldById.get(heldAs)
+      const held = from === releasePosition ? undefined : this.heldById.get(heldAs)
       held?.expiry.refresh()
       const ready = held && (yield* this.polled(held.answer))
       if (ready === "pending") return ready
-      if (held === undefined || ready === undefined || from < held.from) {
+      if (held === undefined || ready === undefined || from < held.from || !this.heldById.has(heldAs)) {
         this.drop(heldAs)
         return "unknown"
       }
@@ -131,7 +141,10 @@ export class HeldAnswers {
   }
 
   private drop(heldAs: string): void {
-    clearTimeout(this.heldById.get(heldAs)?.expiry)
+    const held = this.heldById.get(heldAs)
+    if (held === undefined) return
+    clearTimeout(held.expiry)
+    releaseWhenReady(held.answer)
     this.heldById.delete(heldAs)
     this.bytesById.delete(heldAs)
   }
@@ -146,17 +159,21 @@ export const fetchedAnswer = <E>(
   fetchPart: (wanted: PartWanted) => Effect.Effect<Part, E>
 ): Effect.Effect<Answered | undefined, E> => {
   if (heldAs === undefined) return Effect.succeed(first)
+  let isHeld = true
+  const drop = Effect.suspend(() => (isHeld ? Effect.ignore(fetchPart({ heldAs, from: releasePosition })) : Effect.void))
+  const release = Effect.asVoid(Effect.forkDaemon(Effect.interruptible(drop)))
   const fetchFrom = (from: number): Effect.Effect<Answered | undefined, E> =>
     Effect.flatMap(fetchPart({ heldAs, from }), (part) => {
       if (part === "pending") return fetchFrom(from)
       if (part === "unknown") return Effect.succeed(undefined)
       const { bytes, sizeBytes, stale, status } = part
       const end = from + bytes.length
-      return Effect.succeed({ status, stale, body: bytes, next: end < sizeBytes ? laterFrom(end) : undefined })
+      isHeld = end < sizeBytes
+      return Effect.succeed({ status, stale, body: bytes, next: isHeld ? laterFrom(end) : undefined, release })
     })
   const laterFrom = (from: number): Effect.Effect<Portion> =>
     Effect.flatMap(Effect.orDie(Effect.suspend(() => fetchFrom(from))), (portion) =>
       portion === undefined ? Effect.dieMessage("the other node has dropped its answer") : Effect.succeed(portion)
     )
-  return fetchFrom(0)
+  return Effect.onInterrupt(fetchFrom(0), () => release)
 }

@@ -12,13 +12,23 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { disconnect } from "../AdminGuard.js"
-import { longBodyOf, unreadMsMax } from "./Portion.js"
+import { AdminError, errorResponse } from "../AdminRequest.js"
+import { longBodyOf, unreadMsMax, wholeResponseOf } from "./Portion.js"
+
+const failed = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
 
 /** Any other response is left to the HTTP server, which skips a response that has ended. */
 export const sendLongAnswer = (response: HttpServerResponse, waitMsMax = unreadMsMax) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     const body = longBodyOf(response)
-    if (body === undefined || request.method === "HEAD") return Effect.succeed(response)
+    if (body === undefined) return Effect.succeed(response)
+    // The first portion is computed already. Ending the stream there releases the answer.
+    if (request.method === "HEAD") return Effect.as(Stream.runHead(body), response)
+    // HTTP/1.0 has no chunks, so its client, often a proxy, would take a closed connection for the end of the answer.
+    if (NodeHttpServerRequest.toIncomingMessage(request).httpVersion === "1.0")
+      return Effect.catchAllDefect(Effect.interruptible(wholeResponseOf(response)), (defect) =>
+        Effect.as(Effect.logError("a long answer failed", defect), errorResponse(failed))
+      )
     const outgoing = NodeHttpServerRequest.toServerResponse(request).writeHead(response.status, response.headers)
     const write = (bytes: Uint8Array) =>
       Effect.async<void, Error>((resume) => {
