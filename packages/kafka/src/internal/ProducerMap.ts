@@ -33,6 +33,29 @@ const before = (producer: ProducerState, offset: number): ProducerState => ({
   batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
 })
 
+const textsPerJoin = 1024
+
+/**
+ * Joins as many of the last texts as fit the limits. The texts are scattered over the heap, so each group of them is measured and joined
+ * while it is in the processor's cache.
+ */
+const joinLast = (texts: ReadonlyArray<string>, countMax: number, bytesMax: number): EncodedProducers => {
+  const first = Math.max(0, texts.length - countMax)
+  const groups: Array<string> = []
+  let [from, until, sizeBytes] = [texts.length, texts.length, 0]
+  while (from > first && sizeBytes + texts[from - 1].length <= bytesMax) {
+    sizeBytes += texts[--from].length
+    if (until - from < textsPerJoin) continue
+    groups.push(texts.slice(from, until).join(""))
+    until = from
+  }
+  groups.push(texts.slice(from, until).join(""))
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  let at = 0
+  for (const group of groups.reverse()) at += bytes.write(group, at, "latin1")
+  return new EncodedProducers(texts.length - from, bytes)
+}
+
 export class ProducerMap {
   private readonly recentById = new LazyMap<number, ProducerState>()
   private packedById: Map<number, string> | undefined
@@ -100,14 +123,9 @@ export class ProducerMap {
   encoded(offset: number, { bytesMax, countMax }: { readonly bytesMax: number; readonly countMax: number }): EncodedProducers {
     const packed = [...(this.packedById?.values() ?? [])]
     const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
-    const settled = this.packedOffsetMax < offset ? packed : packed.map(settle)
-    const texts = settled.concat(Array.from(this.recentById.values(), (producer) => pack(before(producer, offset))))
-    let from = texts.length
-    for (let bytes = 0; from > 0 && texts.length - from < countMax; from--) {
-      bytes += (texts[from - 1] as string).length
-      if (bytes > bytesMax) break
-    }
-    return new EncodedProducers(texts.length - from, Buffer.from(texts.slice(from).join(""), "latin1"))
+    const texts = this.packedOffsetMax < offset ? packed : packed.map(settle)
+    for (const producer of this.recentById.values()) texts.push(pack(before(producer, offset)))
+    return joinLast(texts, countMax, bytesMax)
   }
 
   private setPacked(producer: ProducerState): void {

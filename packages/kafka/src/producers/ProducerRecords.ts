@@ -52,15 +52,18 @@ export const encodeProducerSnapshot = ({
   writer.varlong(topicId)
   writer.varlong(offset)
   writer.varlong(producers.length)
-  if (producers instanceof EncodedProducers) writer.bytes(producers.bytes, 0, producers.bytes.length)
-  else for (const producer of producers) writeProducer(writer, producer)
+  if (!(producers instanceof EncodedProducers)) for (const producer of producers) writeProducer(writer, producer)
+  const encodedAt = writer.position
   if (transactions !== undefined) {
     const { aborted, open, startOffset } = transactions
     const ranges = aborted.flatMap(({ firstOffset, lastOffset, producerId }) => [producerId, firstOffset, lastOffset])
     for (const value of [startOffset, open.length, ...open.flat(), aborted.length, ...ranges]) writer.varlong(value)
     if (transactions.isComplete === true) writer.varlong(1)
   }
-  return writer.copy()
+  if (!(producers instanceof EncodedProducers)) return writer.copy()
+  // Encoded producers can have megabytes, which the writer would copy again each time it grows.
+  const around = writer.view()
+  return Buffer.concat([around.subarray(0, encodedAt), producers.bytes, around.subarray(encodedAt)])
 }
 
 const readTransactions = (reader: ByteReader): StoredTransactions => ({
