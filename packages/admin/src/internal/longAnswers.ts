@@ -3,7 +3,7 @@
  * objects has more and takes seconds.
  *
  * The answering node holds the answer under an id, and the asking node fetches one part after the other. Each call returns within
- * `pollMs`, so the asking node can tell a slow answer from a silent node. Of an answer that comes in portions, each node has one portion at a time.
+ * `pollMs`, so the asking node can tell a slow answer from a silent node. Each node holds only one portion of a streamed answer at a time.
  */
 import { randomUUID } from "node:crypto"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"

@@ -22,7 +22,7 @@ export type Answer<A> = Effect.Effect<A, AdminError, HttpServerRequest>
 /** A list that may be long. Its items are read from the admin API as they are taken, and again in each run of the stream. */
 export type Items<A> = Stream.Stream<A, AdminError>
 
-/** By method and path below `/api`. What is not a response is sent as JSON, an array or `Items` by the rules of `listResponse`. */
+/** Handlers by method and path below `/api`. Results other than responses are sent as JSON; arrays and `Items` go through `listResponse`. */
 export type ViewRoutes = Readonly<Record<string, (request: ViewRequest) => Answer<object>>>
 
 /** The first page of each virtual host is read before an answer begins, so that a refusal still becomes its status. */

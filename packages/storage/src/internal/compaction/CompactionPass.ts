@@ -243,7 +243,7 @@ export class CompactionPass {
     const expiredMs = this.passedMs - producerExpirationMs
     const isRecent = (emptiedAtMsOf(header) ?? this.options.nowMs) > expiredMs
     const last = this.lastBatchByProducer.get(producerId)
-    // The snapshot of producers is scheduled by the timestamp, which may lie in the future.
+    // The snapshot of producers is scheduled by the batch's timestamp, which a client can set to a future time.
     if (last === undefined) return isRecent || maxTimestampMs > expiredMs
     if (last === baseOffset) return true
     if (transactional || !isRecent) return false
