@@ -11,6 +11,15 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { until } from "../support/Until.js"
 
+/** A process that has ended has no command line, even if nobody has waited for it yet. */
+const isRunning = (pid: string | undefined) => {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`).length > 0
+  } catch {
+    return false
+  }
+}
+
 describe("several processes", () => {
   const dataDir = mkdtempSync(join(tmpdir(), "effectmq-processes-"))
   let broker: BrokerProcess
@@ -207,6 +216,12 @@ describe("several processes", () => {
     }
     await started
     await come("lasting", false)
+  })
+
+  it("end when the command is killed", async () => {
+    const pids = [1, 2, 3].map(pidOf)
+    await broker.kill9()
+    expect(pids.filter(isRunning)).toEqual([])
   })
 
   it("are not fewer than there were: the others' data would not be served", async () => {

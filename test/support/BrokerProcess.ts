@@ -183,7 +183,9 @@ export class BrokerProcess {
         resolve(how)
       }
       child.on("error", (error) => done(error.message))
-      child.on("exit", (code, signal) => done(code ?? signal ?? "unknown"))
+      // The processes of `--processes` outlive a killed command for a moment, and may still write to the data directory.
+      // They share its output, so the output closes only when the last of them has ended.
+      child.on("close", (code, signal) => done(code ?? signal ?? "unknown"))
     })
     const ready = () => (isMosquitto ? accepts(this.port) : answersReady(this.host, this.adminPort))
     await until(async () => this.hasExited || (await ready()), "the broker is ready", 60_000)
