@@ -1,6 +1,7 @@
 import { expect, it } from "vitest"
 import { countBacklog } from "../src/log/BacklogCount.js"
 import type { MessageLog, ReadCallback } from "../src/log/MessageLog.js"
+import type { LogEntry } from "../src/Subscriber.js"
 
 it.each([
   [[2, 4, 6], 6],
@@ -33,4 +34,25 @@ it("reads a long log only after the turn that asked for the count", () => {
   expect(readSources).toEqual([1])
   for (const task of tasks) task()
   expect(readSources).toEqual([1, 0])
+})
+
+it("looks a topic up only once where most messages wait for absent subscribers, and counts the same", () => {
+  const counted: Array<number> = []
+  const matchFor = (online: boolean) => ({
+    since: [],
+    subscriber: { online, deliverLogged: ({ offset }: LogEntry) => counted.push(offset) }
+  })
+  const routes = { logReaders: (topic: string) => ({ logged: [matchFor(topic === "online")] }) }
+  const topics = ["away", "away", "away", "online", "online", "online", "online", "away"]
+  const searches: Array<boolean | undefined> = []
+  const read: MessageLog["read"] = (source, from, _bytesMax, wants, done, isSearched) => {
+    searches.push(isSearched)
+    const piece = [from, from + 1].map((offset) => ({ message: { topic: topics[offset] }, offset, source }))
+    done(piece.filter(({ message }) => wants(message.topic)) as Array<LogEntry>, from + 2, 0)
+  }
+  const arrivals = { isFleet: true, rest: (task: () => void) => task() }
+  const log = { arrivals, counts: [], sourceCount: 1, start: () => 0, dispatched: () => topics.length, read }
+  countBacklog(routes as never, log as never, {} as never)
+  expect(counted).toEqual([0, 1, 2, 7])
+  expect(searches).toEqual([true, false, false, true])
 })

@@ -1,5 +1,6 @@
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { LargeMap, partSizeMax } from "../src/core/LargeMap.js"
+import { LargeSet } from "../src/core/LargeSet.js"
 
 it.each([
   ["numbers", (at: number) => at],
@@ -25,4 +26,18 @@ it("finds and deletes the entries of both sides when the further parts hold most
   expect(keys.map((key) => map.get(key))).toEqual([0, last, undefined])
   expect(keys.map((key) => map.delete(key))).toEqual([true, true, false])
   expect([map.size, keys.some((key) => map.has(key))]).toEqual([last - 1, false])
+})
+
+it("asks as few maps for an object of a large set as for a text", () => {
+  const members = Array.from({ length: 4 * partSizeMax }, (_, at) => ({ name: `member-${at}` }))
+  const set = new LargeSet<{ name: string }>(({ name }) => name)
+  for (const member of members) set.add(member)
+  const last = members[members.length - 1]
+  const namesake = { ...last }
+  const lookups = vi.spyOn(LargeMap.prototype, "get")
+  const found = [set.has(last), set.has(namesake)]
+  const lookupCount = lookups.mock.calls.length
+  lookups.mockRestore()
+  expect([found, lookupCount]).toEqual([[true, false], 4])
+  expect([set.delete(namesake), set.delete(last), set.size]).toEqual([false, true, members.length - 1])
 })

@@ -10,7 +10,6 @@
  *   [MQTT-3.1.3-9].
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
-import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Will } from "./codec/Packets.js"
@@ -26,6 +25,7 @@ import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
+import { sessionSet } from "./internal/sessionSet.js"
 import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
 import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
 
@@ -34,7 +34,7 @@ export type { OpenRequest, SessionSummary }
 export class SessionRegistry {
   private readonly sessionsByClientId = new LargeMap<string, Session>()
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
-  readonly active = new LargeSet<Session>()
+  readonly active = sessionSet()
   private readonly timers = new TimerHeap()
   readonly outages = new Outages(this.active, (session) => this.cancelWill(session))
   private lastIncarnation = 0

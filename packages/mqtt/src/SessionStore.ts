@@ -11,7 +11,7 @@ import { groupTime } from "@effectmq/messaging/groupTime"
 import type { LogHolder, MessageLog, TrimRecorder } from "@effectmq/messaging/log/MessageLog"
 import { type Time, systemTime } from "@effectmq/messaging/Time"
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
-import { LargeSet } from "@effectmq/messaging/core/LargeSet"
+import type { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import { topicHash } from "@effectmq/messaging/core/RouteTable"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -44,6 +44,7 @@ import {
   type StoredSubscription,
   type StoredWill
 } from "./core/SessionRecords.js"
+import { sessionSet } from "./internal/sessionSet.js"
 import { SessionWriter } from "./SessionWriter.js"
 
 /** One session as the topic holds it. */
@@ -73,7 +74,7 @@ const sessionsPerRoundMax = 4000
 /** The sessions of one tenant. */
 export class TenantSessionStore implements SessionJournal<Session>, LogHolder, TrimRecorder {
   private readonly writers: ReadonlyArray<SessionWriter>
-  private moved = new LargeSet<Session>()
+  private moved = sessionSet()
   /** The sessions of the save that is under way. */
   private saving: LargeSet<Session> | undefined
   /** Overtaken sessions whose progress has been marked for writing since it last moved. */
@@ -169,7 +170,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     const saving = this.moved
     const sessions = saving[Symbol.iterator]()
     const step = Math.max(sessionsPerRound, Math.ceil(saving.size / roundsMax))
-    this.moved = new LargeSet()
+    this.moved = sessionSet()
     this.saving = saving
     let next = sessions.next()
     const writeRound = (): void => {

@@ -8,7 +8,10 @@ export const partSizeMax = 65_000
 
 const partCount = 64
 
-/** A lookup of a text asks only the one further map that its hash selects. Other keys have no hash, and share the first of them. */
+/**
+ * A lookup asks only the one further map that the hash of the key's text selects. Keys without a text share the first further map, so each
+ * `partSizeMax` of them add one more map to every lookup.
+ */
 const partIndexOf = (key: unknown): number => {
   let hash = 0
   if (typeof key === "string") for (let at = 0; at < key.length; at++) hash = (Math.imul(hash, 31) + key.charCodeAt(at)) | 0
@@ -20,13 +23,23 @@ function* chained<A>(first: Iterable<A>, rest: Iterable<Iterable<A>>): Generator
   for (const part of rest) yield* part
 }
 
+interface Further<K, V> {
+  readonly parts: ReadonlyArray<LargeMap<K, V>>
+  size: number
+}
+
 export class LargeMap<K, V> extends Map<K, V> {
   /** undefined while the first part holds all entries. */
-  #further: { readonly parts: ReadonlyArray<LargeMap<K, V>>; size: number } | undefined = undefined
+  #further: Further<K, V> | undefined = undefined
 
   /** It takes no initial entries, because `Map` would add them before `#further` exists. */
   constructor() {
     super()
+  }
+
+  /** A map whose keys are objects overrides this. The text of a key must not change, and few keys should share one. */
+  protected textOf(key: K): unknown {
+    return key
   }
 
   override get size(): number {
@@ -38,9 +51,9 @@ export class LargeMap<K, V> extends Map<K, V> {
     if (further === undefined) return super.get(key)
     // A lookup that finds nothing misses the processor's caches several times, so the side with more entries is asked first.
     const isFirstLarger = further.size <= super.size
-    const value = isFirstLarger ? super.get(key) : further.parts[partIndexOf(key)].get(key)
+    const value = isFirstLarger ? super.get(key) : this.#partOf(further, key).get(key)
     if (value !== undefined) return value
-    return isFirstLarger ? further.parts[partIndexOf(key)].get(key) : super.get(key)
+    return isFirstLarger ? this.#partOf(further, key).get(key) : super.get(key)
   }
 
   override has(key: K): boolean {
@@ -48,10 +61,11 @@ export class LargeMap<K, V> extends Map<K, V> {
   }
 
   override set(key: K, value: V): this {
+    let further = this.#further
     const hasRoom = super.size < partSizeMax
-    if (hasRoom ? this.#further?.parts[partIndexOf(key)].has(key) !== true : super.has(key)) return super.set(key, value)
-    const further = (this.#further ??= { parts: Array.from({ length: partCount }, () => new LargeMap<K, V>()), size: 0 })
-    const part = further.parts[partIndexOf(key)]
+    if (hasRoom ? further === undefined || !this.#partOf(further, key).has(key) : super.has(key)) return super.set(key, value)
+    further ??= this.#further = { parts: Array.from({ length: partCount }, () => new LargeMap<K, V>()), size: 0 }
+    const part = this.#partOf(further, key)
     further.size -= part.size
     further.size += part.set(key, value).size
     return this
@@ -62,7 +76,7 @@ export class LargeMap<K, V> extends Map<K, V> {
     if (further === undefined) return super.delete(key)
     const isFirstLarger = further.size <= super.size
     if (isFirstLarger && super.delete(key)) return true
-    if (!further.parts[partIndexOf(key)].delete(key)) return !isFirstLarger && super.delete(key)
+    if (!this.#partOf(further, key).delete(key)) return !isFirstLarger && super.delete(key)
     if (--further.size === 0) this.#further = undefined
     return true
   }
@@ -96,6 +110,10 @@ export class LargeMap<K, V> extends Map<K, V> {
 
   override forEach(visit: (value: V, key: K, map: Map<K, V>) => void, self?: unknown): void {
     for (const [key, value] of this) visit.call(self, value, key, this)
+  }
+
+  #partOf({ parts }: Further<K, V>, key: K): LargeMap<K, V> {
+    return parts[partIndexOf(this.textOf(key))]
   }
 
   #across<A>(first: MapIterator<A>, iteratorOf: (part: Map<K, V>) => MapIterator<A>): MapIterator<A> {

@@ -3,8 +3,23 @@
  */
 import { LargeMap } from "./LargeMap.js"
 
+class Members<A> extends LargeMap<A, true> {
+  constructor(private readonly nameOf: (member: A) => string) {
+    super()
+  }
+
+  protected override textOf(member: A): string {
+    return this.nameOf(member)
+  }
+}
+
 export class LargeSet<A> {
-  private readonly members = new LargeMap<A, true>()
+  private readonly members: LargeMap<A, true>
+
+  /** A set of objects needs `nameOf`, or its operations slow down as it grows. The name of a member must not change. */
+  constructor(nameOf?: (member: A) => string) {
+    this.members = nameOf === undefined ? new LargeMap() : new Members(nameOf)
+  }
 
   get size(): number {
     return this.members.size

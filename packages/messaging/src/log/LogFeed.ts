@@ -93,7 +93,7 @@ export class LogFeed<M> implements ReplayRider {
   private isCounted = false
   /** Oldest of them that the offline limit says to pass over. */
   private skip = 0
-  /** Since the reader went away, oldest first. */
+  /** The places up to which the offline limit will drop entries, oldest first. */
   private marks: Array<Mark> = none
   private missedAway = 0
   /** Retention has taken something that was not read yet. */
@@ -241,16 +241,15 @@ export class LogFeed<M> implements ReplayRider {
   /** One more entry is missed while the reader is away: past the offline limit the oldest go. */
   private dropOldest({ offset, source }: LogEntry): void {
     const { offlineMax } = this.limits
-    if (this.missedAway % Math.ceil(offlineMax / marksMax) === 0) {
+    if (this.missedAway > 0 && this.missedAway % Math.ceil(offlineMax / marksMax) === 0) {
       // All that was dispatched before this entry has been counted.
       const positions = this.positions.map((_, other) => (other === source ? offset : this.log.dispatched(other)))
       this.marks = this.marks.concat({ missed: this.missedAway, positions })
     }
     const { marks } = this
     this.missedAway++
-    while (marks.length > 1 && this.missedAway - (marks[1] as Mark).missed >= offlineMax) {
-      marks.shift()
-      const { missed, positions } = marks[0] as Mark
+    while (marks.length > 0 && this.missedAway - (marks[0] as Mark).missed >= offlineMax) {
+      const { missed, positions } = marks.shift() as Mark
       const dropped = this.missedCount + 1 - (this.missedAway - missed)
       this.missedCount -= dropped
       this.reader.lost(dropped, "offline-max")

@@ -195,7 +195,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   get subscriptions(): ReadonlyMap<string, Readonly<Kept>> {
-    return this.keptByFilter instanceof Map ? this.keptByFilter : new Map(this.keptByFilter ?? [])
+    return this.keptByFilter ?? new Map()
   }
 
   isSubscribed(text: string): boolean {

@@ -3,7 +3,7 @@
  */
 export type SmallMap<V> = Map<string, V> | SingleEntry<V>
 
-class SingleEntry<V> {
+class SingleEntry<V> implements ReadonlyMap<string, V> {
   constructor(
     private key: string | undefined,
     private value: V | undefined
@@ -25,12 +25,24 @@ class SingleEntry<V> {
     if (key === this.key) this.key = this.value = undefined
   }
 
-  *keys(): Generator<string> {
-    if (this.key !== undefined) yield this.key
+  keys(): MapIterator<string> {
+    return (this.key === undefined ? [] : [this.key]).values()
   }
 
-  *[Symbol.iterator](): Generator<[string, V]> {
-    if (this.key !== undefined) yield [this.key, this.value as V]
+  values(): MapIterator<V> {
+    return (this.key === undefined ? [] : [this.value as V]).values()
+  }
+
+  entries(): MapIterator<[string, V]> {
+    return (this.key === undefined ? [] : [[this.key, this.value] as [string, V]]).values()
+  }
+
+  [Symbol.iterator](): MapIterator<[string, V]> {
+    return this.entries()
+  }
+
+  forEach(visit: (value: V, key: string, map: ReadonlyMap<string, V>) => void, self?: unknown): void {
+    for (const [key, value] of this) visit.call(self, value, key, this)
   }
 }
 
