@@ -9,7 +9,6 @@
  *   first, and not at all where the client said goodbye, came back in time, or was never let in [MQTT-3.1.2-8], [MQTT-3.1.2-10],
  *   [MQTT-3.1.3-9].
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Will } from "./codec/Packets.js"
@@ -25,6 +24,7 @@ import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
+import { SessionTable } from "./internal/SessionTable.js"
 import { sessionSet } from "./internal/sessionSet.js"
 import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
 import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
@@ -32,7 +32,7 @@ import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
 export type { OpenRequest, SessionSummary }
 
 export class SessionRegistry {
-  private readonly sessionsByClientId = new LargeMap<string, Session>()
+  private readonly sessionsByClientId = new SessionTable<Session>()
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
   readonly active = sessionSet()
   private readonly timers = new TimerHeap()
@@ -115,7 +115,7 @@ export class SessionRegistry {
       this.lastIncarnation = Math.max(nowMs, this.lastIncarnation + 1)
       const incarnation = this.lastIncarnation
       session = new Session({ clientId, version: request.version, incarnation, createdAtMs: nowMs, durable }, this.context)
-      this.sessionsByClientId.set(clientId, session)
+      this.sessionsByClientId.add(session)
       this.onSession?.(clientId, true)
       if (durable) this.persistent++
     }
@@ -182,7 +182,7 @@ export class SessionRegistry {
 
   /** The same of all. */
   seen(): ReadonlyArray<readonly [clientId: string, seenAtMs: number]> {
-    return Array.from(this.sessionsByClientId, ([clientId, session]) => [clientId, seenAtMs(session)] as const)
+    return Array.from(this.values(), (session) => [session.clientId, seenAtMs(session)] as const)
   }
 
   /** A client has come to this node or another: decides about its will where the node that it was connected to is lost. */
@@ -310,7 +310,7 @@ export class SessionRegistry {
   restored(session: Session): void {
     const nowMs = this.context.nowMs()
     this.passIncarnation(session.incarnation)
-    this.sessionsByClientId.set(session.clientId, session)
+    this.sessionsByClientId.add(session)
     this.persistent++
     if (session.disconnectedAtMs === 0) {
       session.disconnectedAtMs = nowMs
