@@ -8,6 +8,7 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
+import { asLent } from "@effectmq/storage/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 
@@ -91,7 +92,7 @@ export class StateWriter<W> {
       }
       open++
       const records = count < builder.count ? builder.finishFirst(count) : builder.finish()
-      const baseOffset = this.shard.append(records, (error) => {
+      const baseOffset = this.shard.append(asLent(records, this.shard), (error) => {
         if (error === undefined) {
           state.written(batch)
         } else {

@@ -9,6 +9,7 @@
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd } from "../compaction/CompactionPolicy.js"
+import { ScratchMemory } from "../ScratchMemory.js"
 import type { FileShard } from "./FileShard.js"
 import { Segment } from "./Segment.js"
 import type { SegmentTables } from "./SegmentTables.js"
@@ -118,6 +119,7 @@ export class Compaction {
     let growth: SegmentGrowth | undefined
     let run: Array<Uint8Array> = []
     let runBytes = 0
+    const runMemory = new ScratchMemory()
     let isClean = true
     const flush = async () => {
       if (run.length === 0) return
@@ -126,6 +128,7 @@ export class Compaction {
       await this.writer.write(growth, run)
       run = []
       runBytes = 0
+      runMemory.release()
       if (growth.sizeBytes >= segmentBytes) await finish()
     }
     const finish = async () => {
@@ -147,8 +150,7 @@ export class Compaction {
         }
         const kept = await pass.filter(batch)
         if (kept === undefined) return
-        // A copy, so that a few small batches do not hold all that was read.
-        run.push(kept === batch ? Buffer.from(kept) : kept)
+        run.push(runMemory.copy(kept))
         runBytes += kept.length
         if (runBytes >= chunkBytes) await flush()
       })
@@ -161,16 +163,22 @@ export class Compaction {
     }
   }
 
-  /** Visits the batches of a segment. Throws `stopped` where the engine stops, or the segment is trimmed or removed meanwhile. */
+  /**
+   * Visits the batches of a segment. A batch is valid only until its visit has ended. Throws `stopped` if the engine stops, or if the segment
+   * is trimmed or removed meanwhile.
+   */
   async #each(segment: Segment, visit: (batch: Buffer) => Promise<void> | undefined): Promise<void> {
     const failed = (error: unknown) => Promise.reject(segment.dropped ? stopped : error)
+    const memory = new ScratchMemory()
     for (const { end, start } of (await this.tables.get(segment).catch(failed)).chunks) {
       const batches: Array<Buffer> = []
-      await this.tables.scan(segment, start, end, (bytes, at, size) => batches.push(bytes.subarray(at, at + size))).catch(failed)
+      const collect = (bytes: Buffer, at: number, size: number) => batches.push(bytes.subarray(at, at + size))
+      await this.tables.scan(segment, start, end, collect, memory.take).catch(failed)
       for (const batch of batches) {
         if (!this.goOn() || segment.dropped) throw stopped
         await visit(batch)
       }
+      memory.release()
     }
   }
 }

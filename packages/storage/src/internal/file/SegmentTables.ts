@@ -153,13 +153,14 @@ export class SegmentTables {
     segment: Segment,
     start: number,
     end: number,
-    visit: (bytes: Buffer, at: number, sizeBytes: number) => void
+    visit: (bytes: Buffer, at: number, sizeBytes: number) => void,
+    allocate?: Allocate
   ): Promise<void> {
     let position = start
     let wantedBytes = pieceBytes
     let offset = segment.baseOffset
     while (position < end) {
-      const bytes = await this.readLog(segment, position, Math.min(wantedBytes, end - position))
+      const bytes = await this.readLog(segment, position, Math.min(wantedBytes, end - position), allocate)
       wantedBytes = pieceBytes
       let at = 0
       while (at + batchHeaderSizeBytes <= bytes.length) {
