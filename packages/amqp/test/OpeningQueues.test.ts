@@ -1,5 +1,5 @@
 /**
- * Changes of a binding whose queue was stored by another node, and is still being opened on this one or has failed to open.
+ * Changes of a binding whose queue was stored by another node, and is still being opened on this one, has failed to open, or waits for its name.
  */
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Effect from "effect/Effect"
@@ -18,8 +18,8 @@ const bindingOf = (routingKey: string, source = "amq.direct") =>
 
 const jobs = { id: 7, name: "jobs", durable: true, autoDelete: false, arguments: emptyTable } as const
 
-/** Imports a queue with the bindings `old` and `kept`. The queue opens when `finishOpening` is called. */
-const start = async () => {
+/** A queue opens when `finishOpening` is called. */
+const startEmpty = async () => {
   const runtime = ManagedRuntime.make(
     Layer.merge(Queues.layerMemory, Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory()))
   )
@@ -40,9 +40,10 @@ const start = async () => {
   const host = await Effect.runPromise(hosts.open("default"))
   const write = (change: DefinitionChange["change"], definition: Definition) =>
     Effect.runPromise(definitions.submit("default", [{ change, definition }]))
-  await write("put", { kind: "queue", queue: jobs })
-  for (const key of ["old", "kept"]) await write("put", { kind: "binding", binding: bindingOf(key) })
-  expect(host.topology.queue("jobs")).toBeUndefined()
+  const importQueue = async () => {
+    await write("put", { kind: "queue", queue: jobs })
+    for (const key of ["old", "kept"]) await write("put", { kind: "binding", binding: bindingOf(key) })
+  }
   const finishOpening = () => {
     mayOpen.unsafeOpen()
     return vi.waitUntil(() => host.topology.queue("jobs"), { interval: 1 })
@@ -62,7 +63,15 @@ const start = async () => {
       .sort(),
     stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
   })
-  return { declare, definitions, failOpening, finishOpening, host, keys, write }
+  return { declare, definitions, failOpening, finishOpening, host, importQueue, keys, write }
+}
+
+/** Imports a queue with the bindings `old` and `kept`. */
+const start = async () => {
+  const started = await startEmpty()
+  await started.importQueue()
+  expect(started.host.topology.queue("jobs")).toBeUndefined()
+  return started
 }
 
 it.each([
@@ -267,4 +276,46 @@ it("deletes the bindings of a large exchange in the order of the store", async (
   )
   expect(firstWrite).toEqual(stored.slice(0, 2000))
   expect([keys(), host.topology.bindingCount]).toEqual([{ inMemory: ["kept", "old"], stored: ["kept", "old"] }, 2])
+})
+
+/** An exclusive queue `jobs` is being opened. */
+const startWithExclusive = async () => {
+  const [started, owner] = [await startEmpty(), {}]
+  started.host.declareQueue({ name: "jobs", durable: false, autoDelete: false, arguments: emptyTable }, owner, owner, () => {})
+  return { ...started, owner }
+}
+
+it.each(["open", "opening"])(
+  "lets a stored queue and its bindings wait for the end of an %s transient queue of its name",
+  async (state) => {
+    const { finishOpening, host, importQueue, keys, owner, write } = await startWithExclusive()
+    if (state === "open") await finishOpening()
+    await importQueue()
+    await finishOpening()
+    expect(keys()).toEqual({ inMemory: [], stored: ["kept", "old"] })
+    expect(await new Promise((resolve) => host.bind(bindingOf("old"), resolve))).toBeUndefined()
+    await write("deleted", { kind: "binding", binding: bindingOf("old") })
+    expect(keys()).toEqual({ inMemory: ["old"], stored: ["kept"] })
+    host.release(owner)
+    await vi.waitUntil(() => host.topology.bindingCount > 0, { interval: 1 })
+    expect([host.topology.hosted("jobs")?.definition.durable, keys()]).toEqual([true, { inMemory: ["kept"], stored: ["kept"] }])
+  }
+)
+
+it("does not open a stored queue that was deleted while it waited for its name", async () => {
+  const { finishOpening, host, importQueue, keys, owner, write } = await startWithExclusive()
+  await finishOpening()
+  await importQueue()
+  await write("deleted", { kind: "queue", queue: jobs })
+  host.release(owner)
+  const declared = new Promise((resolve) => host.declareQueue({ ...jobs, durable: false }, undefined, {}, resolve))
+  expect([await declared, keys().inMemory]).toEqual([undefined, []])
+})
+
+it("refuses a durable declaration if an exclusive queue takes the name while it is being stored", async () => {
+  const { declare, finishOpening, host } = await startEmpty()
+  const declared = declare()
+  host.declareQueue({ ...jobs, durable: false }, {}, {}, () => {})
+  await finishOpening()
+  expect(String(await declared)).toContain("exclusive")
 })

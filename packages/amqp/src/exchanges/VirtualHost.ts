@@ -14,7 +14,7 @@ import { ConditionalDeletions, type DeleteConditions } from "../internal/Conditi
 import { giveRecent } from "../internal/giveRecent.js"
 import { guarded } from "../internal/guarded.js"
 import { OpeningQueues } from "../internal/OpeningQueues.js"
-import { PolicyPass } from "../internal/PolicyPass.js"
+import { followPolicy, PolicyPass } from "../internal/PolicyPass.js"
 import { queueLocked } from "../internal/queueLocked.js"
 import { Removals } from "../internal/Removals.js"
 import { wakeQueues } from "../internal/wakeQueues.js"
@@ -292,11 +292,13 @@ export class VirtualHost implements QueueHost {
     this.ports.checkQueue?.(definition)
     this.topology.checkRoom("queue", definition.arguments, definition.durable && owner === undefined)
     if (!definition.durable || owner !== undefined) return this.openQueue(definition, owner, done)
+    // A transient queue may take the name during the write. The repeated declaration is then refused.
+    const opened: Done<HostedQueue> = (error, hosted) => (hosted && !isKept(hosted) ? guarded(done, again) : done(error, hosted))
     this.ports.keep([{ change: "put", definition: { kind: "queue", queue: definition } }], (error) => {
       const stored = this.stored({ kind: "queue", queue: definition })
       if (error !== undefined) done(error)
       else if (stored?.kind !== "queue" || this.deletions.isPending("queue", name)) guarded(done, again)
-      else this.openQueue(stored.queue, undefined, done)
+      else this.openQueue(stored.queue, undefined, opened)
     })
   }
 
@@ -339,6 +341,8 @@ export class VirtualHost implements QueueHost {
     this.removals.remove("queue", hosted.definition.name)
     const answer = () => done && this.removals.whenFree("queue", hosted.definition.name, () => done(undefined, ready))
     const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(answer))
+    const blocked = this.opening.unblock(hosted.definition.name)
+    if (blocked !== undefined) this.applyStored({ kind: "queue", queue: blocked }, () => {})
   }
 
   /** The connection ends: its exclusive queues are gone or abandoned when this returns. */
@@ -399,7 +403,7 @@ export class VirtualHost implements QueueHost {
       case "exchange":
         this.removals.finish("exchange", definition.exchange.name)
         if (this.topology.exchange(definition.exchange.name) === undefined)
-          this.followPolicy(this.topology.addExchange(definition.exchange))
+          followPolicy(this.topology.addExchange(definition.exchange), this.policies)
         break
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
@@ -473,6 +477,7 @@ export class VirtualHost implements QueueHost {
     this.removals.finish("queue", name)
     if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
     const known = this.topology.queuesByName.get(name)
+    if (known !== undefined && !isKept(known) && definition.durable && owner === undefined) this.opening.block(definition)
     if (known !== undefined) return done(undefined, known)
     this.opening.begin(name, done)
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.
@@ -485,16 +490,11 @@ export class VirtualHost implements QueueHost {
   }
 
   private *followPolicies(): Generator<void> {
-    for (const exchange of this.topology.exchangesByName.values()) yield this.followPolicy(exchange)
+    for (const exchange of this.topology.exchangesByName.values()) yield followPolicy(exchange, this.policies)
     this.topology.epoch++
     for (const hosted of this.topology.queuesByName.values()) {
       const settings = this.ports.settingsOf(hosted.definition, policyFor(this.policies, hosted.definition))
       yield settings === hosted.queue.settings ? undefined : this.conditionalDeletions.configure(hosted, settings)
     }
-  }
-
-  private followPolicy(exchange: Exchange): void {
-    const alternate = policyFor(this.policies, exchange.declaration)?.definition.get("alternate-exchange")
-    exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
   }
 }

@@ -5,11 +5,13 @@
  * - A waiting binding is applied only if it has not been deleted or replaced since it began to wait.
  * - If a stored queue fails to open, its bindings wait for the next attempt. They are still stored, so the deletion of their exchange must find them.
  * - When it opens at last, it gets them in steps, and counts as being opened until it has them all.
+ * - A stored queue whose name a transient queue holds is blocked. It counts as failed, and its next attempt begins when that queue ends.
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "../exchanges/Binding.js"
+import type { QueueDefinition } from "../exchanges/Definitions.js"
 import type { Done } from "../exchanges/HostPorts.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 
@@ -25,6 +27,7 @@ export class OpeningQueues {
   private readonly bindingsByFailedQueue = new Map<string, Map<string, WaitingBinding>>()
   /** The jobs that give such queues their bindings. */
   private readonly jobsByName = new Map<string, Iterator<void>>()
+  private readonly blockedByName = new Map<string, QueueDefinition>()
 
   constructor(private readonly bind: (binding: Binding) => void) {}
 
@@ -42,6 +45,20 @@ export class OpeningQueues {
     }
     if (isStored && !hadFailed && hosted === undefined) this.bindingsByFailedQueue.set(name, new LargeMap())
     this.answer(name, hosted)
+  }
+
+  /** Lets a stored queue and its bindings wait, because a transient queue has its name. */
+  block(definition: QueueDefinition): void {
+    const { name } = definition
+    this.blockedByName.set(name, definition)
+    if (!this.bindingsByFailedQueue.has(name)) this.bindingsByFailedQueue.set(name, new LargeMap())
+  }
+
+  /** Returns the stored queue that has waited for the name. The caller must open it. */
+  unblock(name: string): QueueDefinition | undefined {
+    const definition = this.blockedByName.get(name)
+    this.blockedByName.delete(name)
+    return definition
   }
 
   /** Gives an opened queue its remaining bindings at once. Its deletion needs this, because that must find them all. */
@@ -78,6 +95,7 @@ export class OpeningQueues {
   *release(name: string): Generator<Binding> {
     for (const [key, waiting] of this.bindingsByFailedQueue.get(name) ?? []) if (this.take(key, waiting)) yield waiting.binding
     this.bindingsByFailedQueue.delete(name)
+    this.blockedByName.delete(name)
   }
 
   /** Whether the queue is being opened. If it is, `again` is called when that has succeeded or failed. */

@@ -2,6 +2,14 @@
  * Applies changed policies to the queues and exchanges of a virtual host. With many of them this takes several turns of the event loop.
  */
 import { runInSteps } from "@effectmq/schemas/Ticks"
+import type { Policy } from "../exchanges/Definitions.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { policyFor } from "../exchanges/Policies.js"
+
+export const followPolicy = (exchange: Exchange, policies: ReadonlyArray<Policy>): void => {
+  const alternate = policyFor(policies, exchange.declaration)?.definition.get("alternate-exchange")
+  exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
+}
 
 export class PolicyPass {
   /** Defined while a pass runs. */
