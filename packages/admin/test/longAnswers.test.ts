@@ -1,9 +1,9 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { afterEach, expect, it } from "vitest"
+import { afterEach, expect, it, onTestFinished, vi } from "vitest"
 import { type Answered, fetchedAnswer, HeldAnswers, heldAnswersMax, partBytes, textOf } from "../src/internal/longAnswers.js"
-import { type Portion, whole } from "../src/internal/Portion.js"
+import { type Portion, portionBytes, unreadMsMax, whole } from "../src/internal/Portion.js"
 
 const wholeAnswer = (...given: Parameters<typeof fetchedAnswer<never>>) =>
   Effect.flatMap(fetchedAnswer(...given), (first) => (first === undefined ? Effect.succeed(undefined) : whole(first)))
@@ -83,4 +83,53 @@ it("an answer that fails after its first portion fails on the asking node too", 
   const first = await fetchFirst(portionsOf(["a", "b"], Effect.dieMessage("broken")))
   await expect(Effect.runPromise(whole(first))).rejects.toThrow("has dropped its answer")
   expect(held.size).toBe(0)
+})
+
+const portions = (count: number) => portionsOf(Array(count).fill("x".repeat(portionBytes)))
+
+/** Begins as many long lists as a node holds. Their readers take only the first portion. */
+const fillWithReaders = async () => {
+  for (let count = 0; count < heldAnswersMax; count++) await fetchFirst(portions(8))
+}
+
+it("drops the answers of readers that make no progress", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+  onTestFinished(() => void vi.useRealTimers())
+  await fillWithReaders()
+  expect(held.size).toBe(heldAnswersMax)
+  vi.advanceTimersByTime(unreadMsMax)
+  expect(held.size).toBe(0)
+})
+
+it("passes a list of up to one part while slow readers hold all slots, and releases a longer one", async () => {
+  await fillWithReaders()
+  const short = await fetchFirst(portions(4))
+  expect([short.status, short.body.length, short.next]).toEqual([200, partBytes, undefined])
+  const release = vi.fn()
+  expect((await fetchFirst({ ...portions(5), release: Effect.sync(release) })).status).toBe(503)
+  expect([release.mock.calls.length, held.size]).toEqual([1, heldAnswersMax])
+})
+
+it("waits for a limited number of slow short answers while slow readers hold all slots", async () => {
+  await fillWithReaders()
+  const statuses = await Effect.gen(function* () {
+    const ready = yield* Deferred.make<Answered>()
+    const ask = Effect.flatMap(Effect.fork(ready), (answer) => held.firstReply(answer))
+    const replies = yield* Effect.replicateEffect(ask, heldAnswersMax + 1)
+    yield* Deferred.succeed(ready, { status: 200, body: "[]" })
+    const answers = yield* Effect.forEach(replies, (reply) => wholeAnswer(reply, (wanted) => held.part(wanted)))
+    return answers.map((answer) => answer?.status)
+  }).pipe(Effect.runPromise)
+  expect([statuses, held.size]).toEqual([[...Array(heldAnswersMax).fill(200), 503], heldAnswersMax])
+})
+
+it("passes a short list while a large answer takes up the limit of bytes", async () => {
+  const small = new HeldAnswers(1, partBytes)
+  onTestFinished(() => small.clear())
+  const begin = (answer: Answered) =>
+    Effect.runPromise(
+      Effect.flatMap(small.firstReply(Fiber.succeed(answer)), (first) => fetchedAnswer(first, (wanted) => small.part(wanted)))
+    )
+  await begin(long)
+  expect([(await begin(portions(2)))?.status, (await begin(portions(5)))?.status]).toEqual([200, 503])
 })

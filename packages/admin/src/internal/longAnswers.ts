@@ -4,6 +4,9 @@
  *
  * The answering node holds the answer under an id, and the asking node fetches one part after the other. Each call returns within
  * `pollMs`, so the asking node can tell a slow answer from a silent node. Each node holds only one portion of a streamed answer at a time.
+ *
+ * A long answer keeps its slot for as long as its client reads. A short answer, which is whole in one part, is fetched at once whatever
+ * its client does. So an answer that finds no room gets a spare slot, and is refused only if it turns out to be long.
  */
 import { randomUUID } from "node:crypto"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
@@ -30,6 +33,7 @@ export const textOf = ({ body }: Pick<Answered, "body">): string =>
 export const asOneReply = ({ next: _, release: __, ...answer }: Answered): FirstReply => ({ ...answer, body: textOf(answer) })
 
 export const partBytes = 1024 * 1024
+/** A node has so many slots, and as many spare ones. */
 export const heldAnswersMax = 64
 /** One answer may be larger if no other is ready, so that every list can be read. */
 const heldBytesMax = 256 * 1024 * 1024
@@ -67,8 +71,26 @@ const following = (next: Effect.Effect<Portion>, head: Pick<Answered, "stale" | 
 const releaseWhenReady = (answer: Fiber.Fiber<Portion | undefined>): void =>
   void Effect.runFork(Effect.flatMap(Fiber.join(answer), (ready) => ready?.release ?? Effect.void))
 
+/** Returns the whole answer if it fits into one part, a refusal if it does not, and undefined if it fails. */
+const shortOrRefused = (first: Encoded): Effect.Effect<Encoded | undefined> =>
+  Effect.gen(function* () {
+    const head = { stale: first.stale, status: first.status }
+    const bodies: Array<Uint8Array> = []
+    let sizeBytes = 0
+    let portion: Encoded | undefined = first
+    while (portion !== undefined) {
+      sizeBytes += portion.body.length
+      if (sizeBytes > partBytes) return encoded(overloaded)
+      bodies.push(portion.body)
+      if (portion.next === undefined) return { ...head, body: Buffer.concat(bodies) }
+      portion = yield* following(portion.next, head)
+    }
+    return undefined
+  }).pipe(Effect.ensuring(first.release ?? Effect.void))
+
 export class HeldAnswers {
   private readonly heldById = new Map<string, Held>()
+  private readonly spareIds = new Set<string>()
 
   /** The size of an answer is 0 until it is ready. */
   private readonly bytesById = new Map<string, number>()
@@ -85,13 +107,16 @@ export class HeldAnswers {
   firstReply(answer: Fiber.Fiber<Answered>): Effect.Effect<FirstReply> {
     return Effect.map(this.polled(answer), (ready) => {
       if (ready !== "pending" && ready.next === undefined && ready.body.length <= partBytes) return asOneReply(ready)
-      if (this.heldById.size >= heldAnswersMax) {
+      const isFull = this.heldById.size - this.spareIds.size >= heldAnswersMax
+      const mayBeShort = ready === "pending" || ready.body.length <= partBytes
+      if (isFull && (!mayBeShort || this.spareIds.size >= heldAnswersMax)) {
         releaseWhenReady(answer)
         return overloaded
       }
       const heldAs = randomUUID()
-      this.bytesById.set(heldAs, 0)
-      const admitted = Effect.runFork(Effect.map(Fiber.join(answer), (whole) => this.admit(heldAs, encoded(whole))))
+      if (isFull) this.spareIds.add(heldAs)
+      else this.bytesById.set(heldAs, 0)
+      const admitted = Effect.runFork(Effect.flatMap(Fiber.join(answer), (whole) => this.admit(heldAs, encoded(whole))))
       this.heldById.set(heldAs, { answer: admitted, from: 0, expiry: setTimeout(() => this.drop(heldAs), unreadMsMax).unref() })
       return { status: 202, body: "", heldAs }
     })
@@ -125,12 +150,13 @@ export class HeldAnswers {
     for (const heldAs of this.heldById.keys()) this.drop(heldAs)
   }
 
-  /** Returns the answer to hold, which is a refusal if there is no room. A slow answer's size is known only now. */
-  private admit(heldAs: string, answer: Encoded): Encoded {
+  /** Returns the answer to hold, which is a refusal if it is long and there is no room. A slow answer's size is known only now. */
+  private admit(heldAs: string, answer: Encoded): Effect.Effect<Encoded | undefined> {
+    if (this.spareIds.has(heldAs)) return shortOrRefused(answer)
     const heldBytes = [...this.bytesById.values()].reduce((sum, bytes) => sum + bytes, 0)
-    if (heldBytes > 0 && heldBytes + answer.body.length > this.bytesMax) return encoded(overloaded)
+    if (heldBytes > 0 && heldBytes + answer.body.length > this.bytesMax) return shortOrRefused(answer)
     if (this.bytesById.has(heldAs)) this.bytesById.set(heldAs, answer.body.length)
-    return answer
+    return Effect.succeed(answer)
   }
 
   private polled<A>(answer: Fiber.Fiber<A>): Effect.Effect<A | "pending"> {
@@ -147,6 +173,7 @@ export class HeldAnswers {
     releaseWhenReady(held.answer)
     this.heldById.delete(heldAs)
     this.bytesById.delete(heldAs)
+    this.spareIds.delete(heldAs)
   }
 }
 
