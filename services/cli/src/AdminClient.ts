@@ -119,6 +119,7 @@ const request = <A>(
       try: () => new URL(`${base}/api/v1/${below}${parameters.size === 0 ? "" : `?${parameters}`}`),
       catch: () => usage(`invalid URL: ${base}`)
     })
+    let hasBegun = false
     const answer = yield* Effect.tryPromise({
       try: async (signal) => {
         const response = await fetch(url, {
@@ -134,17 +135,20 @@ const request = <A>(
           ...(body === undefined ? {} : { body: stringifyWithBigInts(body) }),
           signal: waitMsMax === 0 ? signal : AbortSignal.any([signal, AbortSignal.timeout(waitMsMax)])
         })
+        hasBegun = true
         if (response.status >= 400) return refusal(response.status, await response.text())
         return { stale: response.headers.get(staleHeader), read: await read(response) }
       },
-      catch: (error) =>
-        error instanceof DOMException && error.name === "TimeoutError"
-          ? unreachable(
-              `the broker at ${base} did not answer within ${waitMsMax / 1000} s; the request may still take effect, so check before you retry`
-            )
-          : unreachable(
-              `no broker answers at ${base}: ${causeToString(error)}. Is it running? Set its address with --admin or EFFECTMQ_ADMIN_URL.`
-            )
+      catch: (error) => {
+        if (error instanceof DOMException && error.name === "TimeoutError")
+          return unreachable(
+            `the broker at ${base} did not answer within ${waitMsMax / 1000} s; the request may still take effect, so check before you retry`
+          )
+        if (hasBegun) return failed(`the answer of the broker at ${base} broke off: ${causeToString(error)}`)
+        return unreachable(
+          `no broker answers at ${base}: ${causeToString(error)}. Is it running? Set its address with --admin or EFFECTMQ_ADMIN_URL.`
+        )
+      }
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
     if (answer.stale !== null) onStale(answer.stale)

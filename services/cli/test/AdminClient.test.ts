@@ -1,7 +1,7 @@
 /**
  * What a command says of an admin API that does not answer.
  */
-import { createServer } from "node:http"
+import { createServer, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -10,20 +10,23 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { call } from "../src/AdminClient.js"
 
-const silent = Effect.acquireRelease(
-  Effect.async<{ readonly url: string; readonly close: () => void }>((resume) => {
-    const server = createServer(() => {})
-    server.listen(0, "127.0.0.1", () => {
-      const { port } = server.address() as AddressInfo
-      const close = () => {
-        server.closeAllConnections()
-        server.close()
-      }
-      resume(Effect.succeed({ url: `http://127.0.0.1:${port}`, close }))
-    })
-  }),
-  ({ close }) => Effect.sync(close)
-)
+const serving = (listener: RequestListener) =>
+  Effect.acquireRelease(
+    Effect.async<{ readonly url: string; readonly close: () => void }>((resume) => {
+      const server = createServer(listener)
+      server.listen(0, "127.0.0.1", () => {
+        const { port } = server.address() as AddressInfo
+        const close = () => {
+          server.closeAllConnections()
+          server.close()
+        }
+        resume(Effect.succeed({ url: `http://127.0.0.1:${port}`, close }))
+      })
+    }),
+    ({ close }) => Effect.sync(close)
+  )
+
+const silent = serving(() => {})
 
 it.scoped("a call waits as long as its command says, and tells what that may mean", () =>
   Effect.gen(function* () {
@@ -47,5 +50,16 @@ it.scoped.each([
     const { kind, message } = yield* Effect.flip(call(target, { path: ["status"] }, Schema.Unknown))
     expect(message).not.toContain("secret")
     expect(kind).toBe("usage")
+  })
+)
+
+it.scoped("a call says that an answer broke off, and not that no broker answers", () =>
+  Effect.gen(function* () {
+    const { url } = yield* serving((request, response) => response.write('[{"name":', () => request.socket.end()))
+    const failure = yield* Effect.flip(
+      call({ admin: Option.some(url), token: Option.none() }, { path: ["users"] }, Schema.Unknown)
+    )
+    expect(failure.message).toContain(`the answer of the broker at ${url} broke off`)
+    expect(failure.kind).toBe("failed")
   })
 )
