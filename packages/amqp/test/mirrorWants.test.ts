@@ -14,15 +14,8 @@ import { HomeHost } from "../src/internal/spread/HomeHost.js"
 import { MirrorHost } from "../src/internal/spread/MirrorHost.js"
 import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
 import type { PlacingPorts } from "../src/internal/spread/PlacingHost.js"
+import { linkTo } from "./linkTo.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
-
-const linkTo = (peerNodeId: number, peer: () => NodeLinkHandler) => ({
-  peerNodeId,
-  peerAddress: "",
-  saturated: false,
-  send: (frame: Uint8Array) => peer().onFrame(frame),
-  close: (reason: string) => peer().onClose(reason)
-})
 
 /** The home is group 1, the mirror group 2, and group 3 has the queues. It opens only the last one, so the home's backlog never gets there. */
 const start = async () => {

@@ -3,7 +3,6 @@
  */
 import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
 import type { Queue } from "@effectmq/queues/Queue"
-import type { Wire } from "@effectmq/queues/Wire"
 import { WritePressure } from "@effectmq/queues/WritePressure"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
@@ -19,6 +18,7 @@ import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
 import type { PlacingPorts } from "../src/internal/spread/PlacingHost.js"
 import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
+import { linkTo } from "./linkTo.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const many = bindingsAtOnceMax + 1
@@ -47,14 +47,6 @@ const bind = (host: VirtualHost, source: string, destination: string, count = 1)
       host.bind(binding, at === count - 1 ? done : () => {})
     }
   })
-
-const linkTo = (peerNodeId: number, peer: () => Pick<Wire<unknown, unknown>, "onClose" | "onFrame">) => ({
-  peerNodeId,
-  peerAddress: "",
-  saturated: false,
-  send: (frame: Uint8Array) => peer().onFrame(frame),
-  close: (reason: string) => peer().onClose(reason)
-})
 
 /** The cluster has two shard groups, so the home chooses one for each new queue. The locator always picks the home. */
 const start = async () => {
