@@ -13,6 +13,7 @@ import type { Image } from "@effectmq/metadata/core/Image"
 import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, msWithoutQuorum } from "@effectmq/metadata/Metadata"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
@@ -37,15 +38,15 @@ const status = Effect.gen(function* () {
   const answer = staleMs === undefined ? asked : { ...asked, stale: true, staleMs }
   if (!sharesPartitions(image)) return ok(answer)
   const groups = GroupControl.statusOf(image)
-  return ok({
-    ...answer,
-    groups: staleMs === undefined ? groups : GroupControl.withoutQuorum(groups, staleMs),
-    nodes: answer.nodes.map((node) => ({
-      ...node,
-      holds: holdingsOf(image, node.nodeId),
-      roles: rolesOf(image, node.nodeId)
-    }))
-  })
+  // For each node with groups that have no other replica, all partitions and queues are looked at.
+  const pause = makePause()
+  const nodes = yield* Effect.forEach(answer.nodes, (node) =>
+    Effect.zipLeft(
+      Effect.sync(() => ({ ...node, holds: holdingsOf(image, node.nodeId), roles: rolesOf(image, node.nodeId) })),
+      pause
+    )
+  )
+  return ok({ ...answer, groups: staleMs === undefined ? groups : GroupControl.withoutQuorum(groups, staleMs), nodes })
 })
 
 const addNode = Effect.gen(function* () {
