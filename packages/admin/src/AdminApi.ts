@@ -48,6 +48,7 @@ import { checkRoute } from "./internal/checkRoute.js"
 import * as BackupParticipant from "./internal/backup/BackupParticipant.js"
 import * as CompatibilityResource from "./internal/CompatibilityResource.js"
 import * as DiagnosticsResource from "./internal/DiagnosticsResource.js"
+import { requestOf } from "./internal/forwardedHttp.js"
 import { serveScrape } from "./internal/serveScrape.js"
 import { serveView } from "./internal/serveView.js"
 import { acceptTokens, enforceBans } from "./internal/principalCallers.js"
@@ -184,12 +185,12 @@ const look =
       const refusal = { error: "NotWatched", message: `${path} cannot be watched` }
       return Effect.succeed({ status: 400, text: JSON.stringify(refusal) })
     }
-    const request = HttpServerRequest.fromWeb(new Request(`http://localhost/api/v1${path}`))
+    const request = requestOf("GET", `/api/v1${path}`, undefined)
     return Effect.flatMap(api, wholeResponseOf).pipe(
       withErrors,
       Effect.map(({ body, status }) => ({
         status,
-        text: body._tag === "Uint8Array" ? Buffer.from(body.body).toString() : ""
+        text: body._tag === "Uint8Array" ? Buffer.from(body.body.buffer, body.body.byteOffset, body.body.length).toString() : ""
       })),
       Effect.provideService(AdminCaller, { user: undefined, ...caller, role, isWatching: true }),
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),

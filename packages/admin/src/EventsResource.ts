@@ -6,6 +6,7 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { sameData } from "@effectmq/schemas/config/Live"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
@@ -14,6 +15,7 @@ import { AdminCaller, mayAs } from "./AdminCaller.js"
 import { bearerOf, disconnect, sameText } from "./AdminGuard.js"
 import { AdminError, query } from "./AdminRequest.js"
 import { AdminServer } from "./AdminServer.js"
+import { portionBytes } from "./internal/Portion.js"
 import { EventsQuery } from "./Queries.js"
 import { isSignInToken } from "./SignIns.js"
 import { type Answer, Watches } from "./Watches.js"
@@ -24,8 +26,29 @@ const heartbeat = "15 seconds"
 /** These are looked at for each caller apart. A shared look has no user, and so no right to payloads. */
 const payloadPaths = /^\/(records|retained|delayed)\/|^\/(rules|connectors|schema-checks)\b|^\/[^?]+\/(records|messages)(\?|$)/
 
-const toLines = (path: string, { status, text }: Answer): string =>
-  `data: {"watch":${JSON.stringify(path)},"status":${status},"body":${text === "" ? "null" : text}}\n\n`
+/** The events in pieces of limited size. The line breaks of a long list are left out, because they would end the event's data. */
+function* piecesOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
+  let piece = answers.length === 0 ? ":\n\n" : ""
+  for (const [path, { status, text }] of answers) {
+    piece += `data: {"watch":${JSON.stringify(path)},"status":${status},"body":`
+    for (const line of (text === "" ? "null" : text).split("\n")) {
+      piece += line
+      if (piece.length < portionBytes) continue
+      yield Buffer.from(piece)
+      piece = ""
+    }
+    piece += "}\n\n"
+  }
+  yield Buffer.from(piece)
+}
+
+const streamOf = (pieces: Iterator<Buffer>): Stream.Stream<Buffer> => {
+  const next = Effect.suspend(() => {
+    const piece = pieces.next()
+    return piece.done === true ? Effect.fail(Option.none()) : Effect.succeed(piece.value)
+  })
+  return Stream.repeatEffectOption(Effect.zipRight(makePause(), next))
+}
 
 const refreshMs = 2000
 
@@ -110,11 +133,11 @@ const events = Effect.gen(function* () {
   const next = Effect.gen(function* () {
     yield* Timeouts.timeoutOption(Queue.take(wake), heartbeat)
     if (isOver || !holds()) return yield* Effect.fail(Option.none())
-    const lines = Array.from(waiting, ([path, answer]) => toLines(path, answer)).join("")
+    const answers = [...waiting]
     waiting.clear()
-    return Buffer.from(lines === "" ? ":\n\n" : lines)
+    return piecesOf(answers)
   })
-  return HttpServerResponse.stream(Stream.repeatEffectOption(next), {
+  return HttpServerResponse.stream(Stream.flatMap(Stream.repeatEffectOption(next), streamOf), {
     contentType: "text/event-stream",
     headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
   })

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as Layer from "effect/Layer"
+import { vi } from "vitest"
 import { AdminServer } from "@effectmq/admin/AdminServer"
 import * as Watches from "@effectmq/admin/Watches"
 import { api, layer } from "./adminHarness.js"
@@ -25,7 +26,9 @@ const watching = (port: number, paths: ReadonlyArray<string>, headers: Record<st
         if (read === undefined || read.done) return undefined
         const parts = `${text}${read.value}`.split("\n\n")
         text = parts.pop() ?? ""
-        events.push(...parts.flatMap((part) => (part.startsWith("data: ") ? [JSON.parse(part.slice(6))] : [])))
+        // A client of server-sent events ignores every line that does not begin with the name of a field.
+        const lines = parts.flatMap((part) => part.split("\n"))
+        events.push(...lines.flatMap((line) => (line.startsWith("data: ") ? [JSON.parse(line.slice(6))] : [])))
       }
       return events.shift()
     }
@@ -48,6 +51,32 @@ describe("/events", () => {
       expect(byPath.get("/backup")).toMatchObject({ status: 400, body: { error: "NotWatched" } })
       yield* api("/users/alma", { method: "PUT", body: { password: "secret" } })
       expect(yield* Effect.promise(stream.next)).toMatchObject({ watch: "/users?contains=al", body: [{ name: "alma" }] })
+      yield* Effect.promise(async () => stream.close())
+    }).pipe(Effect.provide(layer()), Effect.scoped)
+  )
+
+  it.live("sends a long list as one line", () =>
+    Effect.gen(function* () {
+      const { port } = yield* AdminServer
+      const names = Array.from({ length: 3000 }, (_, at) => `device-${at}`).sort()
+      for (let at = 0; at < names.length; at += 1000)
+        yield* api("/devices", { method: "POST", body: { names: names.slice(at, at + 1000) } })
+      const stream = yield* watching(port, ["/users"])
+      const event = yield* Effect.promise(stream.next)
+      expect(event?.body).toMatchObject(names.map((name) => ({ name })))
+      yield* Effect.promise(async () => stream.close())
+    }).pipe(Effect.provide(layer()), Effect.scoped)
+  )
+
+  it.live("does not use Node's Request, whose first use stalls the node", () =>
+    Effect.gen(function* () {
+      const { port } = yield* AdminServer
+      const constructed = vi.fn((target: typeof Request, given: Array<unknown>): object => Reflect.construct(target, given))
+      vi.stubGlobal("Request", new Proxy(Request, { construct: constructed }))
+      yield* Effect.addFinalizer(() => Effect.sync(() => vi.unstubAllGlobals()))
+      const stream = yield* watching(port, ["/alarms"])
+      expect(yield* Effect.promise(stream.next)).toMatchObject({ status: 200 })
+      expect(constructed).not.toHaveBeenCalled()
       yield* Effect.promise(async () => stream.close())
     }).pipe(Effect.provide(layer()), Effect.scoped)
   )

@@ -1,5 +1,5 @@
 /**
- * Requests and responses of other nodes, without Node's `Request` and `Response`: their first use loads an HTTP client, which stalls the node.
+ * Requests and responses of other nodes and of watches, without Node's `Request` and `Response`: their first use loads an HTTP client, which stalls the node.
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
