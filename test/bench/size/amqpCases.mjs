@@ -7,6 +7,7 @@ import { Connection } from "../amqp/Connection.mjs"
 import * as frames from "../amqp/frames.mjs"
 import { sleep } from "../processes.mjs"
 import { pooled, range } from "../scale/tasks.mjs"
+import { openDashboard } from "./openDashboard.mjs"
 import { retried, slices } from "./Run.mjs"
 
 const payload = Buffer.alloc(64, "a")
@@ -70,6 +71,7 @@ const queues = (given) => async (run, count) => {
   await run.step("a policy for all", () => run.api("PUT", "/amqp/policies/all", policy))
   await run.read("/metrics", "/amqp/queues", "/amqp/details/queues", "/backlog")
   await run.read("/api/overview", "/api/queues", "/api/queues?page=1&page_size=100", "/api/definitions")
+  await openDashboard(run)
   // These queues are spread over all nodes, and over the order in which a node opens its queues.
   const sample = Array.from({ length: Math.min(count, 61) }, (_, at) => `q-${count - 1 - Math.floor((at * count) / 61)}`)
   await run.crash(() =>
@@ -118,6 +120,7 @@ const bindings = async (run, count) => {
   )
   await comeAndGo(run, "events")
   await run.read("/metrics", "/amqp/bindings", "/amqp/details/exchanges", "/api/bindings", "/api/queues/%2F/q-1/bindings")
+  await openDashboard(run)
   await run.crash(() => withChannel(run, (channel) => sendToEach(channel, 100)))
   await channelStep(run, "delete one queue", (channel) => channel.deleteQueue("q-0"))
   await channelStep(run, "delete the exchange", (channel) => channel.deleteExchange("events"))
@@ -140,6 +143,7 @@ const backlog = async (run, count) => {
   await run.memory("filled", count)
   await run.settleAndIdle()
   await run.read("/metrics", "/amqp/queues/q-0/messages")
+  await openDashboard(run)
   const { node } = await run.api("GET", "/amqp/details/queues/q-0")
   const { nodes } = await run.api("GET", "/cluster")
   await run.crash(

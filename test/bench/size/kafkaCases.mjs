@@ -6,6 +6,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { sleep } from "../processes.mjs"
 import { pooled, range } from "../scale/tasks.mjs"
 import { batchOf, KafkaClient } from "./KafkaClient.mjs"
+import { openDashboard } from "./openDashboard.mjs"
 import { retried, slices } from "./Run.mjs"
 
 const partitions = async (run, count) => {
@@ -29,6 +30,7 @@ const partitions = async (run, count) => {
   await run.step("commit all", () => retried(() => kafka.commit("group", all, 1)))
   await run.step("committed offsets of all", async () => assert.equal(await kafka.committedCount("group"), all.length))
   await run.read("/metrics", "/topics", "/topics/topic-0/partitions", "/groups", "/groups/group", "/backlog", "/status")
+  await openDashboard(run)
   await run.settleAndIdle("idle, with a group on all")
   const check = async (names) => assert((await kafka.offsets(await kafka.partitions(names))).every(({ offset }) => offset === 10))
   let killedMs = performance.now()
@@ -75,6 +77,7 @@ const groups = async (run, count) => {
   await run.step("ListGroups", () => kafka.call("ListGroups"))
   await run.step("DescribeGroups of all", () => kafka.call("DescribeGroups", { groups: range(count).map((at) => `group-${at}`) }))
   await run.read("/metrics", "/groups?limit=50", "/groups", "/backlog")
+  await openDashboard(run)
   await run.crash(() => pooled(Math.min(count, 20), 1, commit))
   await run.step("delete their topic", () => retried(() => kafka.delete(["orders"]), 30).then(() => sleep(1000)))
 }
@@ -95,6 +98,7 @@ const producers = async (run, count) => {
   await run.settleAndIdle()
   const records = batchOf(range(300), 45)
   await run.step("100 MB from another producer", () => pooled(6000, 5, () => kafka.produce(only, records)))
+  await openDashboard(run)
   await run.crash(async () => {
     only = await kafka.partitions()
     await kafka.offsets(only)
@@ -125,6 +129,7 @@ const compacted = async (run, count) => {
     })
   )
   await run.memory("compacted", count)
+  await openDashboard(run)
   await run.crash(
     async () => assert.equal((await kafka.offsets(await kafka.partitions()))[0].offset, 2 * count),
     only[0].leaderId

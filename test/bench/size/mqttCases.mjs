@@ -8,6 +8,7 @@ import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import { pooled, range, until } from "../scale/tasks.mjs"
 import { MqttClient } from "./MqttClient.mjs"
+import { openDashboard } from "./openDashboard.mjs"
 import { retried, slices } from "./Run.mjs"
 
 const withClient = async (run, clientId, options, use) => {
@@ -75,6 +76,7 @@ const devices = async (run, count) => {
     assert(sockets[at].isSessionPresent)
   })
   await run.read("/metrics", "/sessions?order=traffic&limit=50", "/status")
+  await openDashboard(run)
   await run.crash(() =>
     withClient(run, `device-${count - 1}`, { clean: false }, async (client) => {
       assert(client.isSessionPresent)
@@ -100,6 +102,7 @@ const sessions = async (run, count) => {
   await run.memory("with messages", count)
   await run.settleAndIdle("idle, with messages")
   await run.read("/metrics", "/sessions?contains=99&limit=50", "/subscriptions?contains=none", "/backlog", "/status")
+  await openDashboard(run)
   await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
   const last = `device-${count - 1}`
   await run.step("the backlog is counted", () =>
@@ -124,6 +127,7 @@ const retained = async (run, count) => {
   await run.step("subscribe to one, 100 times", () => pooled(Math.min(count, 100), 10, (at) => read(`devices/${at}/#`, 1)))
   await run.step("subscribe to all", () => read("devices/+/state", count))
   await run.read("/metrics", "/retained", "/retained?limit=50&filter=devices/%2B/none", "/status")
+  await openDashboard(run)
   await run.crash(() => read(`devices/${count - 1}/state`, 1, 5))
   await run.memory("restarted", count)
 }
@@ -153,6 +157,7 @@ const delayed = async (run, count) => {
   await run.memory("filled", count)
   await run.settleAndIdle()
   await run.read("/metrics", "/delayed", "/delayed?limit=50")
+  await openDashboard(run)
   await run.crash(async () => assert((await run.api("GET", "/delayed?limit=1")).messages.length > 0))
   await run.memory("restarted", count)
 }
@@ -170,6 +175,7 @@ const users = async (run, count) => {
     pooled(500, 10, (at) => withClient(run, `c${at}`, { login: [name, secret] }, () => {}))
   )
   await run.read("/metrics", "/cluster", "/users", "/users?limit=50", "/amqp-users")
+  await openDashboard(run)
   await crashLeader(run, () => run.api("GET", "/users/device-0"))
 }
 
@@ -193,6 +199,7 @@ const acl = async (run, count) => {
   )
   await Promise.all(clients.map((client) => client.close()))
   await run.read("/acl")
+  await openDashboard(run)
   await crashLeader(run, async () => assert.equal((await run.api("GET", "/acl")).rules.length, count))
 }
 
