@@ -184,7 +184,12 @@ export const make = (given: Options<FileEngineOptions>) =>
         Effect.tryPromise({ try: () => log.clean("due", shards), catch: (cause) => toStorageError("cleaning", cause) }),
         (error: StorageError) => Effect.logError("retention or compaction found a damaged segment", error)
       )
-    yield* Effect.forkScoped(cleanInRounds(log.shardsByNumber, options.cleanIntervalMs ?? 30_000, trimFrames, clean))
+    const { cleanIntervalMs = 30_000 } = options
+    const beginRound = () => {
+      trimFrames()
+      return log.candidates.beginRound(cleanIntervalMs)
+    }
+    yield* Effect.forkScoped(cleanInRounds(log.shardsByNumber.size, cleanIntervalMs, beginRound, clean))
     yield* Effect.promise(() => log.tick()).pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
     const stop = live.onChange((changed) =>
       log.configure(withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes, ...changed })))

@@ -139,6 +139,11 @@ export interface Shard {
   canAdopt?(prefix: TieredPrefix): Effect.Effect<boolean, StorageError>
   /** The offset up to which the local records have been compacted. */
   compactedOffset?(): number
+  /**
+   * A counter that many shards share. It grows whenever one of them is opened again or removed, or its `startOffset` or `compactedOffset`
+   * changes. Without it, the primary of a replicated shard polls these offsets. A wrapper may forward it only if it changes neither offset.
+   */
+  cleanings?(): { readonly count: number } | undefined
   /** Present in a store from which another node can take the shard over without the rest of its shard group. */
   snapshotSlot?(): SnapshotSlot | undefined
   /** Needed in the same kind of store. Without this member, a takeover loses the forks of the partition. */

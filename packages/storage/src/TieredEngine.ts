@@ -106,6 +106,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         if (live.current.takeSweepRequest?.() === true) isSweepRequested = true
         let away: ObjectStoreError | undefined
         for (const shard of [...shards.values()]) {
+          if (!shard.isRetainedHere && shard.runs.length === 0 && !isOn(shard.options)) continue
           // What is wrong with one shard holds up no other, and retention needs no store.
           const cleaned = yield* Effect.either(cleanOne(shard, which, away === undefined))
           if (cleaned._tag === "Right") continue

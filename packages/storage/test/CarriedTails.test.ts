@@ -280,13 +280,13 @@ describe("long work of the file engine", () => {
   })
 
   it("spreads the look at very many shards over the interval of cleaning", async () => {
-    const shards = new Map(Array.from({ length: 6100 }, (_, at) => [at, at]))
+    const shards = Array.from({ length: 6100 }, (_, at) => at)
     const looked: Array<ReadonlyArray<number>> = []
     const clean = (slice: ReadonlyArray<number>) =>
       Effect.suspend(() => (looked.push(slice) < 3 ? Effect.void : Effect.interrupt))
-    await Effect.runPromiseExit(cleanInRounds(shards, 3, () => {}, clean))
+    await Effect.runPromiseExit(cleanInRounds(shards.length, 3, () => shards, clean))
     expect(looked.map(({ length }) => length)).toEqual([2034, 2034, 2032])
-    expect(looked.flat()).toEqual([...shards.values()])
+    expect(looked.flat()).toEqual(shards)
   })
 
   it("releases the full file of the log at the checkpoint that its end has started", async () => {

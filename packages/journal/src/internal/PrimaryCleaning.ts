@@ -16,8 +16,10 @@ type Held = ReadonlyMap<string, HeldShard>
 export const isCleaned = ({ cleanup, retentionBytes, retentionMs }: ShardOptions): boolean =>
   compacts(cleanup) || (retentionMs ?? retentionBytes) !== undefined
 
-/** One report looks at so many shards at most, so that an idle group costs the same however many shards it has. */
+/** One report looks at so many shards at most, so that it costs the same however many shards the group has. */
 const looksMax = 4096
+/** After so many reports without a look, which take five minutes, a pass runs even if the engines have counted no cleaning. */
+const skipsMax = 150
 
 /** The primary's side, for one link to a follower. */
 export class CleaningReports {
@@ -25,6 +27,10 @@ export class CleaningReports {
   isBehind = false
   private readonly reported = new WeakMap<HeldShard["shard"], Pick<CleanedShard, "start" | "compacted">>()
   private pass: Iterator<[string, HeldShard]> | undefined
+  /** The values of the shards' `cleanings` when the latest pass first saw them. It is undefined if a shard has no such counter. */
+  private countsByCounter: Map<{ readonly count: number }, number> | undefined
+  private passedShardCount = 0
+  private skips = 0
 
   /** Whether the last report ended before the last shard. */
   get isMidway(): boolean {
@@ -34,14 +40,24 @@ export class CleaningReports {
   /** Shards that were cleaned further since they were last reported. Each call continues where the one before it has ended. */
   next(held: Held, countMax: number): ReadonlyArray<CleanedShard> {
     const changed: Array<CleanedShard> = []
-    const pass = (this.pass ??= held.entries())
+    if (this.pass === undefined) {
+      if (this.isUnchanged(held) && ++this.skips <= skipsMax) return changed
+      this.pass = held.entries()
+      this.countsByCounter = new Map()
+      this.skips = 0
+    }
+    const { pass } = this
     for (let looks = 0; looks < looksMax && changed.length < countMax; looks++) {
       const next = pass.next()
       if (next.done === true) {
         this.pass = undefined
+        this.passedShardCount = held.size
         break
       }
       const [key, { born, options, shard }] = next.value
+      const counter = shard.cleanings?.()
+      if (counter === undefined) this.countsByCounter = undefined
+      else if (this.countsByCounter?.has(counter) === false) this.countsByCounter.set(counter, counter.count)
       const start = shard.startOffset()
       const compacted = compacts(options.cleanup) ? (shard.compactedOffset?.() ?? shard.committedOffset()) : 0
       const before = this.reported.get(shard)
@@ -51,6 +67,12 @@ export class CleaningReports {
     }
     this.isBehind = changed.length >= countMax
     return changed
+  }
+
+  /** Whether another pass would certainly find nothing. */
+  private isUnchanged(held: Held): boolean {
+    if (this.countsByCounter === undefined || held.size !== this.passedShardCount) return false
+    return [...this.countsByCounter].every(([counter, count]) => counter.count === count)
   }
 }
 

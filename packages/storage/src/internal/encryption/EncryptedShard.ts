@@ -33,6 +33,10 @@ export class EncryptedShard extends ForwardingShard {
     super(stored, stored.id)
   }
 
+  cleanings(): { readonly count: number } | undefined {
+    return this.shard.cleanings?.()
+  }
+
   override append(batch: Uint8Array, done: AppendCallback): number {
     return this.store(batch, done, "fresh")
   }

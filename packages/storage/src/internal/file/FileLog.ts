@@ -19,11 +19,12 @@ import { guard } from "../guard.js"
 import { CarriedTails } from "./CarriedTails.js"
 import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
 import { chooseCarried } from "./chooseCarried.js"
-import { cleanShard, shardsToClean } from "./cleanShard.js"
+import { CleaningCandidates } from "./CleaningCandidates.js"
+import { cleanShard } from "./cleanShard.js"
 import { Compaction } from "./Compaction.js"
 import { DiscardedSegments } from "./DiscardedSegments.js"
 import { FileHandles } from "./FileHandles.js"
-import type { FileLogOptions } from "./FileLogOptions.js"
+import type { FileLogHooks, FileLogOptions } from "./FileLogOptions.js"
 import { FileShard, LogEntry, type ShardHost } from "./FileShard.js"
 import { FrameChoice } from "./FrameChoice.js"
 import { LargeBatches } from "./LargeBatches.js"
@@ -46,18 +47,12 @@ const referenceTicksMax = 5
 const shardsPerSaveTick = 10_000
 const smallBatchBytesMax = 32 * 1024
 
-export interface FileLogHooks {
-  readonly now: () => number
-  /** A sync of the log took this long and made so many bytes durable. */
-  readonly synced: (seconds: number, bytes: number) => void
-  /** A batch became as durable as it asked to be so long after it was appended. */
-  readonly appended: (seconds: number) => void
-}
-
 export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly shardsByName = new Map<string, FileShard>()
   readonly shardsByNumber = new Map<number, FileShard>()
   readonly tails = { sizeBytes: 0 }
+  readonly cleanings = { count: 0 }
+  readonly candidates = new CleaningCandidates(this.shardsByNumber, () => this.hooks.now())
   readonly wal: WriteAheadLog<LogEntry>
   readonly tables: SegmentTables
   readonly reader: SegmentReader
@@ -159,6 +154,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   log(entry: LogEntry): void {
+    this.candidates.changed(entry.shard)
     this.wal.append(entry)
     this.reserve?.accepted(entry.payload.length)
   }
@@ -175,6 +171,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (known !== undefined) {
       known.options = options
       known.isAbandoned = false
+      this.candidates.changed(known)
+      this.cleanings.count++
       return known
     }
     if (shardIdFromString(name) === undefined)
@@ -213,6 +211,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     this.shardsByName.delete(shard.name)
     this.shardsByNumber.delete(shard.number)
     this.writeBehind.dirty.delete(shard)
+    this.candidates.changed(shard)
     shard.tail.leaveTotal()
     this.discard(shard.segments)
     shard.segments = []
@@ -353,7 +352,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   discard(segments: ReadonlyArray<Segment>): void {
+    this.cleanings.count++
     for (const segment of segments) {
+      this.candidates.changed(this.shardsByNumber.get(segment.shardNumber))
       segment.dropped = true
       this.tables.drop(segment)
       this.#discarded.add(segment)
@@ -446,7 +447,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #clean(which: "due" | "all", shards: Iterable<FileShard> | undefined): Promise<void> {
     if (which === "all") await this.checkpoint("segments")
     let failure: unknown
-    for await (const shard of shardsToClean([...(shards ?? this.shardsByNumber.values())], this.hooks.now)) {
+    for await (const shard of this.candidates.due([...(shards ?? this.shardsByNumber.values())])) {
       if (!this.#goOn()) break
       try {
         await cleanShard(this, shard, which)

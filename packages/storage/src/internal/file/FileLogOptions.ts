@@ -3,6 +3,14 @@
  */
 import { join } from "node:path"
 
+export interface FileLogHooks {
+  readonly now: () => number
+  /** A sync of the log took this long and made so many bytes durable. */
+  readonly synced: (seconds: number, bytes: number) => void
+  /** A batch became as durable as it asked to be so long after it was appended. */
+  readonly appended: (seconds: number) => void
+}
+
 export interface FileLogOptions {
   /** Where everything lies. One process at a time. */
   readonly directory: string

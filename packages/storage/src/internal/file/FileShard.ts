@@ -58,6 +58,9 @@ export interface ShardHost {
   readonly reserve: Reserve | undefined
   /** The size of the tails of all shards. */
   readonly tails: { sizeBytes: number }
+  /** See `Shard.cleanings`. */
+  readonly cleanings: { count: number }
+  readonly candidates: { changed(shard: FileShard): void }
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead
   /** Why a batch of this size, or any other entry, cannot be appended now. */
@@ -110,6 +113,10 @@ export class FileShard extends BaseShard implements Shard {
 
   compactedOffset(): number {
     return this.cleanEnd
+  }
+
+  cleanings(): { readonly count: number } {
+    return this.host.cleanings
   }
 
   sizeBytes(): number {
@@ -234,6 +241,7 @@ export class FileShard extends BaseShard implements Shard {
   /** Moves the start and lets go of what lies before, in memory. */
   trimNow(offset: number): void {
     this.start = Math.max(this.start, offset)
+    this.host.cleanings.count++
     const count = this.segmentIndexOf(this.start)
     // A segment that grows stays until it is sealed.
     const whole = count > 0 && !this.segments[count - 1].sealed ? count - 1 : count

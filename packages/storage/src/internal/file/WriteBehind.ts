@@ -121,6 +121,7 @@ export class WriteBehind {
       }
       this.writer.publish(growth)
       if (isNew) shard.segments.push(segment)
+      shard.host.candidates.changed(shard)
       shard.releaseTail(growth.endOffset)
       shard.tailSinceMs = this.options.now()
       shard.stored = Math.max(shard.stored, growth.endOffset)

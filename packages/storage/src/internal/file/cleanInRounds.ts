@@ -1,27 +1,27 @@
 /**
- * Looks at every shard once in each interval. Very many shards are spread over the interval in slices, so that an idle node has no bursts of work.
+ * Runs one round of cleaning in each interval. Very many shards are spread over the interval in slices, so that an idle node has no bursts of work.
  */
 import * as Effect from "effect/Effect"
 
 const shardsPerSlice = 2000
 
-/** Runs until it is interrupted. `beginRound` runs before the first slice of each round. */
+const sliceCountOf = (shardCount: number): number => Math.max(1, Math.floor(shardCount / shardsPerSlice))
+
+/** Runs until it is interrupted. `beginRound` returns the shards of a round. The more shards there are at the start, the sooner the first round begins. */
 export const cleanInRounds = <Shard>(
-  shards: ReadonlyMap<number, Shard>,
+  shardCountAtStart: number,
   intervalMs: number,
-  beginRound: () => void,
+  beginRound: () => ReadonlyArray<Shard>,
   clean: (slice: ReadonlyArray<Shard>) => Effect.Effect<void>
-): Effect.Effect<never> =>
-  Effect.forever(
-    Effect.gen(function* () {
-      const sliceCount = Math.max(1, Math.floor(shards.size / shardsPerSlice))
-      let all: ReadonlyArray<Shard> | undefined
-      for (let slice = 0; slice < sliceCount; slice++) {
-        yield* Effect.sleep(intervalMs / sliceCount)
-        if (all === undefined) beginRound()
-        all ??= [...shards.values()]
-        const length = Math.ceil(all.length / sliceCount)
-        yield* clean(all.slice(slice * length, (slice + 1) * length))
-      }
-    })
-  )
+): Effect.Effect<never> => {
+  const round = Effect.gen(function* () {
+    const shards = beginRound()
+    const sliceCount = sliceCountOf(shards.length)
+    const length = Math.ceil(shards.length / sliceCount)
+    for (let slice = 0; slice < sliceCount; slice++) {
+      yield* clean(shards.slice(slice * length, (slice + 1) * length))
+      yield* Effect.sleep(intervalMs / sliceCount)
+    }
+  })
+  return Effect.delay(Effect.forever(round), intervalMs / sliceCountOf(shardCountAtStart))
+}

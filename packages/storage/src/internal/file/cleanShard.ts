@@ -2,7 +2,6 @@
  * Applies retention and compaction to one shard of the file engine, and seals its active segment when that is due.
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
-import { Steps } from "@effectmq/schemas/Ticks"
 import { compacts, retains } from "../../Shard.js"
 import { retentionCut } from "../Retention.js"
 import type { Compaction } from "./Compaction.js"
@@ -61,8 +60,11 @@ export const cleanShard = async (log: CleaningHost, shard: FileShard, which: "du
   if (compacts(shard.options.cleanup)) await compact(log, shard, which)
 }
 
-/** Returns false only if `cleanShard` would do nothing. It allocates nothing, because most of very many shards are only looked at. */
-const mayNeedCleaning = (shard: FileShard, nowMs: number): boolean => {
+/**
+ * Returns false only if `cleanShard` would do nothing at `nowMs` or at any earlier time. It allocates nothing, because most of very many shards
+ * are only looked at.
+ */
+export const mayNeedCleaning = (shard: FileShard, nowMs: number): boolean => {
   const { options, segments, tail } = shard
   if (segments.length === 0 && tail.count === 0) return false
   const { cleanup, retentionBytes, retentionMs = Number.POSITIVE_INFINITY, segmentMs = Number.POSITIVE_INFINITY } = options
@@ -75,19 +77,4 @@ const mayNeedCleaning = (shard: FileShard, nowMs: number): boolean => {
     nowMs - last.openedAtMs > Math.min(segmentMs, retentionMs / 4) ||
     (options.segmentMs !== undefined && shard.start >= last.endOffset)
   )
-}
-
-const shardsPerLook = 256
-
-/** Those of the shards that may need cleaning, with pauses. */
-export async function* shardsToClean(shards: ReadonlyArray<FileShard>, now: () => number): AsyncGenerator<FileShard> {
-  const steps = new Steps()
-  let nowMs = now()
-  for (let at = 0; at < shards.length; at++) {
-    const isWanted = mayNeedCleaning(shards[at], nowMs)
-    if (isWanted) yield shards[at]
-    else if (at % shardsPerLook !== 0) continue
-    if (steps.isDue()) await steps.pause()
-    nowMs = now()
-  }
 }
