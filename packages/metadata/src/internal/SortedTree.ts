@@ -6,20 +6,24 @@
  * - All leaves have the same depth. Only the root may be empty, and then it is a leaf.
  */
 
-/** The items of a leaf are its values, and those of a branch are its children. */
-export interface TreeNode {
-  readonly isLeaf: boolean
-  readonly keys: ReadonlyArray<string>
-  readonly items: ReadonlyArray<unknown>
+/**
+ * The items of a leaf are its values, and those of a branch are its children.
+ *
+ * It must be a class. V8 may decide to allocate all objects of a literal in the old generation ("pretenuring"), but not those of a class.
+ * Most nodes are replaced by the next change, and a dead old node would keep its arrays alive until a full collection.
+ */
+export class TreeNode {
+  constructor(
+    readonly isLeaf: boolean,
+    readonly keys: ReadonlyArray<string>,
+    readonly items: ReadonlyArray<unknown>
+  ) {}
 }
 
 const widthMax = 32
 
-const nodeOf = (isLeaf: boolean, keys: ReadonlyArray<string>, items: ReadonlyArray<unknown>): TreeNode => ({
-  isLeaf,
-  keys,
-  items
-})
+const nodeOf = (isLeaf: boolean, keys: ReadonlyArray<string>, items: ReadonlyArray<unknown>): TreeNode =>
+  new TreeNode(isLeaf, keys, items)
 
 export const emptyTree = nodeOf(true, [], [])
 
