@@ -44,6 +44,8 @@ import { finds, firstOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
 const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
+  // Most clusters have no quotas, and a list would build a million keys in vain.
+  if (image.configsByKey.size === 0) return {}
   const quota = image.configsByKey.get(configsKey({ tenant, kind: "quota", name: quotaName({ user: name }) }))
   return quota === undefined ? {} : { kafkaQuota: Object.fromEntries(quota.values.map(({ key, value }) => [key, Number(value)])) }
 }
