@@ -122,6 +122,8 @@ const bindings = async (run, count) => {
   await run.read("/metrics", "/amqp/bindings", "/amqp/details/exchanges", "/api/bindings", "/api/queues/%2F/q-1/bindings")
   await openDashboard(run)
   await run.crash(() => withChannel(run, (channel) => sendToEach(channel, 100)))
+  // A new connection would wait for the restarted node to receive the bindings.
+  await run.settleAndIdle("idle, restarted")
   await channelStep(run, "delete one queue", (channel) => channel.deleteQueue("q-0"))
   await channelStep(run, "delete the exchange", (channel) => channel.deleteExchange("events"))
 }
