@@ -144,7 +144,7 @@ const request = <A>(
           return unreachable(
             `the broker at ${base} did not answer within ${waitMsMax / 1000} s; the request may still take effect, so check before you retry`
           )
-        if (hasBegun) return failed(`the answer of the broker at ${base} broke off: ${causeToString(error)}`)
+        if (hasBegun) return unreachable(`the answer of the broker at ${base} broke off: ${causeToString(error)}`)
         return unreachable(
           `no broker answers at ${base}: ${causeToString(error)}. Is it running? Set its address with --admin or EFFECTMQ_ADMIN_URL.`
         )

@@ -8,7 +8,7 @@ export const exitCodes = {
   failed: 1,
   /** Wrong usage or wrong configuration. */
   usage: 2,
-  /** The broker could not be reached. */
+  /** The broker could not be reached, or its answer timed out or broke off. */
   unreachable: 3
 } as const
 

@@ -60,6 +60,6 @@ it.scoped("a call says that an answer broke off, and not that no broker answers"
       call({ admin: Option.some(url), token: Option.none() }, { path: ["users"] }, Schema.Unknown)
     )
     expect(failure.message).toContain(`the answer of the broker at ${url} broke off`)
-    expect(failure.kind).toBe("failed")
+    expect(failure.kind).toBe("unreachable")
   })
 )
