@@ -90,6 +90,12 @@ const plainHost: MakeHost<VirtualHost> = (name, ports) => new VirtualHost(name, 
 
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
 
+const nameConflictWarnings = {
+  queue: "a durable queue and its bindings get no messages until the transient queue of the same name is deleted",
+  exchange:
+    "a durable exchange has replaced a transient exchange of the same name, whose bindings are dropped if the types differ"
+}
+
 const failureToKeep = (
   error: Pick<DefinitionsError, "message" | "withdraw">,
   run: VirtualHostsParts["run"],
@@ -383,6 +389,10 @@ export class VirtualHosts {
           "a binding of amq.topic routes nothing, because its users have lost the right to its topics"
         )
         run(Effect.annotateLogs(line, { vhost: host.name, destination, routingKey, users: binders.map(({ user }) => user) }))
+      },
+      onNameConflict: (kind, name) => {
+        if (this.lines.take(`${tenant}/${kind}`, name) === 0) return
+        run(Effect.annotateLogs(Effect.logWarning(nameConflictWarnings[kind]), { vhost: host.name, [kind]: name }))
       },
       expectBindings: (areExpected) => topics.expectBindings?.(host, areExpected),
       changed: (binding, change) => topics.follow(host, binding, change)

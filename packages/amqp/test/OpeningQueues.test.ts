@@ -4,6 +4,7 @@
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable, text } from "../src/codec/FieldTable.js"
@@ -28,10 +29,15 @@ const startEmpty = async () => {
   const mayOpen = Effect.unsafeMakeLatch()
   let isBroken = false
   const failIfBroken = Effect.suspend(() => (isBroken ? Effect.dieMessage("the disk is broken") : Effect.void))
+  const logged: Array<string> = []
+  const logger = Logger.replace(
+    Logger.defaultLogger,
+    Logger.make(({ message }) => void logged.push(String(message)))
+  )
   const hosts = new VirtualHosts({
     definitions,
     defaultTenant: "default",
-    run: (effect) => void Effect.runFork(effect),
+    run: (effect) => void Effect.runFork(Effect.provide(effect, logger)),
     random: () => 0,
     topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
     queues: { ...queues, open: (...given) => mayOpen.whenOpen(Effect.zipRight(failIfBroken, queues.open(...given))) }
@@ -63,7 +69,7 @@ const startEmpty = async () => {
       .sort(),
     stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
   })
-  return { declare, definitions, failOpening, finishOpening, host, importQueue, keys, write }
+  return { declare, definitions, failOpening, finishOpening, host, importQueue, keys, logged, write }
 }
 
 /** Imports a queue with the bindings `old` and `kept`. */
@@ -318,4 +324,32 @@ it("refuses a durable declaration if an exclusive queue takes the name while it 
   host.declareQueue({ ...jobs, durable: false }, {}, {}, () => {})
   await finishOpening()
   expect(String(await declared)).toContain("exclusive")
+})
+
+it("warns once when a stored queue begins to wait for its name", async () => {
+  const { finishOpening, importQueue, logged } = await startWithExclusive()
+  await finishOpening()
+  await importQueue()
+  await importQueue()
+  await vi.waitUntil(() => logged.length > 0, { interval: 1 })
+  expect(logged).toEqual([expect.stringContaining("until the transient queue of the same name is deleted")])
+})
+
+it.each([
+  { type: "direct", inMemory: ["own", "stored"] },
+  { type: "fanout", inMemory: ["stored"] }
+])("replaces a transient $type exchange with a stored direct exchange of its name", async ({ inMemory, type }) => {
+  const { finishOpening, host, keys, write } = await startEmpty()
+  await write("put", { kind: "queue", queue: jobs })
+  await finishOpening()
+  const exchange = { name: "events", type: "direct", durable: true, autoDelete: true, internal: false, arguments: emptyTable }
+  host.declareExchange({ ...exchange, type, durable: false }, () => {})
+  host.bind(bindingOf("own", "events"), () => {})
+  host.bind({ ...bindingOf("in"), destination: "events", destinationKind: "exchange" }, () => {})
+  await write("put", { kind: "exchange", exchange })
+  await write("put", { kind: "binding", binding: bindingOf("stored", "events") })
+  expect(host.exchangeNamed("events").declaration).toMatchObject({ type: "direct", durable: true })
+  expect([keys(), host.topology.bindingCountTo("exchange", "events")]).toEqual([{ inMemory, stored: ["stored"] }, 1])
+  await new Promise((resolve) => host.deleteExchange("events", false, resolve))
+  expect([keys(), host.topology.bindingCount]).toEqual([{ inMemory: [], stored: [] }, 0])
 })

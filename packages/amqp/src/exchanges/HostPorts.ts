@@ -69,6 +69,8 @@ export interface HostPorts extends RouterPorts {
   readonly binders?: BinderCatchUp | undefined
   /** A binding has stopped routing, because `mayBind` refuses all its binders. */
   readonly onSuspended?: ((binding: Binding) => void) | undefined
+  /** A stored queue has begun to wait for a transient queue of its name, or a stored exchange has replaced a transient one. */
+  readonly onNameConflict?: ((kind: Binding["destinationKind"], name: string) => void) | undefined
   /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
   readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
   /** As `SharedTopics.expectBindings`. */

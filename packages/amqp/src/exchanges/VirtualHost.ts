@@ -15,6 +15,7 @@ import { giveRecent } from "../internal/giveRecent.js"
 import { guarded } from "../internal/guarded.js"
 import { OpeningQueues } from "../internal/OpeningQueues.js"
 import { followPolicy, PolicyPass } from "../internal/PolicyPass.js"
+import { putExchange } from "../internal/putExchange.js"
 import { queueLocked } from "../internal/queueLocked.js"
 import { Removals } from "../internal/Removals.js"
 import { wakeQueues } from "../internal/wakeQueues.js"
@@ -402,8 +403,7 @@ export class VirtualHost implements QueueHost {
     switch (definition.kind) {
       case "exchange":
         this.removals.finish("exchange", definition.exchange.name)
-        if (this.topology.exchange(definition.exchange.name) === undefined)
-          followPolicy(this.topology.addExchange(definition.exchange), this.policies)
+        putExchange(this.topology, definition.exchange, this.policies, this.ports)
         break
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
@@ -477,7 +477,7 @@ export class VirtualHost implements QueueHost {
     this.removals.finish("queue", name)
     if (this.opening.defers(name, () => this.openQueue(definition, owner, done))) return
     const known = this.topology.queuesByName.get(name)
-    if (known !== undefined && !isKept(known) && definition.durable && owner === undefined) this.opening.block(definition)
+    if (known && !isKept(known) && definition.durable && owner === undefined) this.opening.block(definition, this.ports)
     if (known !== undefined) return done(undefined, known)
     this.opening.begin(name, done)
     // An exclusive queue does not outlive its connection, whatever it says, so a crash must leave nothing of it.

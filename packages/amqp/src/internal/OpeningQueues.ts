@@ -12,7 +12,7 @@ import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { QueueDefinition } from "../exchanges/Definitions.js"
-import type { Done } from "../exchanges/HostPorts.js"
+import type { Done, HostPorts } from "../exchanges/HostPorts.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
 
 interface WaitingBinding {
@@ -48,8 +48,9 @@ export class OpeningQueues {
   }
 
   /** Lets a stored queue and its bindings wait, because a transient queue has its name. */
-  block(definition: QueueDefinition): void {
+  block(definition: QueueDefinition, { onNameConflict }: Pick<HostPorts, "onNameConflict">): void {
     const { name } = definition
+    if (!this.blockedByName.has(name)) onNameConflict?.("queue", name)
     this.blockedByName.set(name, definition)
     if (!this.bindingsByFailedQueue.has(name)) this.bindingsByFailedQueue.set(name, new LargeMap())
   }
