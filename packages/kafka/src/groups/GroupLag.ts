@@ -13,7 +13,7 @@ import type { GroupOperations } from "./GroupOperations.js"
 /** Pairs of group and topic. */
 const toldMax = 100
 const intervalMsMin = 10_000
-const intervalMsMax = 60_000
+const intervalMsMax = 120_000
 /** The interval grows with the work of a pass, so that an idle node with many offsets stays idle. See `LagReader.units`. */
 const unitsPerMs = 25
 /** A pass over very many partitions rests between its slices, so that it is no burst of work for the cluster. */
