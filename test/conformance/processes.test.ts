@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { until } from "../support/Until.js"
 
-/** A process that has ended has no command line, even if nobody has waited for it yet. */
+/** The command line of a process is empty once it has exited, even before its parent has reaped it. */
 const isRunning = (pid: string | undefined) => {
   try {
     return readFileSync(`/proc/${pid}/cmdline`).length > 0

@@ -38,3 +38,10 @@ it.each([10, partSizeMax + 1000])("finds each of %i sessions once while they are
   table.add({ clientId: "last" })
   expect(idsOf(table)).toEqual(["last"])
 })
+
+it("the scan of a large table leaves out a deleted session", () => {
+  const table = tableOf(partSizeMax + 1000)
+  table.delete("1")
+  const ids = idsOf(table)
+  expect([ids.length, ids.slice(0, 2)]).toEqual([table.size, ["0", "2"]])
+})
