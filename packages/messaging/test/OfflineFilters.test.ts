@@ -1,7 +1,7 @@
 /** The stored filters cover another group's persistent subscriptions after every write, so that a crash at any point loses no message. */
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { Barrier } from "../src/core/Barrier.js"
 import { storedKind } from "../src/core/OwnRoutes.js"
 import { PeerTable, RouteSource } from "../src/core/PeerTable.js"
@@ -14,10 +14,20 @@ const groupId = 2
 const groupThatIs = (isOffline: boolean, isSynced = true) => ({ groupId, hasSubscribers: true, isOffline, isSynced }) as PeerGroup
 const [online, offline] = [groupThatIs(false), groupThatIs(true)]
 
+/** A store with many rows pauses by the clock while it opens. It opens synchronously on any machine if the clock stands still. */
+const withoutPauses = <A>(work: () => A): A => {
+  const clock = vi.spyOn(performance, "now").mockReturnValue(0)
+  try {
+    return work()
+  } finally {
+    clock.mockRestore()
+  }
+}
+
 /** Group 2 has persistent subscriptions to `filters`. */
 const starting = (filters: ReadonlyArray<string>, shard = new ManualShard()) => {
   const { space, time } = World.make()
-  const open = (from: ManualShard) => Effect.runSync(PeerStore.open(from, time, () => "log"))
+  const open = (from: ManualShard) => withoutPauses(() => Effect.runSync(PeerStore.open(from, time, () => "log")))
   const [store, routes, barrier, source] = [open(shard), new PeerTable(), new Barrier(), new RouteSource(groupId)]
   for (const filter of filters) routes.set(source, filter, storedKind)
   store.setPosition(groupId, [0, 0])
