@@ -8,7 +8,6 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { directoryBytes, diskSpace } from "@effectmq/storage/DiskSpace"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Context from "effect/Context"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
@@ -22,9 +21,8 @@ import { sumHistory } from "./sumFigures.js"
 const intervalMs = 5000
 const samplesMax = 360
 
-/** A walk through a large data directory is followed by a pause that is this many times as long. */
-const walkPauseFactor = 200
-const walkPauseMsMax = 600_000
+/** A walk through the data directory takes about 60 µs of processor time for each file. This pause keeps it near a thousandth of a core. */
+const walkPauseMsPerFile = 50
 
 export interface HistoryService {
   samples(): ReadonlyArray<HistorySample>
@@ -55,9 +53,9 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
     const syncMsNow = meanSyncMs(meters)
     let dataBytes: number | undefined
     const measureData = Effect.gen(function* () {
-      const [elapsed, bytes] = yield* Effect.timed(directoryBytes(settings["data.dir"]))
-      dataBytes = bytes
-      yield* Effect.sleep(Math.min(Math.max(intervalMs, walkPauseFactor * Duration.toMillis(elapsed)), walkPauseMsMax))
+      let fileCount = 0
+      dataBytes = yield* directoryBytes(settings["data.dir"], () => fileCount++)
+      yield* Effect.sleep(Math.max(intervalMs, walkPauseMsPerFile * fileCount))
     })
     const sampleProtocols = Effect.forEach(protocols, (one) => one.sample?.(metadata.image().tenantsById.keys()) ?? Effect.void)
     const take = Effect.gen(function* () {

@@ -36,15 +36,16 @@ const statBlockBytes = 512
 
 /**
  * The space allocated to the files below a directory, as `du` counts it; undefined if the directory cannot be read.
- * It makes one call at a time, so that it leaves the thread pool to the logs.
+ * It makes one call at a time, so that it leaves the thread pool to the logs. `onEntry` is called for each file and folder.
  */
-export const directoryBytes = (directory: string): Effect.Effect<number | undefined> =>
+export const directoryBytes = (directory: string, onEntry?: () => void): Effect.Effect<number | undefined> =>
   Effect.promise(async (signal) => {
     const linkedInodes = new Set<number>()
     const sizeOf = async (folder: string): Promise<number> => {
       let bytes = 0
       for (const name of await readdir(folder)) {
         if (signal.aborted) break
+        onEntry?.()
         const path = join(folder, name)
         // Retention can delete a file or a folder during the walk.
         const stats = await lstat(path).catch(() => undefined)

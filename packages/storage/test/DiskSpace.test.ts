@@ -22,6 +22,8 @@ it("counts nested files, counts a hard link once, and follows no symbolic link",
   linkSync(segment, join(root, "link"))
   symlinkSync(root, loop)
   const expected = [folder, segment, loop].reduce((sum, path) => sum + 512 * lstatSync(path).blocks, 0)
-  expect(await Effect.runPromise(directoryBytes(root))).toBe(expected)
+  let entryCount = 0
+  expect(await Effect.runPromise(directoryBytes(root, () => entryCount++))).toBe(expected)
+  expect(entryCount).toBe(4)
   expect(await Effect.runPromise(directoryBytes(join(root, "absent")))).toBeUndefined()
 })
