@@ -144,6 +144,7 @@ export class StreamQueue implements Queue, TurnTaker {
     this.foreignTopic = more.topic?.foreignTopic
     this.ownTopic = more.topic?.ownTopic
     this.settings = declaration.settings
+    queueChanges.hasStreams = true
     this.stopListening = shard.onCommitted(() => {
       queueChanges.count++
       if (this.readers.size > 0) this.wake()
