@@ -1,6 +1,7 @@
 /**
  * The rounds of retention look only at shards that have changed or will soon be due, and miss none of those.
  */
+import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { ShardOptions } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
@@ -17,6 +18,7 @@ const idle = async (options = kept) => {
   const clock = { nowMs: 2_000_000 }
   vi.spyOn(fileLog.hooks, "now").mockImplementation(() => clock.nowMs)
   vi.spyOn(fileLog.writeBehind.options, "now").mockImplementation(() => clock.nowMs)
+  vi.spyOn(fileLog.compaction.options, "now").mockImplementation(() => clock.nowMs)
   const shards = await Promise.all(Array.from({ length: 20 }, (_, at) => open(`t${at}`, options)))
   for (const shard of shards) await append(shard, [{ key: "k", value: "v", timestampMs: clock.nowMs }])
   /** Returns the number of shards that the round has looked at. */
@@ -75,6 +77,48 @@ it("seals a segment by its age if a checkpoint has begun it since the last round
   await round()
   expect(sealed()).toHaveLength(20)
   expect(await rounds(2)).toEqual([20, 0])
+})
+
+it("does not keep looking at a shard that retention has cut down to its size", async () => {
+  const { round, rounds, shards } = await idle({ ...kept, retentionBytes: 1000 })
+  await append(shards[0], [{ key: "k", value: "v".repeat(1000), timestampMs: 2_000_000 }])
+  await round()
+  expect(shards[0].startOffset()).toBe(1)
+  expect(await rounds(2)).toEqual([1, 0])
+})
+
+it("looks at compacted shards only when a roll, a pass or the end of a tombstone is near", async () => {
+  const { round, rounds, shards } = await idle({
+    durability: "fsync",
+    cleanup: "compact",
+    segmentMs: 25.5 * intervalMs,
+    tombstoneRetentionMs: 30.5 * intervalMs
+  })
+  const recordCount = async () => {
+    const { batches } = await run(shards[0].read(0, { bytesMax: 100_000 }))
+    return batches.reduce((count, batch) => count + batchRecordCount(batch), 0)
+  }
+  await append(shards[0], [{ key: "k", timestampMs: 2_000_000 }])
+  expect(await rounds(3)).toEqual([1, 0, 0])
+  await rounds(21)
+  expect(await recordCount()).toBe(2)
+  await round()
+  expect(await recordCount()).toBe(1)
+  expect(await rounds(3)).toEqual([20, 0, 0])
+  await rounds(27)
+  expect(await recordCount()).toBe(1)
+  await round()
+  expect(await recordCount()).toBe(0)
+})
+
+it("compacts a shard in the next round after its segment was sealed for another reason", async () => {
+  const { fileLog, round, rounds, shards } = await idle({ durability: "fsync", cleanup: "compact" })
+  await append(shards[0], [{ key: "k", value: "w" }])
+  await fileLog.checkpoint("segments")
+  expect(await rounds(2)).toEqual([20, 0])
+  const [first] = fileLog.shardsByNumber.values()
+  await fileLog.seal(first.segments[0])
+  expect([await round(), first.cleanEnd]).toEqual([1, 2])
 })
 
 it("does not keep a removed shard", async () => {

@@ -38,6 +38,16 @@ const isOverdue = async (shard: CompactedShard, nowMs: number): Promise<boolean>
 }
 
 /**
+ * Returns false only if `dueCompactionEnd` would find no pass due at `nowMs` or at any earlier time. `bytes` is the size of all runs, and
+ * `dirtyBytes` the size of those that end after `cleanEnd`.
+ */
+export const mayNeedCompaction = (shard: CompactedShard, bytes: number, dirtyBytes: number, nowMs: number): boolean => {
+  const { options, tombstonesDueMs = Number.POSITIVE_INFINITY } = shard
+  const { compactionLagMaxMs = Number.POSITIVE_INFINITY, dirtyRatioMin = usualDirtyRatio } = options
+  return tombstonesDueMs <= nowMs || (dirtyBytes > 0 && (dirtyBytes > bytes * dirtyRatioMin || compactionLagMaxMs <= nowMs))
+}
+
+/**
  * The offset up to which to compact now; undefined where no pass is due. It lies before the first dirty run with a record that is younger
  * than the least lag. `all` does not wait until a pass is worth its cost.
  */

@@ -5,7 +5,7 @@
  * A full round looks at all shards and moves the horizon. It would also find a change that was not reported.
  */
 import { Steps } from "@effectmq/schemas/Ticks"
-import { mayNeedCleaning } from "./cleanShard.js"
+import { type CleaningHost, mayNeedCleaning } from "./cleanShard.js"
 import type { FileShard } from "./FileShard.js"
 
 const roundsPerFullRound = 10
@@ -17,8 +17,8 @@ export class CleaningCandidates {
   #roundsLeft = 0
 
   constructor(
-    private readonly all: ReadonlyMap<number, FileShard>,
-    private readonly now: () => number
+    private readonly log: CleaningHost,
+    private readonly all: ReadonlyMap<number, FileShard>
   ) {}
 
   /** Must be called for every change of a shard's records, segments or options, and for its removal. */
@@ -29,7 +29,7 @@ export class CleaningCandidates {
 
   /** The shards of a round that begins now and takes `intervalMs`. If the clock has jumped towards the horizon, the round is a full one. */
   beginRound(intervalMs: number): ReadonlyArray<FileShard> {
-    const endMs = this.now() + intervalMs
+    const endMs = this.log.hooks.now() + intervalMs
     if (--this.#roundsLeft > 0 && endMs <= this.#horizonMs) return [...this.#shards]
     this.#roundsLeft = roundsPerFullRound
     this.#horizonMs = endMs + roundsPerFullRound * intervalMs
@@ -37,18 +37,19 @@ export class CleaningCandidates {
   }
 
   /** Yields those of the shards that may need cleaning now, with pauses. */
-  async *due(shards: ReadonlyArray<FileShard>): AsyncGenerator<FileShard> {
+  async *due(shards: ReadonlyArray<FileShard>, which: "due" | "all"): AsyncGenerator<FileShard> {
+    const { log } = this
     const steps = new Steps()
-    let nowMs = this.now()
+    let nowMs = log.hooks.now()
     for (let at = 0; at < shards.length; at++) {
       const shard = shards[at]
-      const isCandidate = !shard.removed && mayNeedCleaning(shard, Math.max(nowMs, this.#horizonMs))
+      const isCandidate = !shard.removed && mayNeedCleaning(log, shard, which, Math.max(nowMs, this.#horizonMs))
       if (isCandidate) this.#shards.add(shard)
       else this.#shards.delete(shard)
-      if (isCandidate && mayNeedCleaning(shard, nowMs)) yield shard
+      if (isCandidate && mayNeedCleaning(log, shard, which, nowMs)) yield shard
       else if (at % shardsPerLook !== 0) continue
       if (steps.isDue()) await steps.pause()
-      nowMs = this.now()
+      nowMs = log.hooks.now()
     }
   }
 }

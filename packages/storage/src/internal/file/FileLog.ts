@@ -52,7 +52,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly shardsByNumber = new Map<number, FileShard>()
   readonly tails = { sizeBytes: 0 }
   readonly cleanings = { count: 0 }
-  readonly candidates = new CleaningCandidates(this.shardsByNumber, () => this.hooks.now())
+  readonly candidates: CleaningCandidates = new CleaningCandidates(this, this.shardsByNumber)
   readonly wal: WriteAheadLog<LogEntry>
   readonly tables: SegmentTables
   readonly reader: SegmentReader
@@ -447,7 +447,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #clean(which: "due" | "all", shards: Iterable<FileShard> | undefined): Promise<void> {
     if (which === "all") await this.checkpoint("segments")
     let failure: unknown
-    for await (const shard of this.candidates.due([...(shards ?? this.shardsByNumber.values())])) {
+    for await (const shard of this.candidates.due([...(shards ?? this.shardsByNumber.values())], which)) {
       if (!this.#goOn()) break
       try {
         await cleanShard(this, shard, which)
@@ -471,6 +471,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       const shard = this.shardsByNumber.get(growing.shardNumber)
       if (shard !== undefined && this.large.isAhead(growing)) await this.writeBehind.flush(shard)
       if (!growing.dropped && !growing.sealed) await this.writeBehind.seal(growing)
+      this.candidates.changed(shard)
     })
   }
 

@@ -10,9 +10,16 @@ import type { EngineSpace } from "../../ShardEngine.js"
 import type { FileLog } from "./FileLog.js"
 import { isNoSpace } from "./StorageFailure.js"
 
+/** A search for trimmed segments among more shards than this is skipped while no shard is trimmed, but only so many times in a row. */
+const unskippedShardsMax = 1000
+const skipsMax = 60
+
 class LogSpace implements DiskUser, EngineSpace {
   #tailBytes = 0
   #isFlushing = false
+  /** The count of cleanings at the beginning of the last search, if that search has found nothing to do. */
+  #searchedCount: number | undefined
+  #skips = 0
 
   constructor(
     private readonly log: FileLog,
@@ -68,10 +75,15 @@ class LogSpace implements DiskUser, EngineSpace {
   async dropTrimmedSegments(): Promise<void> {
     const { log } = this
     if (!this.reserve.isLow()) return
+    const isUnchanged = log.shardsByNumber.size > unskippedShardsMax && this.#searchedCount === log.cleanings.count
+    if (isUnchanged && ++this.#skips <= skipsMax) return
+    this.#searchedCount = log.cleanings.count
+    this.#skips = 0
     for (const shard of [...log.shardsByNumber.values()]) {
       if (log.wal.error !== undefined && log.wal.error.reason !== "full") return
       const active = shard.segments.at(-1)
       if (active === undefined || active.sealed || active.endOffset > shard.start) continue
+      this.#searchedCount = undefined
       await log.seal(active).catch((error) => (isNoSpace(error) ? undefined : log.wal.fence(error)))
       if (!shard.removed) shard.trimNow(shard.start)
     }

@@ -147,11 +147,11 @@ export class WriteBehind {
   }
 
   /** Whether the active segment of a compacted shard is full or old. The tail counts: on a quiet node it never gets to a checkpoint. */
-  isRollDue(shard: FileShard): boolean {
+  isRollDue(shard: FileShard, nowMs = this.options.now()): boolean {
     const last = shard.segments.at(-1)
     const growing = last?.sealed === false ? last : undefined
     const bytes = (growing?.sizeBytes ?? 0) + shard.tail.sizeBytes
-    const ageMs = this.options.now() - (growing?.openedAtMs ?? shard.tailSinceMs)
+    const ageMs = nowMs - (growing?.openedAtMs ?? shard.tailSinceMs)
     return bytes > 0 && (bytes >= this.segmentBytes(shard) || ageMs > rollMsOf(shard.options))
   }
 

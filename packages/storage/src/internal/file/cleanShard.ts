@@ -3,6 +3,7 @@
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { compacts, retains } from "../../Shard.js"
+import { mayNeedCompaction } from "../compaction/CompactionPolicy.js"
 import { retentionCut } from "../Retention.js"
 import type { Compaction } from "./Compaction.js"
 import type { FileShard } from "./FileShard.js"
@@ -60,15 +61,30 @@ export const cleanShard = async (log: CleaningHost, shard: FileShard, which: "du
   if (compacts(shard.options.cleanup)) await compact(log, shard, which)
 }
 
+const mayNeedCompacting = (log: CleaningHost, shard: FileShard, which: "due" | "all", nowMs: number): boolean => {
+  if (which === "all" || log.writeBehind.isRollDue(shard, nowMs)) return true
+  const { cleanEnd } = shard
+  let bytes = 0
+  let dirtyBytes = 0
+  for (const { endOffset, sealed, sizeBytes } of shard.segments) {
+    if (sealed) bytes += sizeBytes
+    if (sealed && endOffset > cleanEnd) dirtyBytes += sizeBytes
+  }
+  return mayNeedCompaction(shard, bytes, dirtyBytes, nowMs)
+}
+
 /**
- * Returns false only if `cleanShard` would do nothing at `nowMs` or at any earlier time. It allocates nothing, because most of very many shards
- * are only looked at.
+ * Returns false only if `cleanShard` would do nothing at `nowMs` or at any earlier time. It is synchronous and cheap, because most of very many
+ * shards are only looked at.
  */
-export const mayNeedCleaning = (shard: FileShard, nowMs: number): boolean => {
+export const mayNeedCleaning = (log: CleaningHost, shard: FileShard, which: "due" | "all", nowMs: number): boolean => {
   const { options, segments, tail } = shard
   if (segments.length === 0 && tail.count === 0) return false
   const { cleanup, retentionBytes, retentionMs = Number.POSITIVE_INFINITY, segmentMs = Number.POSITIVE_INFINITY } = options
-  if (compacts(cleanup) || (retentionBytes !== undefined && shard.sizeBytes() >= retentionBytes)) return true
+  if (compacts(cleanup) && mayNeedCompacting(log, shard, which, nowMs)) return true
+  if (compacts(cleanup) && !retains(cleanup)) return false
+  const oldestBytes = segments.length > 0 ? segments[0].sizeBytes : tail.at(0).length
+  if (retentionBytes !== undefined && shard.sizeBytes() - oldestBytes >= retentionBytes) return true
   const oldestMs = segments.length > 0 ? segments[0].maxTimestampMs : batchMaxTimestampMs(tail.at(0))
   if (oldestMs < nowMs - retentionMs) return true
   const last = segments.length > 0 ? segments[segments.length - 1] : undefined
