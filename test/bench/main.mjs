@@ -12,6 +12,7 @@ const { values: options, positionals } = parseArgs({
     peers: { type: "string" },
     runs: { type: "string" },
     seconds: { type: "string", default: "5" },
+    settle: { type: "string" },
     write: { type: "boolean" },
     before: { type: "string" },
     profiles: { type: "string" },

@@ -12,6 +12,9 @@ import { CollectorTrace } from "./CollectorTrace.mjs"
 const stallMsMax = 100
 /** A node that uses this share of a core is still at work. */
 const busyShare = 0.15
+const idleRatioMax = 2
+/** A timer that looked for stalls more often would be most of an idle node's load. */
+const idleTickMs = 250
 const mebibyte = 2 ** 20
 
 /** The benchmark `scale` raises these. A failover must take as long as it does for users. */
@@ -83,7 +86,7 @@ export class Run {
   liveBytesByName = new Map()
   #emptyBytes = []
 
-  static async start({ launch, nodeCount, say, seconds, settings }) {
+  static async start({ launch, nodeCount, say, seconds, settings, settleSeconds }) {
     const all = {
       ...usualTimeouts,
       "amqp.http.enabled": true,
@@ -91,16 +94,16 @@ export class Run {
       "kafka.groups.initialDelayMs": 0,
       ...settings
     }
-    const run = new Run(await Cluster.start({ ...launch, size: nodeCount, settings: all, watchesStalls: true }), say, seconds)
+    const startCluster = () => Cluster.start({ ...launch, size: nodeCount, settings: all, watchesStalls: true })
+    const run = new Run(await startCluster(), say, { seconds, settleSeconds, startCluster })
     say(`| step | seconds | processor ms | longest turn, ms (goal ${stallMsMax}) | result |\n| --- | --- | --- | --- | --- |`)
     await run.#online()
     run.#emptyBytes = (await run.cluster.probe("memory")).map(liveBytesOf)
-    await run.idle("idle, empty")
     return run
   }
 
-  constructor(cluster, say, seconds) {
-    Object.assign(this, { cluster, say, seconds, trace: new CollectorTrace(cluster.folder) })
+  constructor(cluster, say, options) {
+    Object.assign(this, { cluster, options, say, trace: new CollectorTrace(cluster.folder) })
   }
 
   /** The nodes that run now. */
@@ -152,27 +155,41 @@ export class Run {
     return used
   }
 
-  /** No timer looks for stalls here, because it would otherwise be most of the load. */
-  idle(name = "idle") {
-    return this.#measure(name, () => sleep(this.seconds * 1000), 250)
-  }
-
-  /** Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. */
-  async settleAndIdle(name) {
-    const usedMs = () => this.cluster.counters().map(({ cpu }) => cpu / 1000)
-    const isQuiet = async () => {
-      const [before, fromMs] = [usedMs(), performance.now()]
-      await sleep(500)
-      return usedMs().every((ms, at) => ms - before[at] < busyShare * (performance.now() - fromMs))
+  /**
+   * Measures the idle nodes once work in the background, such as a snapshot or a compaction, has ended. Empty nodes run beside them, so that
+   * both are measured under the same conditions.
+   */
+  async settleAndIdle(name = "idle") {
+    const { seconds, settleSeconds, startCluster } = this.options
+    const usedMs = (cluster) => cluster.counters().map(({ cpu }) => cpu / 1000)
+    const usedMsDuring = async (cluster, ms) => {
+      const before = usedMs(cluster)
+      await sleep(ms)
+      return usedMs(cluster).map((ms, at) => ms - before[at])
     }
+    const empty = await startCluster()
     const untilQuiet = async () => {
-      for (let looks = 0; looks < 60; looks++) if (await isQuiet()) return
+      await sleep(settleSeconds * 1000)
+      for (let looks = 0; looks < 60; looks++) {
+        const used = await Promise.all([this.cluster, empty].map((cluster) => usedMsDuring(cluster, 500)))
+        if (largest(used.flat()) < busyShare * 500) return
+      }
       return "still busy"
     }
-    // Such work may also begin during the measurement. Every attempt is printed.
-    for (let attempts = 0; attempts < 3; attempts++) {
-      await this.#measure("background work ends", untilQuiet, 10)
-      if ((await this.idle(name)).every((ms) => ms < busyShare * 1000 * this.seconds)) return
+    const compare = async () => {
+      const [own, ofEmpty] = await Promise.all([this.cluster, empty].map((cluster) => usedMsDuring(cluster, seconds * 1000)))
+      const ratio = largest(own) / largest(ofEmpty)
+      return `${ratio.toFixed(2)} times the empty node, which used ${each(ofEmpty)}${ratio > idleRatioMax ? ", missed" : ""}`
+    }
+    try {
+      await empty.probe("turns", idleTickMs)
+      // Such work may also begin during the measurement. Every attempt is printed.
+      for (let attempts = 0; attempts < 3; attempts++) {
+        await this.#measure("background work ends", untilQuiet, 10)
+        if (largest(await this.#measure(name, compare, idleTickMs)) < busyShare * 1000 * seconds) return
+      }
+    } finally {
+      await empty.stop()
     }
   }
 

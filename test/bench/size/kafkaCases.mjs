@@ -63,6 +63,7 @@ const spread = async (run, count) => {
     pooled(20 * requests.length, 5, (at) => kafka.produce(requests[at % requests.length], records))
   )
   await run.memory("filled", count)
+  await run.settleAndIdle()
   await run.crash(async () => kafka.offsets(await kafka.partitions()))
 }
 
@@ -129,6 +130,7 @@ const compacted = async (run, count) => {
     })
   )
   await run.memory("compacted", count)
+  await run.settleAndIdle()
   await openDashboard(run)
   await run.crash(
     async () => assert.equal((await kafka.offsets(await kafka.partitions()))[0].offset, 2 * count),

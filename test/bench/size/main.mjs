@@ -36,13 +36,17 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
   }
   const scales = (flags.scale ?? "0.1").split(",").map(Number)
   const nodeCounts = (flags.sizes ?? "1").split(",").map(Number)
+  const settleSeconds = Number(flags.settle ?? 0)
   const given = (flags.set ?? []).map((text) => /^([^=]+)=(.*)$/.exec(text)?.slice(1))
   const isValid =
     scales.every((scale) => scale > 0) &&
     nodeCounts.every((count) => Number.isInteger(count) && count > 0) &&
+    settleSeconds >= 0 &&
     !given.includes(undefined)
   if (!isValid || !chosen.every((name) => Object.hasOwn(cases, name))) {
-    say(`usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1,1] [--sizes 1,3] [--set key=value]`)
+    say(
+      `usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1,1] [--sizes 1,3] [--settle 150] [--set key=value]`
+    )
     return 2
   }
   // The nodes are killed, so Node's own flag would write no profile. Each step gets one instead.
@@ -57,7 +61,7 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
     for (const nodeCount of nodeCounts) {
       const runs = []
       for (const scale of scales)
-        runs.push(await runCase(name, scale, { nodeCount, settings: Object.fromEntries(given), say, seconds }))
+        runs.push(await runCase(name, scale, { nodeCount, settings: Object.fromEntries(given), say, seconds, settleSeconds }))
       if (runs.includes(undefined)) failures++
       else if (runs.length > 1) say(`\nFrom scale ${scales[0]} to ${scales.at(-1)}, ${growthText(runs[0], runs.at(-1))}`)
     }
