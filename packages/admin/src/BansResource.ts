@@ -13,7 +13,8 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AdminCaller, mayAs } from "./AdminCaller.js"
 import { forbidden } from "./CallerRights.js"
-import { audited, badRequest, body, done, ofMetadata, ok, pathPart, tenant } from "./AdminRequest.js"
+import { audited, badRequest, body, done, ofMetadata, ok, okList, pathPart, tenant } from "./AdminRequest.js"
+import { firstOf } from "./NamePages.js"
 
 const ban = Effect.gen(function* () {
   const given = yield* pathPart("kind")
@@ -36,8 +37,9 @@ const checkMayBan = ({ kind, tenant, value: user }: Effect.Effect.Success<typeof
 const listBans = Effect.gen(function* () {
   const tenantId = yield* tenant
   const nowMs = yield* Clock.currentTimeMillis
-  const bans = [...(yield* Metadata).image().bansByKey.valuesWithPrefix(nameKey(tenantId, ""))]
-  return ok(bans.filter(({ untilMs }) => untilMs === undefined || untilMs > nowMs))
+  const bans = (yield* Metadata).image().bansByKey.valuesWithPrefix(nameKey(tenantId, ""))
+  const { items } = yield* firstOf(bans, ({ untilMs }) => untilMs === undefined || untilMs > nowMs, Number.POSITIVE_INFINITY)
+  return yield* okList(items)
 })
 
 const putBan = Effect.gen(function* () {

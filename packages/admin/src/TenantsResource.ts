@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import { AdminCaller } from "./AdminCaller.js"
 import { forbidden } from "./CallerRights.js"
 import { deleteTenantInPortions } from "./internal/deleteTenantInPortions.js"
+import { firstOf } from "./NamePages.js"
 import { clear } from "./TenantRemoval.js"
 import {
   AdminError,
@@ -24,6 +25,7 @@ import {
   notFound,
   ofMetadata,
   ok,
+  okList,
   pathPart,
   readThenWrite
 } from "./AdminRequest.js"
@@ -47,10 +49,10 @@ const quotaOf = (wished: PutTenantBody, known: TenantQuota): TenantQuota =>
 
 const listTenants = Effect.gen(function* () {
   const { tenant: own } = yield* AdminCaller
-  const tenants = [...(yield* Metadata).image().tenantsById.values()]
-    .filter(({ tenant }) => tenant === (own ?? tenant))
-    .map(summaryOf)
-  return ok(tenants.sort((one, other) => (one.name < other.name ? -1 : 1)))
+  // The table is in the order of names.
+  const tenants = (yield* Metadata).image().tenantsById.values()
+  const { items } = yield* firstOf(tenants, ({ tenant }) => tenant === (own ?? tenant), Number.POSITIVE_INFINITY)
+  return yield* okList(items, summaryOf)
 })
 
 const showTenant = Effect.gen(function* () {
