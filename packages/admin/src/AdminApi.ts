@@ -28,6 +28,7 @@ import * as AlarmsResource from "./AlarmsResource.js"
 import * as AuditResource from "./AuditResource.js"
 import * as BackupResource from "./BackupResource.js"
 import * as BacklogResource from "./BacklogResource.js"
+import { answerOfBytes } from "./internal/answerBytes.js"
 import * as BansResource from "./BansResource.js"
 import * as BrokersResource from "./BrokersResource.js"
 import * as ChangesResource from "./ChangesResource.js"
@@ -176,7 +177,7 @@ const appOf = (api: Api) => confirmed(HttpRouter.withRouterConfig(allowed(api), 
 type Request = HttpServerRequest.HttpServerRequest
 type Needs = Exclude<Effect.Effect.Context<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>
 
-/** What a path answers, as text. */
+/** What a path answers, as a whole. */
 const look =
   (api: ApiApp, routes: Routes): Watches.Look =>
   (path, role, caller) => {
@@ -188,10 +189,7 @@ const look =
     const request = requestOf("GET", `/api/v1${path}`, undefined)
     return Effect.flatMap(api, wholeResponseOf).pipe(
       withErrors,
-      Effect.map(({ body, status }) => ({
-        status,
-        text: body._tag === "Uint8Array" ? Buffer.from(body.body.buffer, body.body.byteOffset, body.body.length).toString() : ""
-      })),
+      Effect.map(({ body, status }) => answerOfBytes(status, body._tag === "Uint8Array" ? body.body : Buffer.alloc(0))),
       Effect.provideService(AdminCaller, { user: undefined, ...caller, role, isWatching: true }),
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
       Effect.scoped

@@ -15,6 +15,7 @@ import { AdminCaller, mayAs } from "./AdminCaller.js"
 import { bearerOf, disconnect, sameText } from "./AdminGuard.js"
 import { AdminError, query } from "./AdminRequest.js"
 import { AdminServer } from "./AdminServer.js"
+import { bytesOfAnswer, unbrokenSlicesOf } from "./internal/answerBytes.js"
 import { portionBytes } from "./internal/Portion.js"
 import { EventsQuery } from "./Queries.js"
 import { isSignInToken } from "./SignIns.js"
@@ -26,20 +27,30 @@ const heartbeat = "15 seconds"
 /** These are looked at for each caller apart. A shared look has no user, and so no right to payloads. */
 const payloadPaths = /^\/(records|retained|delayed)\/|^\/(rules|connectors|schema-checks)\b|^\/[^?]+\/(records|messages)(\?|$)/
 
-/** The events in pieces of limited size. The line breaks of a long list are left out, because they would end the event's data. */
-function* piecesOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
-  let piece = answers.length === 0 ? ":\n\n" : ""
-  for (const [path, { status, text }] of answers) {
-    piece += `data: {"watch":${JSON.stringify(path)},"status":${status},"body":`
-    for (const line of (text === "" ? "null" : text).split("\n")) {
-      piece += line
-      if (piece.length < portionBytes) continue
-      yield Buffer.from(piece)
-      piece = ""
-    }
-    piece += "}\n\n"
+/** The line breaks of a long list are left out, because they would end the event's data. */
+function* partsOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
+  if (answers.length === 0) yield Buffer.from(":\n\n")
+  for (const [path, answer] of answers) {
+    const bytes = bytesOfAnswer(answer)
+    yield Buffer.from(`data: {"watch":${JSON.stringify(path)},"status":${answer.status},"body":`)
+    yield* unbrokenSlicesOf(bytes.length === 0 ? Buffer.from("null") : bytes)
+    yield Buffer.from("}\n\n")
   }
-  yield Buffer.from(piece)
+}
+
+/** The events in pieces of limited size. */
+function* piecesOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
+  const parts: Array<Buffer> = []
+  let sizeBytes = 0
+  for (const part of partsOf(answers)) {
+    if (sizeBytes >= portionBytes) {
+      yield Buffer.concat(parts.splice(0))
+      sizeBytes = 0
+    }
+    parts.push(part)
+    sizeBytes += part.length
+  }
+  yield Buffer.concat(parts)
 }
 
 const streamOf = (pieces: Iterator<Buffer>): Stream.Stream<Buffer> => {

@@ -11,11 +11,14 @@ import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import type { AdminCallerService } from "./AdminCaller.js"
+import { isSameAnswer } from "./internal/answerBytes.js"
 
 export interface Answer {
   readonly status: number
   /** JSON. */
   readonly text: string
+  /** The same JSON as UTF-8. If it is present, `text` may be decoded at each use, which takes long for a long list. */
+  readonly bytes?: Uint8Array
 }
 
 /** What the path answers whoever has the role, or that one caller. */
@@ -68,7 +71,7 @@ export const make = (look: Look): Effect.Effect<WatchesService, never, Scope> =>
         const startMs = performance.now()
         const answer = yield* look(...asked)
         const tookMs = performance.now() - startMs
-        if (answer.status !== watch.last?.status || answer.text !== watch.last.text) {
+        if (watch.last === undefined || !(yield* isSameAnswer(answer, watch.last))) {
           watch.last = answer
           for (const listener of watch.listeners) listener(answer)
         }
