@@ -1,6 +1,8 @@
 /**
  * Work on a virtual host that takes several turns of the event loop, while the virtual host changes.
  */
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
 import type { FromHome, FromMirror } from "@effectmq/schemas/rpc/HostLink"
@@ -9,6 +11,8 @@ import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { bindAll } from "../src/admin/AmqpDeclarations.js"
+import * as AmqpResource from "../src/admin/AmqpResource.js"
+import { AmqpServer } from "../src/AmqpServer.js"
 import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
 import { Definitions, DefinitionsError } from "../src/Definitions.js"
 import type { Routed } from "../src/exchanges/Matcher.js"
@@ -58,7 +62,7 @@ const start = async () => {
     outcomeOf<HostedQueue>((done) =>
       host.declareQueue({ name, durable, autoDelete: false, arguments: emptyTable }, undefined, {}, done)
     )
-  return { declare, host, storedCount: () => definitions.count?.("default"), writes }
+  return { declare, host, hosts, storedCount: () => definitions.count?.("default"), writes }
 }
 
 it("stores bindings together, and deletes very many before their exchange, also after a failed write", async () => {
@@ -144,6 +148,30 @@ it.each(["x-consistent-hash", "x-modulus-hash", "x-random"])("lets %s choose no 
     const { queues } = findRoute(host.topology, host.exchangeNamed("shares"), { routingKey: `k${at}` } as Routed)
     expect(queues.map(({ name }) => name)).toEqual([staying.definition.name])
   }
+})
+
+it("lists the bindings to a queue and an exchange of one name without copying them all", async () => {
+  const { declare, host, hosts } = await start()
+  await declare("jobs")
+  await outcomeOf((done) => host.declareExchange(directExchange("jobs"), done))
+  bindMany(host, "amq.direct", "jobs", 9000)
+  const ends = { source: "amq.fanout", destination: "jobs", destinationKind: "exchange" } as const
+  host.bind({ ...ends, routingKey: "last", arguments: emptyTable }, () => {})
+  const copy = vi.spyOn(host.topology, "bindingsTo")
+  const keysOf = async (query: string) => {
+    const request = HttpServerRequest.fromWeb(new Request(`http://admin/amqp/bindings?${query}`))
+    const answer = AmqpResource.router.pipe(
+      Effect.provideService(HttpServerRequest.HttpServerRequest, request),
+      Effect.provideService(AmqpServer, { hosts } as never),
+      Effect.provide(MetadataStore.layerMemory())
+    ) as Effect.Effect<HttpServerResponse.HttpServerResponse>
+    const listed = await HttpServerResponse.toWeb(await Effect.runPromise(answer)).json()
+    return (listed as ReadonlyArray<{ readonly routingKey: string }>).map(({ routingKey }) => routingKey)
+  }
+  expect(await keysOf("destination=jobs")).toEqual([...Array.from({ length: 9000 }, (_, at) => `k${at}`), "last"])
+  expect(await keysOf("destination=jobs&limit=2")).toEqual(["k0", "k1"])
+  expect(await keysOf("destination=jobs&source=amq.fanout")).toEqual(["last"])
+  expect(copy.mock.calls).toEqual([])
 })
 
 it("gives a stored successor none of the bindings that are still to be removed", async () => {

@@ -7,7 +7,7 @@ import { policyKind } from "../Definitions.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { isSamePolicy } from "../exchanges/Policies.js"
-import type { HostedQueue } from "../exchanges/Topology.js"
+import type { HostedQueue, Topology } from "../exchanges/Topology.js"
 import type { VirtualHost } from "../exchanges/VirtualHost.js"
 import {
   AmqpBindingBody,
@@ -200,6 +200,11 @@ function* bindingsOf(exchanges: Iterable<Exchange>): Generator<Binding> {
   for (const { bindingsByKey } of exchanges) yield* bindingsByKey.values()
 }
 
+function* bindingsTo(topology: Topology, destination: string): Generator<Binding> {
+  yield* topology.eachBindingTo("queue", destination)
+  yield* topology.eachBindingTo("exchange", destination)
+}
+
 const listBindings = Effect.gen(function* () {
   const { destination, limit, source, tenant } = yield* query(BindingsQuery)
   const { topology } = yield* hostOf(yield* knownTenant(tenant))
@@ -208,7 +213,7 @@ const listBindings = Effect.gen(function* () {
   const candidates =
     destination === undefined
       ? bindingsOf(source === undefined ? topology.exchangesByName.values() : Arr.fromNullable(topology.exchange(source)))
-      : topology.bindingsTo("queue", destination).concat(topology.bindingsTo("exchange", destination))
+      : bindingsTo(topology, destination)
   const { items } = yield* firstOf(candidates, isWanted, limit ?? Number.POSITIVE_INFINITY)
   return yield* okList(items, (one) => ({
     source: one.source,

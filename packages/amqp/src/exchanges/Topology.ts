@@ -246,6 +246,11 @@ export class Topology implements Routes {
     return this.bindingsByDestination.get(destinationKey(kind, name))?.valueArray() ?? []
   }
 
+  /** The same without a copy. Bindings may come and go during the iteration. */
+  eachBindingTo(kind: Binding["destinationKind"], name: string): Iterable<Binding> {
+    return this.bindingsByDestination.get(destinationKey(kind, name))?.values() ?? []
+  }
+
   bindingCountTo(kind: Binding["destinationKind"], name: string): number {
     return this.bindingsByDestination.get(destinationKey(kind, name))?.size ?? 0
   }
