@@ -308,6 +308,32 @@ it.each(["open", "opening"])(
   }
 )
 
+/** The stored queue waits for an exclusive one that has too many bindings for one turn. */
+const startBlockedByLarge = async () => {
+  const started = await startWithExclusive()
+  await started.finishOpening()
+  await started.importQueue()
+  for (let at = 0; at < 7000; at++) started.host.bind(bindingOf(at === 0 ? "kept" : `key-${at}`), () => {})
+  return started
+}
+
+it("removes the many bindings of a transient queue in steps, before the stored queue takes its name", async () => {
+  const { host, keys, owner } = await startBlockedByLarge()
+  host.release(owner)
+  expect([host.topology.queue("jobs"), host.topology.bindingCount]).toEqual([undefined, 7000])
+  const transient = new Promise((resolve) => host.declareQueue({ ...jobs, durable: false }, undefined, {}, resolve))
+  expect(String(await transient)).toContain("durable")
+  expect(keys()).toEqual({ inMemory: ["kept", "old"], stored: ["kept", "old"] })
+})
+
+it("does not open a stored queue that is deleted during those steps", async () => {
+  const { host, keys, owner } = await startBlockedByLarge()
+  host.release(owner)
+  host.apply({ change: "deleted", definition: { kind: "queue", queue: jobs } })
+  const declared = new Promise((resolve) => host.declareQueue({ ...jobs, durable: false }, undefined, {}, resolve))
+  expect([await declared, keys().inMemory]).toEqual([undefined, []])
+})
+
 it("does not open a stored queue that was deleted while it waited for its name", async () => {
   const { finishOpening, host, importQueue, keys, owner, write } = await startWithExclusive()
   await finishOpening()

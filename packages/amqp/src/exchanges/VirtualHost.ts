@@ -342,8 +342,8 @@ export class VirtualHost implements QueueHost {
     this.removals.remove("queue", hosted.definition.name)
     const answer = () => done && this.removals.whenFree("queue", hosted.definition.name, () => done(undefined, ready))
     const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(answer))
-    const blocked = this.opening.unblock(hosted.definition.name)
-    if (blocked !== undefined) this.applyStored({ kind: "queue", queue: blocked }, () => {})
+    const open = (queue: QueueDefinition) => this.applyStored({ kind: "queue", queue }, () => {})
+    this.removals.whenFree("queue", hosted.definition.name, () => this.opening.unblock(hosted.definition.name, open))
   }
 
   /** The connection ends: its exclusive queues are gone or abandoned when this returns. */

@@ -5,7 +5,8 @@
  * - A waiting binding is applied only if it has not been deleted or replaced since it began to wait.
  * - If a stored queue fails to open, its bindings wait for the next attempt. They are still stored, so the deletion of their exchange must find them.
  * - When it opens at last, it gets them in steps, and counts as being opened until it has them all.
- * - A stored queue whose name a transient queue holds is blocked. It counts as failed, and its next attempt begins when that queue ends.
+ * - A stored queue whose name a transient queue holds is blocked. It counts as failed, and its next attempt begins when that queue has
+ *   ended and its bindings are gone. An earlier attempt would have to remove them all in one turn.
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
@@ -55,11 +56,11 @@ export class OpeningQueues {
     if (!this.bindingsByFailedQueue.has(name)) this.bindingsByFailedQueue.set(name, new LargeMap())
   }
 
-  /** Returns the stored queue that has waited for the name. The caller must open it. */
-  unblock(name: string): QueueDefinition | undefined {
+  /** Calls `open` if a stored queue has waited for the name. */
+  unblock(name: string, open: (definition: QueueDefinition) => void): void {
     const definition = this.blockedByName.get(name)
     this.blockedByName.delete(name)
-    return definition
+    if (definition !== undefined) open(definition)
   }
 
   /** Gives an opened queue its remaining bindings at once. Its deletion needs this, because that must find them all. */
