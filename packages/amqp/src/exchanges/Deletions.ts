@@ -5,6 +5,7 @@
  * - A declaration or binding of a reserved name waits for the outcome. Otherwise the deletion could remove an object that was confirmed after it began.
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
  * - A deletion includes the bindings that are still being stored or that wait for their queue to open, so that a successor inherits none.
+ * - Very many bindings to an object are read from the topology between the writes. A queue that leaves earlier must use `storeEnded`.
  */
 import { groupBy } from "effect/Array"
 import type { AmqpError } from "../codec/ReplyCode.js"
@@ -24,7 +25,7 @@ interface Deletion {
   /** The bindings that are still to be removed before the object, if it has too many for one write. */
   readonly early: Array<Binding>
   /** More of them, which refill `early`. */
-  readonly unread: Iterator<Binding> | undefined
+  unread: Iterator<Binding> | undefined
   readonly changes: ReadonlyArray<DefinitionChange>
   /** The requests that wait for the outcome. It is undefined after a write that has failed. */
   waiting?: Array<(error: AmqpError | undefined) => void> | undefined
@@ -44,6 +45,11 @@ export const definitionOf = (handle: HostedQueue | Exchange): Definition =>
   handle instanceof Exchange ? { kind: "exchange", exchange: handle.declaration } : { kind: "queue", queue: handle.definition }
 
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
+
+function* chained(first: Iterator<Binding> | undefined, second: Iterable<Binding>): Generator<Binding> {
+  if (first !== undefined) yield* { [Symbol.iterator]: () => first }
+  yield* second
+}
 
 export class Deletions {
   private readonly deletionsByKey = new Map<string, Deletion>()
@@ -110,10 +116,12 @@ export class Deletions {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
     // In the order of the store, neighbours are deleted together. In any other order, each deletion misses the processor's caches.
-    const unread = isExchange && handle.bindingsByKey.size > bindingsPerWriteMax ? this.storedFrom?.(name) : undefined
+    const stored = isExchange && handle.bindingsByKey.size > bindingsPerWriteMax ? this.storedFrom?.(name) : undefined
     const outgoing =
-      isExchange && unread === undefined ? handle.bindingsByKey.valueArray().concat(this.opening?.bindingsFrom(name) ?? []) : []
-    const early = outgoing.concat(this.topology.bindingsTo(kind, name))
+      isExchange && stored === undefined ? handle.bindingsByKey.valueArray().concat(this.opening?.bindingsFrom(name) ?? []) : []
+    const hasManyIncoming = this.topology.bindingCountTo(kind, name) > bindingsPerWriteMax
+    const unread = hasManyIncoming ? chained(stored, this.topology.eachBindingTo(kind, name)) : stored
+    const early = hasManyIncoming ? outgoing : outgoing.concat(this.topology.bindingsTo(kind, name))
     const bindings = early.splice(-bindingsPerWriteMax)
     for (const { binding } of this.storingBindings) {
       const isDestination = binding.destinationKind === kind && binding.destination === name
@@ -122,6 +130,14 @@ export class Deletions {
     const object = definitionOf(handle)
     const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
     this.write(keyOf(kind, name), { object, early, unread, changes, waiting: [] }, done, () => handle.isDeleted)
+  }
+
+  /** Stores the deletion of a queue that is about to leave the topology, unless that has begun. Its bindings leave too, so they are copied. */
+  storeEnded(hosted: HostedQueue): void {
+    const { name } = hosted.definition
+    if (!this.isPending("queue", name)) this.store(hosted, () => {})
+    const deletion = this.deletionsByKey.get(keyOf("queue", name))
+    if (deletion?.unread !== undefined) deletion.unread = this.topology.bindingsTo("queue", name).values()
   }
 
   /** Whether a deletion of the name is being stored. */
@@ -156,10 +172,10 @@ export class Deletions {
       if (!isUnfinished) this.deletionsByKey.delete(key)
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
     }
-    const { changes, early, object, unread } = deletion
+    const { changes, early, object } = deletion
     const writeNext = (): void => {
       while (early.length < bindingsPerWriteMax) {
-        const next = unread?.next()
+        const next = deletion.unread?.next()
         if (next === undefined || next.done === true) break
         early.push(next.value)
       }

@@ -209,8 +209,7 @@ export class Topology implements Routes {
   removeExchange(name: string, bindingsMax = Number.POSITIVE_INFINITY): ReadonlyArray<Binding> {
     const exchange = this.exchangesByName.get(name) ?? this.abandonedExchangesByName.get(name)
     if (exchange === undefined) return []
-    const count = exchange.bindingsByKey.size + this.bindingCountTo("exchange", name)
-    const gone = count > bindingsMax ? [] : this.bindingsOf("exchange", name)
+    const gone = this.bindingCountOf("exchange", name) > bindingsMax ? [] : this.bindingsOf("exchange", name)
     for (const binding of gone) this.unbind(binding)
     if (exchange.bindingsByKey.size > 0) this.removedByName.set(name, exchange)
     this.exchangesByName.delete(name)
@@ -259,6 +258,18 @@ export class Topology implements Routes {
   bindingsOf(kind: Binding["destinationKind"], name: string): Array<Binding> {
     const source = kind === "exchange" ? this.sourceNamed(name) : undefined
     return (source?.bindingsByKey.valueArray() ?? []).concat(this.bindingsTo(kind, name))
+  }
+
+  /** The same without a copy. Bindings may come and go during the iteration. */
+  *eachBindingOf(kind: Binding["destinationKind"], name: string): Generator<Binding> {
+    if (kind === "exchange") yield* this.sourceNamed(name)?.bindingsByKey.values() ?? []
+    yield* this.eachBindingTo(kind, name)
+  }
+
+  /** A binding from an exchange to itself counts twice. */
+  bindingCountOf(kind: Binding["destinationKind"], name: string): number {
+    const source = kind === "exchange" ? this.sourceNamed(name) : undefined
+    return (source?.bindingsByKey.size ?? 0) + this.bindingCountTo(kind, name)
   }
 
   private sourceNamed(name: string): Exchange | undefined {

@@ -390,7 +390,7 @@ export class VirtualHost implements QueueHost {
     this.opening.finish(queue.name)
     const hosted = this.topology.handleOf(queue)
     if (hosted === undefined) return
-    if (isKept(hosted) && !this.deletions.isPending("queue", queue.name)) this.deletions.store(hosted, () => {})
+    if (isKept(hosted)) this.deletions.storeEnded(hosted)
     if (!hosted.isDeleted) this.endQueue(hosted)
   }
 

@@ -31,7 +31,8 @@ const workPerExchange = 2
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
 export class Removals {
-  private readonly bindingsByKey = new Map<string, Array<Binding>>()
+  /** These read the topology as it is. No binding is added to a removed object, and a successor is added only after its entry has left this map. */
+  private readonly bindingsByKey = new Map<string, Iterator<Binding>>()
   private readonly abandoned: Array<HostedQueue> = []
   /** The requests that check again after the next step. */
   private readonly waiting: Array<() => void> = []
@@ -48,9 +49,8 @@ export class Removals {
     const { topology } = this
     const bindingsMax = this.isClearing ? 0 : bindingsAtOnceMax
     const gone = kind === "queue" ? topology.removeQueue(name, bindingsMax) : topology.removeExchange(name, bindingsMax)
-    const left = topology.bindingsOf(kind, name)
-    if (left.length > 0) {
-      this.bindingsByKey.set(keyOf(kind, name), left)
+    if (topology.bindingCountOf(kind, name) > 0) {
+      this.bindingsByKey.set(keyOf(kind, name), topology.eachBindingOf(kind, name))
       this.schedule()
     }
     this.host.leave(gone)
@@ -121,14 +121,19 @@ export class Removals {
     return this.topology.bindingCountTo("queue", definition.name)
   }
 
-  /** Returns how many bindings it has handled. */
+  /** Returns the work that it has done. That is at least 1 for an object whose bindings have all gone with their other ends. */
   private unbind(key: string, countMax: number): number {
     const bindings = this.bindingsByKey.get(key)
     if (bindings === undefined) return 0
-    const some = bindings.splice(-countMax)
-    if (bindings.length === 0) this.bindingsByKey.delete(key)
+    const some: Array<Binding> = []
+    while (some.length < countMax) {
+      const next = bindings.next()
+      if (next.done === true) break
+      some.push(next.value)
+    }
+    if (some.length < countMax) this.bindingsByKey.delete(key)
     this.host.leave(some.filter((binding) => this.topology.unbind(binding)))
-    return some.length
+    return Math.max(1, some.length)
   }
 
   private schedule(): void {
