@@ -3,6 +3,7 @@
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
 import type { FromHome, FromMirror } from "@effectmq/schemas/rpc/HostLink"
@@ -13,12 +14,15 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { bindAll } from "../src/admin/AmqpDeclarations.js"
 import * as AmqpResource from "../src/admin/AmqpResource.js"
 import { AmqpServer } from "../src/AmqpServer.js"
-import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
+import { emptyTable, type FieldTable, long, tableOf } from "../src/codec/FieldTable.js"
+import { AmqpError } from "../src/codec/ReplyCode.js"
 import { Definitions, DefinitionsError } from "../src/Definitions.js"
 import type { Routed } from "../src/exchanges/Matcher.js"
 import { findRoute } from "../src/exchanges/Route.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
 import type { Done, VirtualHost } from "../src/exchanges/VirtualHost.js"
+import { nil } from "../src/internal/amqp10/codec/Value.js"
+import { manage, type Response } from "../src/internal/amqp10/management/manage.js"
 import type { HomeHost } from "../src/internal/spread/HomeHost.js"
 import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
 import { fromSent } from "../src/internal/spread/sentDefinitions.js"
@@ -172,6 +176,93 @@ it("lists the bindings to a queue and an exchange of one name without copying th
   expect(await keysOf("destination=jobs&limit=2")).toEqual(["k0", "k1"])
   expect(await keysOf("destination=jobs&source=amq.fanout")).toEqual(["last"])
   expect(copy.mock.calls).toEqual([])
+})
+
+/** Returns a function that tells the length of the longest copy of a map's values. */
+const watchCopies = (): (() => number) => {
+  const copy = vi.spyOn(LargeMap.prototype, "valueArray")
+  onTestFinished(() => copy.mockRestore())
+  return () => Math.max(0, ...copy.mock.results.map(({ value }) => (value as ReadonlyArray<unknown>).length))
+}
+
+const bindingTo = (destinationKind: "queue" | "exchange", routingKey: string, given: FieldTable = emptyTable) =>
+  ({ source: "amq.direct", destination: "jobs", destinationKind, routingKey, arguments: given }) as const
+
+/** Declares a queue or an exchange with the name `jobs`, and binds it 6,000 times. */
+const startWithBound = async (kind: "queue" | "exchange", durable: boolean) => {
+  const started = await start()
+  const { declare, host } = started
+  if (kind === "queue") await declare("jobs", durable)
+  else await outcomeOf((done) => host.declareExchange(directExchange("jobs", durable), done))
+  for (let part = 0; part < 60; part++) {
+    const bound: Array<Promise<unknown>> = []
+    host.bindTogether(() => {
+      for (let at = 0; at < 100; at++) bound.push(outcomeOf((done) => host.bind(bindingTo(kind, `${part}.${at}`), done)))
+    })
+    await Promise.all(bound)
+  }
+  return started
+}
+
+it.each([
+  ["queue", false],
+  ["queue", true],
+  ["exchange", false],
+  ["exchange", true]
+] as const)("deletes the %s without copying its many bindings (durable: %s)", async (kind, durable) => {
+  const { host, storedCount, writes } = await startWithBound(kind, durable)
+  const longestCopy = watchCopies()
+  const remove = () =>
+    outcomeOf<unknown>((done) =>
+      kind === "queue" ? host.deleteQueue(host.queueNamed("jobs", {}), done) : host.deleteExchange("jobs", false, done)
+    )
+  writes.failing = writes.count + 2
+  if (durable) await expect(remove()).rejects.toThrow("no leader")
+  await remove()
+  expect([storedCount(), host.topology.bindingCount, longestCopy()]).toEqual([0, 0, 0])
+})
+
+it.each(["alone", "during its deletion"])(
+  "deletes all stored bindings of a queue that ends %s, after a failed write",
+  async (when) => {
+    const { declare, host, storedCount, writes } = await startWithBound("queue", true)
+    const hosted = host.queueNamed("jobs", {})
+    writes.failing = writes.count + 2
+    if (when !== "alone") host.deleteQueue(hosted, () => {})
+    host.ended(hosted.queue)
+    await vi.waitUntil(() => writes.count >= writes.failing && host.topology.bindingCount === 0, { timeout: 10_000 })
+    await declare("jobs", true)
+    expect(storedCount()).toBe(1)
+  }
+)
+
+it("finds and removes a binding for AMQP 1.0 in steps, with the rights that the client has at the end", async () => {
+  const { host } = await startWithBound("queue", false)
+  const [plain, special] = [bindingTo("queue", "0.0"), bindingTo("queue", "0.0", tableOf({ size: long(1) }))]
+  host.bind(special, () => {})
+  let mayRead = true
+  const connection = { refused: () => new AmqpError("accessRefused", "read access to exchange refused") }
+  const client = { connection, host, rights: { read: () => mayRead, write: () => true } }
+  const ask = (method: string, target: string) =>
+    new Promise((resolve) => manage({ client, peer: { output: {} } } as never, { method, target, body: nil }, resolve))
+  const longestCopy = watchCopies()
+  slowClock()
+
+  const listed = ask("GET", "/bindings?src=amq.direct&dstq=jobs&key=0.0")
+  host.unbind(plain, () => {})
+  host.bind(plain, () => {})
+  const locations = JSON.stringify(((await listed) as Response).body).match(/\/bindings\/[^"]+/g) ?? []
+  expect(locations).toHaveLength(2)
+  const [ofPlain = "", ofSpecial = ""] = locations
+
+  const refused = ask("DELETE", ofSpecial)
+  mayRead = false
+  expect([await refused, host.topology.bindingCount]).toMatchObject([{ condition: "amqp:unauthorized-access" }, 6001])
+  mayRead = true
+  expect([await ask("DELETE", ofSpecial), host.topology.bindingCount]).toEqual([{ status: 204 }, 6000])
+  const search = vi.spyOn(host.topology, "eachBindingTo")
+  expect([await ask("DELETE", ofPlain), host.topology.bindingCount]).toEqual([{ status: 204 }, 5999])
+  expect([search.mock.calls.length, longestCopy()]).toEqual([0, 0])
 })
 
 it("gives a stored successor none of the bindings that are still to be removed", async () => {

@@ -3,6 +3,7 @@
  * RabbitMQ, a missing right ends the session.
  */
 import { createHash } from "node:crypto"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { emptyTable, type FieldTable, text } from "../../../codec/FieldTable.js"
 import { AmqpError } from "../../../codec/ReplyCode.js"
 import { replyAddress, replyTakerOf } from "../../../connection/replies.js"
@@ -43,6 +44,9 @@ export interface Response {
 }
 
 class BadRequest extends Error {}
+
+/** Bindings between two looks at the clock in a search. */
+const bindingsPerLook = 64
 
 const object = (values: Readonly<Record<string, Value>>): Value => map(pairsOf(string, values))
 const countResponse = (count: number): Response => ({ status: 200, body: object({ message_count: integer("ulong", count) }) })
@@ -152,7 +156,7 @@ class Managing {
       case "POST /bindings":
         return this.bind()
       case "GET /bindings":
-        return this.done({ status: 200, body: list(this.bindingsBy(new URLSearchParams(query)).map(bindingValue)) })
+        return this.listBindings(new URLSearchParams(query))
       case "DELETE /bindings/*":
         return this.unbind(new URLSearchParams(segment?.replaceAll(";", "&")))
       case "PUT /auth/tokens":
@@ -290,19 +294,56 @@ class Managing {
   }
 
   /** Needs the rights of unbinding, which is what clients ask for them. */
-  private bindingsBy(query: URLSearchParams): ReadonlyArray<Binding> {
-    const { client } = this.session
+  private wantedBinding(query: URLSearchParams): Binding {
     const wanted = this.bindingOf(query.get("src"), query.get("dstq"), query.get("dste"), query.get("key"))
-    checkBinding(client, wanted)
-    const all = [...client.host.topology.bindingsTo(wanted.destinationKind, wanted.destination)]
-    work.units += all.length >> 3
-    return all.filter(({ routingKey, source }) => source === wanted.source && routingKey === wanted.routingKey)
+    checkBinding(this.session.client, wanted)
+    return wanted
+  }
+
+  /**
+   * Finds, in steps, the bindings that differ from `wanted` at most in their arguments. With `hash`, it finds only the one that has that
+   * `argumentsHash`. The connection reads no further request meanwhile, but its rights may change, so they are checked again.
+   */
+  private findBindings(wanted: Binding, hash: string | undefined, act: (found: ReadonlyArray<Binding>) => void): void {
+    const { client } = this.session
+    const candidates = client.host.topology.eachBindingTo(wanted.destinationKind, wanted.destination)
+    // A binding that is removed and added again between two steps is met twice.
+    const foundByKey = new Map<string, Binding>()
+    const end = () =>
+      this.step(() => {
+        checkBinding(client, wanted)
+        act([...foundByKey.values()])
+      })
+    function* search(): Generator<void> {
+      let count = 0
+      for (const one of candidates) {
+        if (one.source === wanted.source && one.routingKey === wanted.routingKey) {
+          if (hash === undefined || argumentsHash(one) === hash) foundByKey.set(bindingKey(one), one)
+          if (hash !== undefined && foundByKey.size > 0) break
+        }
+        if (++count % bindingsPerLook !== 0) continue
+        work.units += bindingsPerLook >> 3
+        yield
+      }
+      end()
+    }
+    runInSteps(search())
+  }
+
+  private listBindings(query: URLSearchParams): void {
+    this.findBindings(this.wantedBinding(query), undefined, (found) =>
+      this.done({ status: 200, body: list(found.map(bindingValue)) })
+    )
   }
 
   private unbind(query: URLSearchParams): void {
-    const binding = this.bindingsBy(query).find((one) => argumentsHash(one) === (query.get("args") ?? ""))
-    if (binding === undefined) this.done({ status: 204 })
-    else this.session.client.host.unbind(binding, this.noContent)
+    const { host } = this.session.client
+    const wanted = this.wantedBinding(query)
+    const hash = query.get("args") ?? ""
+    const remove = (binding: Binding | undefined): void =>
+      binding === undefined ? this.done({ status: 204 }) : host.unbind(binding, this.noContent)
+    if (hash === "") remove(host.topology.exchange(wanted.source)?.bindingsByKey.get(bindingKey(wanted)))
+    else this.findBindings(wanted, hash, ([binding]) => remove(binding))
   }
 
   private renewToken(): void {
