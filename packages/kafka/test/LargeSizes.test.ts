@@ -255,7 +255,7 @@ it("a snapshot leaves out the uncommitted batches of packed producers", () => {
     const batches = [{ firstSequence: 0, lastSequence: 0, baseOffset: offset, lastOffset: offset }]
     producers.set({ producerId, epoch: 0, seenMs: 1, firstSequence: 0, batches })
   }
-  const encoded = producers.encoded(300_000, { bytesMax: 2 ** 20, countMax: 2000 })
+  const encoded = producers.encoded(300_000, { bytesMax: 2 ** 20 })
   expect(Array.from(encoded, ({ batches }) => batches.length)).toEqual(range(2000).map((at) => Number(at < 300)))
 })
 

@@ -4,8 +4,9 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { LazyMap } from "./LazyCollections.js"
-import { EncodedProducers, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"
+import { EncodedProducers, mergeBatches, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"
 
 /** When twice as many are objects, the older half is packed. */
 const recentMin = 512
@@ -28,22 +29,29 @@ const lastOffsetOf = (text: string): number => {
   return zigzag / 2
 }
 
+/** The number of batches is the fifth varlong of the text. */
+const batchCountOf = (text: string): number => {
+  let at = 0
+  for (let left = 4; left > 0; at++) if (text.charCodeAt(at) < 0x80) left--
+  return text.charCodeAt(at) / 2
+}
+
 const before = (producer: ProducerState, offset: number): ProducerState => ({
   ...producer,
   batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
 })
 
 const textsPerJoin = 1024
+const mergesPerStep = 64
 
 /**
- * Joins as many of the last texts as fit the limits. The texts are scattered over the heap, so each group of them is measured and joined
+ * Joins as many of the last texts as fit the limit. The texts are scattered over the heap, so each group of them is measured and joined
  * while it is in the processor's cache.
  */
-const joinLast = (texts: ReadonlyArray<string>, countMax: number, bytesMax: number): EncodedProducers => {
-  const first = Math.max(0, texts.length - countMax)
+const joinLast = (texts: ReadonlyArray<string>, bytesMax: number): EncodedProducers => {
   const groups: Array<string> = []
   let [from, until, sizeBytes] = [texts.length, texts.length, 0]
-  while (from > first && sizeBytes + texts[from - 1].length <= bytesMax) {
+  while (from > 0 && sizeBytes + texts[from - 1].length <= bytesMax) {
     sizeBytes += texts[--from].length
     if (until - from < textsPerJoin) continue
     groups.push(texts.slice(from, until).join(""))
@@ -61,6 +69,7 @@ export class ProducerMap {
   private packedById: Map<number, string> | undefined
   /** No batch of a packed producer is behind this offset. */
   private packedOffsetMax = -1
+  private packedBytes = 0
 
   get size(): number {
     return this.recentById.size + (this.packedById?.size ?? 0)
@@ -93,7 +102,9 @@ export class ProducerMap {
   }
 
   delete(producerId: number): void {
-    if (!this.recentById.delete(producerId)) this.packedById?.delete(producerId)
+    if (this.recentById.delete(producerId)) return
+    this.packedBytes -= this.packedById?.get(producerId)?.length ?? 0
+    this.packedById?.delete(producerId)
   }
 
   /** Deletes the longest silent producers until at most `countMax` remain, without unpacking them. */
@@ -101,7 +112,7 @@ export class ProducerMap {
     for (const byId of [this.packedById, this.recentById]) {
       for (const producerId of byId?.keys() ?? []) {
         if (this.size <= countMax) return
-        byId?.delete(producerId)
+        this.delete(producerId)
       }
     }
   }
@@ -119,18 +130,39 @@ export class ProducerMap {
     yield* recent
   }
 
-  /** The most recent producers that fit the limits, with their batches before `offset`. */
-  encoded(offset: number, { bytesMax, countMax }: { readonly bytesMax: number; readonly countMax: number }): EncodedProducers {
+  /**
+   * Merges the batches of the longest silent producers until the packed ones take at most `bytesMax`. A producer with one entry takes at
+   * most 42 bytes. The batches before `offset` must be committed. The job yields where its caller may pause.
+   */
+  *mergeInSteps(offset: number, bytesMax: number): Generator<void> {
+    let left = this.packedById?.size ?? 0
+    for (const text of this.packedById?.values() ?? []) {
+      if (this.packedBytes <= bytesMax || left-- === 0) return
+      if (batchCountOf(text) > 1) {
+        const producer = unpack(text)
+        producer.batches = mergeBatches(producer.batches, offset)
+        this.setPacked(producer)
+      }
+      if (left % mergesPerStep === 0) yield
+    }
+  }
+
+  /** The producers with their batches before `offset`. The longest silent are left out only if merging their batches is not enough. */
+  encoded(offset: number, { bytesMax }: { readonly bytesMax: number }): EncodedProducers {
+    const recent = Array.from(this.recentById.values(), (producer) => pack(before(producer, offset)))
+    finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
     const packed = [...(this.packedById?.values() ?? [])]
     const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
     const texts = this.packedOffsetMax < offset ? packed : packed.map(settle)
-    for (const producer of this.recentById.values()) texts.push(pack(before(producer, offset)))
-    return joinLast(texts, countMax, bytesMax)
+    texts.push(...recent)
+    return joinLast(texts, bytesMax)
   }
 
   private setPacked(producer: ProducerState): void {
     this.packedOffsetMax = Math.max(this.packedOffsetMax, producer.batches.at(-1)?.lastOffset ?? -1)
     this.packedById ??= new Map()
-    this.packedById.set(producer.producerId, pack(producer))
+    const text = pack(producer)
+    this.packedBytes += text.length - (this.packedById.get(producer.producerId)?.length ?? 0)
+    this.packedById.set(producer.producerId, text)
   }
 }

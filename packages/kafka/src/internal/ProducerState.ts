@@ -8,9 +8,49 @@ import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
 export interface SequencedBatch {
   readonly firstSequence: number
   readonly lastSequence: number
+  /** `unknownOffset` in an entry that stands for several consecutive batches. */
   readonly baseOffset: number
   /** The offset of the producer's last record. */
   readonly lastOffset: number
+}
+
+export const unknownOffset = -1
+
+const sequenceCount = 2 ** 31
+
+/** The number of steps from one sequence to another. Sequences wrap around. */
+const distance = (from: number, to: number): number => (to - from + sequenceCount) % sequenceCount
+
+/** Merges the consecutive batches before `offset` into one entry, which still tells that their sequences are stored. */
+export const mergeBatches = (batches: ReadonlyArray<SequencedBatch>, offset: number): Array<SequencedBatch> => {
+  const merged: Array<SequencedBatch> = []
+  for (const batch of batches) {
+    const last = merged.at(-1)
+    const continues = last !== undefined && batch.lastOffset < offset && distance(last.lastSequence, batch.firstSequence) === 1
+    // A longer range could contain the producer's next sequences, after they have wrapped around.
+    if (continues && distance(last.firstSequence, batch.lastSequence) < sequenceCount / 2) {
+      merged[merged.length - 1] = { ...batch, firstSequence: last.firstSequence, baseOffset: unknownOffset }
+    } else merged.push(batch)
+  }
+  return merged
+}
+
+/** Finds the earlier copy of a batch. Of the batches in a merged entry, only the last has a known offset. */
+export const findCopy = (
+  batches: ReadonlyArray<SequencedBatch>,
+  firstSequence: number,
+  lastSequence: number
+): SequencedBatch | undefined => {
+  for (const batch of batches) {
+    if (batch.baseOffset !== unknownOffset) {
+      if (batch.firstSequence === firstSequence && batch.lastSequence === lastSequence) return batch
+      continue
+    }
+    const offsetDelta = distance(firstSequence, lastSequence)
+    if (distance(batch.firstSequence, firstSequence) + offsetDelta > distance(batch.firstSequence, batch.lastSequence)) continue
+    return lastSequence === batch.lastSequence ? { ...batch, firstSequence, baseOffset: batch.lastOffset - offsetDelta } : batch
+  }
+  return undefined
 }
 
 export interface ProducerState {
@@ -59,6 +99,15 @@ export const readProducer = (reader: ByteReader): ProducerState => {
   return producer
 }
 
+/** A varlong ends with its only byte below 0x80. Decoding those of 200,000 producers would take ten times as long. */
+const skipVarlongs = (reader: ByteReader, count: number): void => {
+  const { buffer, position } = reader
+  const end = position + reader.remaining
+  let at = position
+  for (let left = count; left > 0 && at <= end; at++) if (buffer[at] < 0x80) left--
+  reader.skip(at - position)
+}
+
 /** The producers of a snapshot. Each is decoded when the iteration reaches it. */
 export class EncodedProducers implements Iterable<ProducerState> {
   constructor(
@@ -69,19 +118,25 @@ export class EncodedProducers implements Iterable<ProducerState> {
   /** Moves the reader past so many producers. */
   static read(reader: ByteReader, length: number): EncodedProducers {
     const start = reader.position
-    const { buffer } = reader
-    const end = start + reader.remaining
-    // A varlong ends with its only byte below 0x80. Decoding those of 200,000 producers would take ten times as long.
-    const skip = (count: number) => {
-      let at = reader.position
-      for (let left = count; left > 0 && at <= end; at++) if (buffer[at] < 0x80) left--
-      reader.skip(at - reader.position)
-    }
     for (let left = length; left > 0; left--) {
-      skip(4)
-      skip(4 * reader.varlong())
+      skipVarlongs(reader, 4)
+      skipVarlongs(reader, 4 * reader.varlong())
     }
     return new EncodedProducers(length, reader.buffer.subarray(start, reader.position))
+  }
+
+  /** Leaves out the first producers for as long as `isStale` holds, but keeps at least `countMin`. */
+  withoutStale(countMin: number, isStale: (seenMs: number) => boolean): EncodedProducers {
+    const reader = new ByteReader(this.bytes)
+    let [length, start] = [this.length, 0]
+    for (; length > countMin; length--) {
+      skipVarlongs(reader, 2)
+      if (!isStale(reader.varlong())) break
+      skipVarlongs(reader, 1)
+      skipVarlongs(reader, 4 * reader.varlong())
+      start = this.bytes.length - reader.remaining
+    }
+    return new EncodedProducers(length, this.bytes.subarray(start))
   }
 
   *[Symbol.iterator](): Generator<ProducerState> {

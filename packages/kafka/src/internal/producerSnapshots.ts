@@ -2,31 +2,43 @@
  * Takes the snapshot of a partition's producers and transactions, and decides when compaction calls for one.
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
-import { compacts } from "@effectmq/storage/Shard"
+import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
+import { compacts, type Shard } from "@effectmq/storage/Shard"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import { defaultProducerLimits } from "../producers/ProducerSequences.js"
 import { type ProducerTable, retriedMsMax } from "../producers/ProducerTable.js"
 import type { EncodedProducers } from "./ProducerState.js"
+
+/** A snapshot must fit into one call between nodes, when its partition moves. */
+export const snapshotBytesMax = 15 * 1024 * 1024
+/** An object store rewrites the snapshot with each manifest, so batches are merged much earlier there. */
+const sharedUnmergedBytesMax = 1024 * 1024
+
+/** The largest snapshot that is stored in this shard. */
+export const storedBytesMaxOf = (store: Shard): number => Math.min(snapshotBytesMax, batchLimitsOf(store).sharedBytesMax)
+
+/** Makes room ahead of a snapshot, which would otherwise have to merge many batches in one turn. */
+export function* prepareSnapshot(table: ProducerTable, store: Shard): Generator<void> {
+  if (table.unrecoveredOffset !== undefined) return
+  const bytesMax = table.shard.snapshotSlot?.() === undefined ? 0.75 * storedBytesMaxOf(store) : sharedUnmergedBytesMax
+  yield* table.sequences.producersById.mergeInSteps(table.settledOffset, bytesMax)
+}
 
 /** The most bytes of an open or aborted transaction, and of all that a batch holds beside the producers and transactions. */
 const transactionBytesMax = 24
 const otherBytesMax = 1024
 
 /**
- * Describes only what is durable, so it stays right whatever becomes of the writes in flight. It leaves out the longest silent producers
- * if it would otherwise exceed `bytesMax`, but they keep at least half of that.
+ * Describes only what is durable, so it stays right whatever becomes of the writes in flight. To stay within `bytesMax`, it merges the
+ * batches of the longest silent producers, and then leaves such producers out. The producers keep at least half of `bytesMax`.
  */
-export const takeSnapshot = (
-  table: ProducerTable,
-  bytesMax: number,
-  countMax = Number.POSITIVE_INFINITY
-): ProducerSnapshot<EncodedProducers> => {
+export const takeSnapshot = (table: ProducerTable, bytesMax: number): ProducerSnapshot<EncodedProducers> => {
   const offset = table.settledOffset
   const { aborted, firstOpenOffset, startOffset } = table.transactions
   const all = Number.isFinite(firstOpenOffset) ? [...table.transactions.firstOffsetsByProducer] : []
   const open = all.filter(([, firstOffset]) => firstOffset < offset)
   const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
-  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, countMax })
+  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room })
   return { topicId: table.topicId, offset, producers, transactions: { startOffset, open, aborted, isComplete: true } }
 }
 
@@ -44,18 +56,17 @@ export const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, n
   (table.shard.snapshotSlot?.() === undefined || nowMs - savedAtMs >= sharedPauseMs)
 
 const entriesKept = 1000
-const abridgedProducersMax = 10_000
 
-/** An object store rewrites the snapshot with each manifest. It gets all open transactions, and only the newest aborted ranges and idle producers. */
-export const takeAbridgedSnapshot = (table: ProducerTable, nowMs: number): ProducerSnapshot => {
-  const snapshot = takeSnapshot(table, Number.POSITIVE_INFINITY, abridgedProducersMax)
+/**
+ * An object store rewrites the snapshot with each manifest. It gets all open transactions and all producers that may
+ * still retry, and only the newest aborted ranges and idle producers.
+ */
+export const abridge = (snapshot: ProducerSnapshot<EncodedProducers>, nowMs: number): ProducerSnapshot<EncodedProducers> => {
   const { producers, transactions } = snapshot
   const lastDropped = transactions?.aborted.at(-entriesKept - 1)
   return {
     ...snapshot,
-    producers: [...producers].filter(
-      ({ seenMs }, at) => at >= producers.length - entriesKept || nowMs - postponedMs(seenMs) - seenMs < retriedMsMax
-    ),
+    producers: producers.withoutStale(entriesKept, (seenMs) => nowMs - postponedMs(seenMs) - seenMs >= retriedMsMax),
     transactions:
       transactions === undefined || lastDropped === undefined
         ? transactions

@@ -56,6 +56,12 @@ export const tailOffset = (shard: Shard): number => {
   return shard.committedOffset() - Math.ceil(count * Math.min(1, tailBytes / shard.sizeBytes()))
 }
 
+export const withoutHistory = (offset: number): Recovery["snapshot"] => ({
+  offset,
+  producers: [],
+  transactions: { startOffset: offset, open: [], aborted: [] }
+})
+
 const localStartOf = (shard: Shard): number => shard.localStartOffset?.() ?? shard.startOffset()
 
 /** The first offset that `recoverProducers` reads. */

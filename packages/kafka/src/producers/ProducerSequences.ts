@@ -12,7 +12,7 @@
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { ProducerMap } from "../internal/ProducerMap.js"
-import type { ProducerState, SequencedBatch } from "../internal/ProducerState.js"
+import { findCopy, type ProducerState, type SequencedBatch } from "../internal/ProducerState.js"
 
 export type { ProducerState, SequencedBatch }
 
@@ -80,8 +80,7 @@ export class ProducerSequences {
     if (producerEpoch < producer.epoch) return "stale-epoch"
     const hasGap = producer.firstSequence < 0 && producer.batches.length > 0
     if (producerEpoch > producer.epoch) return baseSequence === 0 || hasGap ? "append" : "out-of-order"
-    const lastSequence = lastSequenceOf(header)
-    const stored = producer.batches.find((batch) => batch.firstSequence === baseSequence && batch.lastSequence === lastSequence)
+    const stored = findCopy(producer.batches, baseSequence, lastSequenceOf(header))
     if (stored !== undefined) return stored
     const next = nextSequenceOf(producer)
     return baseSequence === next || next < 0 ? "append" : "out-of-order"
@@ -128,12 +127,14 @@ export class ProducerSequences {
   }
 
   /** The batch was turned away for now. If its producer is not known, those that it has sent behind it must not be taken for its first. */
-  expect({ baseSequence, producerEpoch, producerId }: BatchHeader, nowMs: number): void {
+  expect(header: BatchHeader, nowMs: number): void {
+    const { baseSequence, producerEpoch, producerId } = header
     if (producerId < 0 || producerEpoch < 0 || baseSequence < 0) return
     const producer = this.heardOf(producerId, producerEpoch, baseSequence, nowMs)
     if (producer.firstSequence >= 0 || producer.epoch !== producerEpoch) return
     // The batches from before a gap would otherwise decide which sequence is next.
     if (producer.batches.some(({ firstSequence }) => firstSequence === baseSequence)) return
+    if (findCopy(producer.batches, baseSequence, lastSequenceOf(header)) !== undefined) return
     producer.batches = []
     producer.firstSequence = baseSequence
   }

@@ -20,12 +20,18 @@ import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
-import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
-import { isDueBeforeCompaction, takeAbridgedSnapshot, takeSnapshot } from "../internal/producerSnapshots.js"
+import {
+  abridge,
+  isDueBeforeCompaction,
+  prepareSnapshot,
+  snapshotBytesMax,
+  storedBytesMaxOf,
+  takeSnapshot
+} from "../internal/producerSnapshots.js"
 import {
   firstUnrecovered,
   needsTier,
@@ -33,7 +39,8 @@ import {
   type Recovery,
   recoverProducers,
   recoverWithoutTier,
-  tailOffset
+  tailOffset,
+  withoutHistory
 } from "../internal/recoverProducers.js"
 import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
 import {
@@ -52,8 +59,6 @@ const bytesPerSnapshot = 64 * 1024 * 1024
 /** What others may append to a partition before `maintain` writes a snapshot. */
 const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
-/** It must fit into one call between nodes, when its partition moves. */
-const snapshotBytesMax = 15 * 1024 * 1024
 /** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
 /** One `maintain` looks at the tables that have changed, and at this many others in turn. */
@@ -82,12 +87,6 @@ interface Kept {
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
 const decode = (stored: Uint8Array | undefined) => stored && readProducerSnapshot(stored)
-
-const withoutHistory = (offset: number): Recovery["snapshot"] => ({
-  offset,
-  producers: [],
-  transactions: { startOffset: offset, open: [], aborted: [] }
-})
 
 /** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
 const isSnapshotDue = ({ offset, savedAtMs, table }: Kept, nowMs: number): boolean => {
@@ -231,6 +230,7 @@ export class ProducerStore implements ProducerTableHost {
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
+        yield* prepareSnapshot(table, this.shard)
         due.push(table)
         entries += sequences.size
       }
@@ -282,6 +282,7 @@ export class ProducerStore implements ProducerTableHost {
     let entries = 0
     for (const { offset, table } of this.keptByKey.values()) {
       if (!table.isKept || table.shard.committedOffset() === offset) continue
+      yield* prepareSnapshot(table, this.shard)
       due.push(table)
       entries += 1 + table.sequences.size
       if (entries < entriesPerStep) continue
@@ -447,7 +448,7 @@ export class ProducerStore implements ProducerTableHost {
         finish()
       })
     }
-    const bytesMax = Math.min(snapshotBytesMax, batchLimitsOf(this.shard).sharedBytesMax)
+    const bytesMax = storedBytesMaxOf(this.shard)
     for (const table of tables) {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
@@ -457,7 +458,7 @@ export class ProducerStore implements ProducerTableHost {
       if (this.builder.sizeBytes + value.length > bytesMax) append()
       this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
-      if (done === undefined) slot?.write(encodeProducerSnapshot(takeAbridgedSnapshot(table, this.time.nowMs())))
+      if (done === undefined) slot?.write(encodeProducerSnapshot(abridge(snapshot, this.time.nowMs())))
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)

@@ -165,7 +165,7 @@ export class ProducerTable {
 
   /**
    * As `Shard.append`; `done` is called after it returns. For a batch that is there already `done` gets its first offset, once that
-   * is durable. The answer is the base offset, or -1 where nothing was appended.
+   * is durable, or -1 if its entry was merged with later ones. The answer is the base offset, or -1 where nothing was appended.
    */
   append(batch: Uint8Array, done: ProducedCallback): number {
     this.bytesSinceSnapshot += batch.length
