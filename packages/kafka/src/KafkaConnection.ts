@@ -20,7 +20,7 @@ import { RequestFrames } from "./codec/RequestFrames.js"
 import { readRequestHeader } from "./codec/RequestHeader.js"
 import { WireReader } from "./codec/WireReader.js"
 import { Exchange } from "./Exchange.js"
-import { elementBytes, limits } from "./internal/limits.js"
+import { elementBytes, limits, requestElementsMaxOf } from "./internal/limits.js"
 import { PendingAnswer } from "./PendingAnswer.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
 import { Session } from "./Session.js"
@@ -67,7 +67,6 @@ export class KafkaConnection implements ConnectionHandler {
     private readonly context: ServerContext
   ) {
     this.session = new Session(connection)
-    this.reader.elementsMax = limits.requestElementsMax
     this.frames = new RequestFrames(context.memory.shareOf(this.session.budget), (length) => this.allows(length))
     connection.setIdleTimeout(context.options.current.idleMs)
   }
@@ -206,6 +205,7 @@ export class KafkaConnection implements ConnectionHandler {
     served.requests++
     // Clients open connections ahead and leave them silent: it may stay for as long as any other.
     if (apiKey === apiVersionsKey) this.connection.established()
+    reader.elementsMax = requestElementsMaxOf(served.table.name)
     if (version >= served.table.flexibleSince) reader.begin(version, true).skipTags()
     this.handle(served, new Exchange(this, served, version, correlationId, clientId), frame.length)
     return true

@@ -12,7 +12,9 @@ import { checkOffsets } from "../internal/checkOffsets.js"
 import { encodeInSteps } from "../internal/encodeInSteps.js"
 import { type OffsetCommit, offsetRecord } from "../groups/GroupCoordinator.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { isStorable } from "../groups/core/GroupRecords.js"
+import { exceedsCommitLimit } from "../internal/GroupMemory.js"
 import { limits } from "../internal/limits.js"
 import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
@@ -57,6 +59,10 @@ const groupNotFoundSince = 9
 
 /** A request with more partitions is handled in steps. */
 const partitionsAtOnceMax = 4096
+/** The most that a batch adds to the key and the value of an offset. */
+const recordFrameBytes = 12
+/** How often a commit is checked in steps, if its topics or rights keep changing meanwhile. */
+const attemptsMax = 3
 
 type Request = RequestOf<typeof table>
 type Checked = ReturnType<typeof checkOffsets>
@@ -64,6 +70,13 @@ type AuditCommit = Effect.Effect.Success<typeof auditCommits>
 
 const check = ({ groupId, topics }: Request, { client, version }: Call): Checked =>
   checkOffsets(topics, { refusal: groupProblem(client, groupId), isById: version >= byIdSince }, client)
+
+/** Names the limit that has refused a commit, for the log. */
+const exceededLimit = (groupId: string, commits: ReadonlyArray<OffsetCommit>): string => {
+  if (!exceedsCommitLimit(new GroupOffsets(Buffer.byteLength(groupId)), commits))
+    return `${limits.groupBytesMax} bytes of offsets in one group, or kafka.groups.bytesMax`
+  return `${commits[0].record === undefined ? limits.commitBytesMax : limits.encodedCommitBytesMax} bytes in one commit`
+}
 
 /** Returns the error code for the whole commit, or undefined if `done` will get it. */
 const store = (
@@ -86,17 +99,18 @@ const store = (
     traceCommit(call, groupId, commits)
     done(ErrorCode.none)
   })
-  if (problem === "invalidCommitOffsetSize") call.log("warn", "a consumer group has no room for offsets", { groupId })
+  if (problem === "invalidCommitOffsetSize")
+    call.log("warn", "a consumer group has no room for offsets", { groupId, limit: exceededLimit(groupId, commits) })
   return problem && ErrorCode[problem]
 }
 
 function* withRecords(groupId: string, commits: ReadonlyArray<OffsetCommit>): Generator<void, Array<OffsetCommit>> {
   const encoded: Array<OffsetCommit> = []
   // The coordinator refuses a larger commit, which must not take its memory here either.
-  let leftBytes = isStorable(groupId) ? limits.commitBytesMax : 0
+  let leftBytes = isStorable(groupId) ? limits.encodedCommitBytesMax : 0
   for (const commit of commits) {
     const record = leftBytes > 0 ? offsetRecord(groupId, commit) : undefined
-    leftBytes -= (record?.[0].length ?? 0) + (record?.[1]?.length ?? 0)
+    leftBytes -= recordFrameBytes + (record?.[0].length ?? 0) + (record?.[1]?.length ?? 0)
     encoded.push({ topic: commit.topic, partition: commit.partition, committed: commit.committed, record })
     if (encoded.length % 64 === 0) yield
   }
@@ -114,14 +128,26 @@ const isStillValid = (groupId: string, commits: ReadonlyArray<OffsetCommit>, { c
   })
 }
 
+const checkInSteps = Effect.fnUntraced(function* (request: Request, call: Call) {
+  yield* nextTurn
+  const checked = check(request, call)
+  yield* nextTurn
+  const commits = yield* inSteps(() => withRecords(request.groupId, checked.commits))
+  yield* nextTurn
+  return { ...checked, commits }
+})
+
 /** The commit is still one write. Like a small one, it is stored even if the client has not waited for the answer. */
 const storeInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
-  yield* nextTurn
-  const early = check(request, call)
-  yield* nextTurn
-  const commits = yield* inSteps(() => withRecords(request.groupId, early.commits))
-  yield* nextTurn
-  const checked = isStillValid(request.groupId, commits, call) ? { ...early, commits } : check(request, call)
+  let checked: Checked = yield* checkInSteps(request, call)
+  for (let attempts = 1; !isStillValid(request.groupId, checked.commits, call); attempts++) {
+    // Offsets without their records have the lower limit, so they are encoded again while that is worth it.
+    if (attempts < attemptsMax && checked.commits.length > 0) checked = yield* checkInSteps(request, call)
+    else {
+      checked = check(request, call)
+      break
+    }
+  }
   const stored = new PendingAnswer<number>()
   const refusal = store(request, call, checked, auditCommit, (errorCode) => stored.settle(errorCode))
   if (refusal !== undefined) stored.settle(refusal)

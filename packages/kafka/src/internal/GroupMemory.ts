@@ -20,6 +20,13 @@ export interface CountedGroup {
   offsetBytes: number
 }
 
+type Commits = ReadonlyArray<OffsetPlace & { readonly committed: CommittedOffset; readonly record?: unknown }>
+
+/** A caller that encodes the records ahead stops at `encodedCommitBytesMax`, so a commit whose last offset has its record is within that. */
+export const exceedsCommitLimit = (offsets: GroupOffsets, commits: Commits): boolean =>
+  commits.at(-1)?.record === undefined &&
+  commits.reduce((sum, { committed, topic }) => sum + offsets.bytesOf(topic, committed), 0) > limits.commitBytesMax
+
 const usualBytesMax = 256 * 1024 * 1024
 
 export class GroupMemory {
@@ -61,19 +68,15 @@ export class GroupMemory {
     return this.allows(group.memberBytes, more)
   }
 
-  allowsCommit(
-    { offsets }: CountedGroup,
-    commits: ReadonlyArray<OffsetPlace & { readonly committed: CommittedOffset }>
-  ): boolean {
-    let written = 0
+  allowsCommit({ offsets }: CountedGroup, commits: Commits): boolean {
+    if (exceedsCommitLimit(offsets, commits)) return false
     let more = 0
     for (const { committed, partition, topic } of commits) {
       const bytes = offsets.bytesOf(topic, committed)
-      written += bytes
       // What shrinks earns nothing: a request may name it many times.
       more += Math.max(bytes - offsets.bytesOf(topic, offsets.get(topic, partition)), 0)
     }
-    return written <= limits.commitBytesMax && this.allows(offsets.sizeBytes, more)
+    return this.allows(offsets.sizeBytes, more)
   }
 
   private allows(ownBytes: number, more: number): boolean {

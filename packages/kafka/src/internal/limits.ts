@@ -6,6 +6,8 @@ const mebibyte = 1024 * 1024
 export const limits = {
   /** Array elements and tagged fields of one request: topics, partitions, groups, configs. */
   requestElementsMax: 100_000,
+  /** The same for the requests in which a consumer names all its partitions: 100,000 of them, and their topics. */
+  consumerRequestElementsMax: 120_000,
   /** Of every request but Produce. */
   controlRequestBytesMax: 16 * mebibyte,
   /** Of an answer other than to Fetch. */
@@ -23,6 +25,8 @@ export const limits = {
   sessionPartitionsMax: 100_000,
   /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
   commitBytesMax: 4 * mebibyte,
+  /** Of the records of a commit that is encoded in steps. They are stored as one batch. */
+  encodedCommitBytesMax: 15 * mebibyte,
   /** Of one connection. */
   shareSessionsMax: 64,
   /** Records that the share groups of a tenant have given out on one node, and that are not settled. */
@@ -40,6 +44,18 @@ export const limits = {
   /** Of one group's members, and again of its offsets. */
   groupBytesMax: 32 * mebibyte
 } as const
+
+const consumerApis: ReadonlySet<string> = new Set([
+  "ConsumerGroupHeartbeat",
+  "Fetch",
+  "ListOffsets",
+  "OffsetCommit",
+  "OffsetFetch",
+  "OffsetForLeaderEpoch"
+])
+
+export const requestElementsMaxOf = (api: string): number =>
+  consumerApis.has(api) ? limits.consumerRequestElementsMax : limits.requestElementsMax
 
 /** What a decoded element of a request, with its part of the answer, counts in the memory budget. */
 export const elementBytes = 256
