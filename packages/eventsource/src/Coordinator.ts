@@ -9,6 +9,7 @@
  * - A failed append that is not plainly without effect (`full`, `locked`) fences the coordinator: it takes no more commands.
  * - What waits is bounded; beyond that a command is refused at once.
  */
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -95,10 +96,7 @@ export const make = <State, Command, Event, Reply, Failure>(
     const snapshot = (of: State, at: number) =>
       Effect.gen(function* () {
         const lines: Array<string> = []
-        for (const event of decider.snapshot(of)) {
-          lines.push(codec.encode(event))
-          if (lines.length % 256 === 0) yield* Effect.yieldNow()
-        }
+        yield* visitInSteps(decider.snapshot(of), (event) => lines.push(codec.encode(event)))
         const previous = snapshotSequence
         yield* store.saveSnapshot({ sequence: at, events: lines })
         snapshotSequence = at

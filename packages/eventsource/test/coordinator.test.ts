@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as fc from "fast-check"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import * as Coordinator from "../src/Coordinator.js"
 import { EventStore, type EventStoreService } from "../src/EventStore.js"
 import { EventStoreError } from "../src/EventStoreError.js"
@@ -53,6 +53,30 @@ describe("Coordinator", () => {
         expect(counter.sequence()).toBe(2)
       })
     ))
+
+  it("lets the event loop turn during a long snapshot", async () => {
+    let hasTurned = false
+    const turnsSeen: Array<boolean> = []
+    const events = Array.from({ length: 2000 }, (): Added => ({ by: 0 }))
+    const encode = (event: Added) => {
+      if (event === events[0]) {
+        setImmediate(() => (hasTurned = true))
+        // It takes longer than one step on any machine.
+        for (const untilMs = performance.now() + 11; performance.now() < untilMs; );
+      }
+      if (event === events.at(-1)) turnsSeen.push(hasTurned)
+      return codec.encode(event)
+    }
+    const options = { ...Coordinator.defaultOptions, eventsPerSnapshot: 1 }
+    await Coordinator.make({ ...decider, snapshot: () => events }, { ...codec, encode }, options).pipe(
+      Effect.flatMap((counter) => add(counter, 1)),
+      Effect.zipRight(Effect.promise(() => vi.waitFor(() => expect(turnsSeen).toHaveLength(1), 30_000))),
+      Effect.scoped,
+      Effect.provideServiceEffect(EventStore, MemoryEventStore.make(MemoryEventStore.emptyContents())),
+      Effect.runPromise
+    )
+    expect(turnsSeen).toEqual([true])
+  })
 
   it("commits commands that wait together as one batch", async () => {
     const contents = MemoryEventStore.emptyContents()

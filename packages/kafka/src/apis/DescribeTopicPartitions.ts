@@ -1,6 +1,7 @@
 /**
  * DescribeTopicPartitions: the partitions of topics, by pages.
  */
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -8,6 +9,7 @@ import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string, struct, uuid, zeroUuid } from "../codec/Field.js"
 import { missingTopicCode } from "../internal/missingTopicCode.js"
+import { positionOf } from "../internal/TopicList.js"
 import { nextTurn, stepUnits } from "../internal/turns.js"
 import { authorizedOperations, notAsked } from "../topics/authorizedOperations.js"
 import { isRefusedByName, maySee, quietly } from "../topics/rights.js"
@@ -75,12 +77,19 @@ const missing = (name: string, isRefused: boolean): TopicAnswer => ({
   topicAuthorizedOperations: notAsked
 })
 
+function* namesFrom(sorted: ReadonlyArray<Topic>, firstName: string): Generator<string> {
+  for (let at = positionOf(sorted, firstName); at < sorted.length; at++) yield sorted[at].name
+}
+
 export const describeTopicPartitions = apiWith(table, Broker, ({ cursor, responsePartitionLimit, topics }, call, { leaders }) =>
   Effect.gen(function* () {
     const { client, session } = call
-    const all = topics.length === 0 ? client.topics.list().map(({ name }) => name) : topics.map(({ name }) => name)
     const looking = topics.length === 0 ? quietly(client) : client
-    const names = [...new Set(all)].sort().filter((name) => cursor === null || name >= cursor.topicName)
+    const firstName = cursor?.topicName ?? ""
+    const names =
+      topics.length === 0
+        ? namesFrom(client.topics.list(), firstName)
+        : [...new Set(topics.map(({ name }) => name).filter((name) => name >= firstName))].sort()
     let left = Math.min(Math.max(responsePartitionLimit, 1), partitionsMax)
     const answers: Array<TopicAnswer> = []
     for (const name of names) {

@@ -4,6 +4,7 @@
 import type { Coordinators } from "../internal/Coordinators.js"
 import type { GroupMember, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
@@ -147,6 +148,7 @@ export class GroupOperations {
       if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
       const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
       const commits: Array<OffsetCommit> = []
+      const pause = makePause()
       for (const name of names) {
         const topic = this.topics.get(name)
         if (topic === undefined) {
@@ -154,7 +156,8 @@ export class GroupOperations {
         }
         if (this.elsewhere(groupId) !== undefined) break
         for (let partition = 0; partition < topic.partitions; partition++) {
-          const offset = yield* this.locate(topic, partition, target)
+          yield* pause
+          const offset = yield* this.locate(topic, partition, target, pause)
           const committed = { offset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, agreedNowMs()) }
           commits.push({ topic: name, partition, committed })
         }
@@ -202,7 +205,12 @@ export class GroupOperations {
       : `node ${nodeId} coordinates the consumer group ${groupId}, not this one`
   }
 
-  private locate(topic: Topic, partition: number, target: ResetTarget): Effect.Effect<number, GroupRefused> {
+  private locate(
+    topic: Topic,
+    partition: number,
+    target: ResetTarget,
+    pause: Effect.Effect<void>
+  ): Effect.Effect<number, GroupRefused> {
     return Effect.gen(this, function* () {
       const shard = yield* this.topics.look(topic, partition)
       switch (target.to) {
@@ -213,7 +221,7 @@ export class GroupOperations {
         case "offset":
           return Math.min(Math.max(target.offset, shard.startOffset()), shard.committedOffset())
         case "time": {
-          const found = yield* new TimestampSearch().firstSince(shard, target.timeMs, Effect.yieldNow())
+          const found = yield* new TimestampSearch().firstSince(shard, target.timeMs, pause)
           return found?.offset ?? shard.committedOffset()
         }
       }

@@ -2,15 +2,15 @@
  * The topics that the Kafka clients of one tenant see, by name and by id. It is built when it is first needed, and then follows small changes.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 
-/** After a larger change, sorting all topics is cheaper. */
+/** After a larger change, listing all topics again is cheaper. */
 const followedChangesMax = 64
 
 /** The index of the first topic whose name is not before this one. */
-const positionOf = (sorted: ReadonlyArray<Topic>, name: string): number => {
+export const positionOf = (sorted: ReadonlyArray<Topic>, name: string): number => {
   let low = 0
   for (let high = sorted.length; low < high; ) {
     const middle = (low + high) >>> 1
@@ -22,7 +22,8 @@ const positionOf = (sorted: ReadonlyArray<Topic>, name: string): number => {
 
 export class TopicList {
   private indexed: Image["topicsByName"] | undefined
-  private topicsById = new Map<number, Topic>()
+  /** Only clients that name topics by id need it. */
+  private topicsById: Map<number, Topic> | undefined
   private sorted: Array<Topic> = []
   /** A caller may hold `sorted`, and takes another array as the sign of a change. */
   private isLent = false
@@ -38,6 +39,10 @@ export class TopicList {
 
   withId(image: Image, topicId: number): Topic | undefined {
     this.index(image)
+    if (this.topicsById === undefined) {
+      this.topicsById = new Map()
+      for (const topic of this.sorted) this.topicsById.set(topic.topicId, topic)
+    }
     return this.topicsById.get(topicId)
   }
 
@@ -55,8 +60,8 @@ export class TopicList {
     if (this.isLent) this.sorted = [...this.sorted]
     this.isLent = false
     this.sorted.splice(positionOf(this.sorted, topic.name), before === undefined ? 0 : 1, ...(after === undefined ? [] : [after]))
-    if (after === undefined) this.topicsById.delete(topic.topicId)
-    else this.topicsById.set(topic.topicId, after)
+    if (after === undefined) this.topicsById?.delete(topic.topicId)
+    else this.topicsById?.set(topic.topicId, after)
   }
 
   private isListed({ name, tenant }: Topic): boolean {
@@ -66,7 +71,8 @@ export class TopicList {
   private index({ topicsByName }: Image): void {
     if (topicsByName === this.indexed) return
     this.indexed = topicsByName
-    this.sorted = [...topicsByName.values()].filter((topic) => this.isListed(topic)).sort((a, b) => (a.name < b.name ? -1 : 1))
-    this.topicsById = new Map(this.sorted.map((topic) => [topic.topicId, topic]))
+    // The table is in the order of names.
+    this.sorted = [...topicsByName.valuesWithPrefix(nameKey(this.tenant, ""))].filter((topic) => this.isListed(topic))
+    this.topicsById = undefined
   }
 }

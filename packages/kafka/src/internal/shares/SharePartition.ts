@@ -11,6 +11,7 @@ import { type DeliveredRun, type Lease, Leases, type Settlement } from "@effectm
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { batchBaseOffset, batchEndOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { LoadedShare, LoadShareCall, ShareRefusal, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { CommittedReader } from "@effectmq/storage/CommittedReader"
 import type { ReadResult } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -201,7 +202,7 @@ export class SharePartition {
     const latest = partition.shard.committedOffset()
     if (start === "latest") return Effect.succeed(latest)
     if (start === "earliest") return Effect.succeed(partition.shard.startOffset())
-    const search = timestamps.firstSince(partition.shard, Math.max(0, systemTime.nowMs() - start.agoMs), Effect.yieldNow())
+    const search = timestamps.firstSince(partition.shard, Math.max(0, systemTime.nowMs() - start.agoMs), makePause())
     return Effect.map(search, (found) => found?.offset ?? latest)
   }
 
