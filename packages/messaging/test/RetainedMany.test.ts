@@ -1,7 +1,8 @@
 import { Message } from "@effectmq/messaging/Message"
+import { KeptMessage } from "../src/internal/retained/KeptMessage.js"
 import { Retained } from "../src/retained/Retained.js"
 import * as Effect from "effect/Effect"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 
@@ -36,6 +37,24 @@ describe("many retained messages", () => {
         .filter((topic) => !gone.includes(topic))
         .sort()
     )
+  })
+
+  it("are not visited by the sweep before one of them expires", () => {
+    const time = new ManualTime()
+    const retained = open(time)
+    fill(retained, 100)
+    const expireIn = (ms: number) => retained.publish(message(`in/${ms}`, "x", time.nowMs() + ms), undefined)
+    const visits = vi.spyOn(KeptMessage.prototype, "isExpired")
+    const sweepAfter = (ms: number) => {
+      time.advance(ms)
+      visits.mockClear()
+      return [retained.sweep(), visits.mock.calls.length > 0]
+    }
+    for (const ms of [1000, 5000]) expireIn(ms)
+    expect([999, 1, 1].flatMap(sweepAfter)).toEqual([0, false, 1, true, 0, false])
+    expireIn(10)
+    expect([10, 10, 4000].flatMap(sweepAfter)).toEqual([1, true, 0, false, 1, true])
+    visits.mockRestore()
   })
 
   it("are swept a part at a time, those that have expired", () => {

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { StreamPositions } from "../src/bound/StreamPositions.js"
 import { Streams } from "../src/bound/Streams.js"
-import { RouteTable } from "../src/core/RouteTable.js"
+import { type PendingTake, RouteTable, topicHash } from "../src/core/RouteTable.js"
 import { Message } from "../src/Message.js"
 
 const topic = { tenant: "default", name: "t", topicId: 1, partitions: 1, engine: "file", mqttFilter: "t/#", config: {} }
@@ -82,4 +82,40 @@ it("a record that is passed to a queue again has the same source id, and an equa
     })
   }
   expect(sourceIds.map((sourceId) => sourceId && sourceIds.indexOf(sourceId))).toEqual([0, 1, 0, 1])
+})
+
+it("a save looks only at the partitions that have moved, and at those that wait for a queue", async () => {
+  const [shards, time] = [[0, 1, 2].map(() => new ManualShard()), new ManualTime()]
+  const open = ({ partition }: { readonly partition: number }) => Effect.succeed(shards[partition])
+  const engine = { open } as unknown as ShardEngineService
+  const routes = new RouteTable(1)
+  const takes: Array<PendingTake | undefined> = []
+  routes.bindStream({ topic: "queue", filter: "other/#", taker: { take: (_, pending) => void takes.push(pending) } })
+  const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const streams = new Streams("default", engines, routes, time, { positions, run: Effect.runFork })
+  const topicsByName = new Map([["t", { ...topic, partitions: 3, mqttFilter: "#" }]])
+  await Effect.runPromise(streams.follow({ topicsByName } as unknown as Image))
+  streams.start({ wants: () => false, relay: () => false })
+  const set = vi.spyOn(positions, "set")
+  const saved = () => {
+    set.mockClear()
+    streams.save()
+    return set.mock.calls.map(([, index, position]) => `${index} at ${position}`)
+  }
+  expect([saved(), saved()]).toEqual([["0 at 0", "1 at 0", "2 at 0"], []])
+  const builder = new RecordBatchBuilder()
+  builder.append(0, "other/a", Buffer.from("x"))
+  shards[1].append(builder.finish(), () => {})
+  shards[1].commit()
+  await vi.waitFor(() => expect(takes).toHaveLength(1))
+  expect([saved(), saved()]).toEqual([["1 at 0"], ["1 at 0"]])
+  takes[0]?.done(undefined)
+  expect([saved(), saved()]).toEqual([["1 at 1"], []])
+  const message = new Message("t/a", Buffer.from("x"), 0, 1, 0, false, undefined, 0, 0, "p", undefined)
+  streams.append({ topic: "t", filter: "#" }, message, undefined)
+  streams.flush()
+  const index = topicHash("t/a") % 3
+  shards[index].commit()
+  expect(saved()).toEqual([`${index} at ${shards[index].committedOffset()}`])
 })

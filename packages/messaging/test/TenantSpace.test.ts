@@ -1,5 +1,6 @@
 import * as Effect from "effect/Effect"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
+import { SharedGroup } from "../src/shared/SharedGroup.js"
 import { settled, TestSubscriber, World } from "./support/World.js"
 
 describe("publish", () => {
@@ -271,6 +272,30 @@ describe("shared groups", () => {
     member.online = true
     world.space.group("a", "g")?.pump()
     await settled(world, () => expect(member.received).toEqual(["1"]))
+  })
+
+  it("get a snapshot only while they change", () => {
+    const world = World.make()
+    const member = new TestSubscriber(world, "m1", true).subscribe("a", { group: "g" })
+    world.commit()
+    const snapshots = vi.spyOn(SharedGroup.prototype, "snapshot")
+    const savedPlaces = () => {
+      snapshots.mockClear()
+      world.space.saveGroups()
+      world.commit()
+      return snapshots.mock.results.map(({ value }) => value.places.length)
+    }
+    expect(savedPlaces()).toEqual([])
+    world.publish("a", "1")
+    world.commit()
+    expect(savedPlaces()).toEqual([1])
+    member.acknowledge(1)
+    expect([savedPlaces(), savedPlaces()]).toEqual([[0], []])
+    world.publish("a", "2")
+    world.commit()
+    member.acknowledge(1)
+    expect([savedPlaces(), savedPlaces()]).toEqual([[0], []])
+    snapshots.mockRestore()
   })
 
   it("go on after a restart where they were, with what nobody acknowledged", async () => {

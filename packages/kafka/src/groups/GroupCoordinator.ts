@@ -360,10 +360,12 @@ export class GroupCoordinator {
       if (group.unstored !== undefined) this.settle(group)
       const oldestMs = this.time.nowMs() - postponedMs() - this.limits.offsetRetentionMs
       const places = expiredOffsets(group, oldestMs).slice(0, expiredOffsetsMax)
-      // A share group stays until it is deleted.
-      const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
-      if (isOver) this.dissolve(group)
-      if (places.length > 0 || group.offsets.isEmpty) this.removeOffsets(group, places, () => this.endIfUnused(group))
+      if (places.length > 0 || group.offsets.isEmpty) {
+        // A share group stays until it is deleted.
+        const isOver = group.modern?.type === "consumer" && isDeserted(group) && places.length === group.offsets.places().length
+        if (isOver) this.dissolve(group)
+        this.removeOffsets(group, places, () => this.endIfUnused(group))
+      }
       yield
     }
   }

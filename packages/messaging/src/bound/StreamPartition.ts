@@ -108,6 +108,11 @@ export class StreamPartition implements Acknowledger {
   exactlyOnce = { count: 0 }
   /** Distinguishes its records from those of every other partition, and of an earlier topic of the same name. */
   sourceName = ""
+  /** Its number in its topic. */
+  index = 0
+  /** It adds itself to this set when `settled` or a count may change. The owner removes it, but not while it `isWaiting`. */
+  changed: Set<StreamPartition> | undefined
+  private reportedCount = 0
 
   constructor(
     readonly shard: Shard,
@@ -152,13 +157,18 @@ export class StreamPartition implements Acknowledger {
     const { shard } = this
     this.safePosition = Math.min(Math.max(position, shard.startOffset()), shard.committedOffset())
     const follower = new ShardFollower(shard, this.time, run, this.safePosition, {
-      limit: () => (this.isWaiting ? follower.position : shard.committedOffset()),
+      limit: () => {
+        // The follower asks whenever it has moved, or is about to.
+        this.changed?.add(this)
+        return this.isWaiting ? follower.position : shard.committedOffset()
+      },
       take: (batches, from, until) => this.take(readers, batches, from, until)
     })
     this.follower = follower
     this.readers = readers
     this.backlog = undefined
     this.isStopped = false
+    this.changed?.add(this)
     follower.wake()
   }
 
@@ -186,7 +196,15 @@ export class StreamPartition implements Acknowledger {
     })
   }
 
-  private get isWaiting(): boolean {
+  /** Whether `failedCount` or `unreadableCount` has grown since the last call. */
+  takeNewDrops(): boolean {
+    const before = this.reportedCount
+    this.reportedCount = this.failedCount + this.unreadableCount
+    return this.reportedCount > before
+  }
+
+  /** Some records that were read are not stored for their receivers yet. */
+  get isWaiting(): boolean {
     return this.waiting.size > 0 || this.untakenCount > 0 || this.backlog !== undefined
   }
 
@@ -276,6 +294,7 @@ export class StreamPartition implements Acknowledger {
 
   private appended(appends: ReadonlyArray<Append>, baseOffset: number, error: StorageError | undefined): void {
     const { follower } = this
+    this.changed?.add(this)
     // Its subscribers have it: there is nothing to read.
     if (error === undefined && follower?.position === baseOffset) follower.position = baseOffset + appends.length
     for (const { message, publish } of appends) {

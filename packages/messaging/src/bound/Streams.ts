@@ -75,8 +75,10 @@ export class Streams {
   private replayCount = 0
   private readonly takers: Takers
   isStopped = false
-  /** `failedCount` and `unreadableCount` together, when they were last looked at. */
-  private droppedCount = 0
+  /** The partitions that the next `save` looks at. */
+  private readonly changed = new Set<StreamPartition>()
+  /** `openingFailedCount` at the last `save`. */
+  private reportedOpeningCount = 0
 
   constructor(
     readonly tenant: string,
@@ -98,7 +100,11 @@ export class Streams {
 
   /** Appends of QoS 0 messages that failed. */
   get failedCount(): number {
-    let count = this.sum(({ failedCount }) => failedCount)
+    return this.sum(({ failedCount }) => failedCount) + this.openingFailedCount
+  }
+
+  private get openingFailedCount(): number {
+    let count = 0
     for (const { failedCount } of this.openingByTopic.values()) count += failedCount
     return count
   }
@@ -204,17 +210,22 @@ export class Streams {
       following.run(Effect.annotateLogs(line, { tenant: this.tenant, count: this.takers.refusedCount }))
       this.takers.refusedCount = 0
     }
+    const { openingFailedCount } = this
+    let hasNewDrops = openingFailedCount > this.reportedOpeningCount
+    this.reportedOpeningCount = openingFailedCount
+    for (const partition of this.changed) {
+      const { index, place, settled } = partition
+      const bound = this.boundByTopic.get(place.topic)
+      const isCurrent = bound !== undefined && bound.partitions[index] === partition
+      if (!isCurrent || !partition.isWaiting) this.changed.delete(partition)
+      if (!isCurrent) continue
+      if (partition.takeNewDrops()) hasNewDrops = true
+      if (settled !== undefined) following.positions.set(bound.topic.topicId, index, settled)
+    }
+    if (!hasNewDrops) return
     const { failedCount, tenant, unreadableCount } = this
-    if (failedCount + unreadableCount > this.droppedCount) {
-      const line = Effect.logWarning("messages between MQTT and a bound topic were dropped")
-      following.run(Effect.annotateLogs(line, { tenant, qos0NotStored: failedCount, unreadableBatches: unreadableCount }))
-    }
-    this.droppedCount = failedCount + unreadableCount
-    for (const { partitions, topic } of this.boundByTopic.values()) {
-      partitions.forEach(({ settled }, index) => {
-        if (settled !== undefined) following.positions.set(topic.topicId, index, settled)
-      })
-    }
+    const line = Effect.logWarning("messages between MQTT and a bound topic were dropped")
+    following.run(Effect.annotateLogs(line, { tenant, qos0NotStored: failedCount, unreadableBatches: unreadableCount }))
   }
 
   /** Nothing more is given to subscribers. */
@@ -377,6 +388,8 @@ export class Streams {
       const forwarding = known?.isForwarding === true ? known : undefined
       const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers, forwarding?.target)
       partition.sourceName = `${topicId}/${topic.createdAtMs}/${index}`
+      partition.index = index
+      if (this.following !== undefined) partition.changed = this.changed
       if (forwarding !== undefined) partition.exactlyOnce = forwarding.exactlyOnce
       partitions[index] = partition
       // The node that has it gives subscribers what others append.

@@ -71,6 +71,8 @@ export class Retained {
   private volatileCount = 0
   /** Entries that expire. */
   private expiringCount = 0
+  /** No entry expires before this time, apart from those that the current pass of `sweep` has yet to visit. */
+  private expiresAtMsMin = Number.POSITIVE_INFINITY
   private lastSequence = 0
   /** The topics whose time `replace` has advanced in one millisecond. */
   private advanced: { readonly atMs: number; readonly topics: Set<string> } | undefined
@@ -342,12 +344,18 @@ export class Retained {
   sweep(): number {
     if (this.expiringCount === 0) return 0
     const nowMs = this.time.nowMs()
-    if (this.swept === undefined || this.swept.done) this.swept = this.entries.all()
+    if (this.swept === undefined || this.swept.done) {
+      if (nowMs < this.expiresAtMsMin) return 0
+      this.expiresAtMsMin = Number.POSITIVE_INFINITY
+      this.swept = this.entries.all()
+    }
     let removed = 0
     // An entry is found in no fewer visits than one.
     for (let visits = 0; visits < sweepVisitsMax && !this.swept.done; visits++) {
       const entry = this.swept.next(1)
-      if (entry !== undefined && entry.isExpired(nowMs) && this.delete(entry.topic)) removed++
+      if (entry === undefined) continue
+      if (!entry.isExpired(nowMs)) this.noteExpiry(entry)
+      else if (this.delete(entry.topic)) removed++
     }
     return removed
   }
@@ -424,7 +432,12 @@ export class Retained {
     this.removals?.forget(entry.topic)
     if (before !== undefined) this.countIn(before, -1)
     this.countIn(entry, 1)
+    this.noteExpiry(entry)
     return entry
+  }
+
+  private noteExpiry({ expiresAtMs }: KeptMessage): void {
+    if (expiresAtMs !== 0 && expiresAtMs < this.expiresAtMsMin) this.expiresAtMsMin = expiresAtMs
   }
 
   /** `atMs`: copies that are no newer stay out from now on. */

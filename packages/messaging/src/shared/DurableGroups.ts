@@ -69,7 +69,7 @@ export class DurableGroups {
 
   save(): void {
     if (!this.isRestored) return
-    for (const group of this.groups) this.space.groupStore.save(group)
+    for (const group of this.groups) if (group.feed !== undefined && !group.isUnchanged) this.space.groupStore.save(group)
   }
 
   private restoreGroup(group: SharedGroup, isBegun: (holder: Holder) => boolean): void {

@@ -60,6 +60,8 @@ export class SharedGroup implements MessageGroup {
    * begun or done.
    */
   private readonly begun: ReadonlyArray<Map<number, Holder>>
+  /** The positions in the last snapshot, unless that had places. */
+  private idlePositions: ReadonlyArray<number> | undefined
   private next = 0
   private sticky: Subscriber | undefined
   /** Set by the tenant's space while the group is durable. */
@@ -255,7 +257,20 @@ export class SharedGroup implements MessageGroup {
         else begun.delete(offset)
       }
     })
-    return { positions: this.ledgers.map((_, source) => feed.safePosition(source)), places }
+    const positions = this.ledgers.map((_, source) => feed.safePosition(source))
+    this.idlePositions = places.length === 0 ? positions : undefined
+    return { positions, places }
+  }
+
+  /** True only if another snapshot would equal the last one. */
+  get isUnchanged(): boolean {
+    const { begun, feed, idlePositions, ledgers } = this
+    if (idlePositions === undefined || feed === undefined) return false
+    for (let source = 0; source < ledgers.length; source++) {
+      if (feed.safePosition(source) !== idlePositions[source]) return false
+      if (ledgers[source].outstandingCount > 0 || begun[source].size > 0) return false
+    }
+    return true
   }
 
   /** Takes up what was returned, then goes on with the feed. */

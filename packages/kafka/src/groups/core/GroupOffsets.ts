@@ -24,6 +24,8 @@ export class GroupOffsets {
   sizeBytes = 0
   /** While it is 0, the size of a topic's offsets follows from their number. */
   private metadataCharacters = 0
+  /** No offset was committed before this time. It stays behind when the oldest offset is replaced or deleted. */
+  private committedMsMin = Number.POSITIVE_INFINITY
 
   /** The record of each offset repeats the group's id. */
   constructor(private readonly groupIdBytes = 0) {}
@@ -49,6 +51,7 @@ export class GroupOffsets {
     const partitions = this.byTopic.get(topic)
     this.count(topic, partitions?.get(partition), -1)
     this.count(topic, committed, 1)
+    if (committed.committedMs < this.committedMsMin) this.committedMsMin = committed.committedMs
     if (partitions === undefined) this.byTopic.set(topic, new Map([[partition, committed]]))
     else partitions.set(partition, committed)
   }
@@ -77,6 +80,20 @@ export class GroupOffsets {
       })
     }
     return places
+  }
+
+  /** Whether an offset was committed at that time or earlier. It reads the offsets only if one may be that old. */
+  hasCommitUntil(timeMs: number): boolean {
+    if (this.committedMsMin > timeMs) return false
+    let oldestMs = Number.POSITIVE_INFINITY
+    for (const partitions of this.byTopic.values()) {
+      for (const { committedMs } of partitions.values()) {
+        if (committedMs <= timeMs) return true
+        oldestMs = Math.min(oldestMs, committedMs)
+      }
+    }
+    this.committedMsMin = oldestMs
+    return false
   }
 
   private count(topic: string, committed: CommittedOffset | undefined, sign: 1 | -1): void {

@@ -14,10 +14,10 @@ export const isDeserted = ({ classic, modern }: Group): boolean =>
 export const expiredOffsets = (group: Group & { readonly sinceMs: number }, oldestMs: number): ReadonlyArray<OffsetPlace> => {
   const { classic, modern, offsets, sinceMs } = group
   // A share group that forgot its state would pass over records.
-  if (modern?.type === "share") return []
+  if (modern?.type === "share" || !offsets.hasCommitUntil(oldestMs)) return []
   if (modern === undefined && classic.protocolType === undefined)
     return offsets.places((_, { committedMs }) => committedMs <= oldestMs)
-  if (isDeserted(group)) return offsets.places((_, { committedMs }) => Math.max(sinceMs, committedMs) <= oldestMs)
+  if (isDeserted(group)) return sinceMs > oldestMs ? [] : offsets.places((_, { committedMs }) => committedMs <= oldestMs)
   const topics = modern?.topicNames() ?? (classic.state === "stable" ? classic.topics() : undefined)
   return topics === undefined ? [] : offsets.places((topic, { committedMs }) => !topics.has(topic) && committedMs <= oldestMs)
 }

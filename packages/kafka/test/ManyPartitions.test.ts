@@ -1,0 +1,125 @@
+/**
+ * The requests of one consumer that reads 100,000 partitions, and the work for many topics and offsets.
+ */
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { afterEach, expect, it, vi } from "vitest"
+import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"
+import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
+import { GroupOperations } from "../src/groups/GroupOperations.js"
+import { TenantTopics } from "../src/topics/TenantTopics.js"
+import { type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
+
+const range = (length: number) => Array.from({ length }, (_, at) => at)
+
+let world: KafkaWorld | undefined
+afterEach(async () => {
+  vi.restoreAllMocks()
+  await world?.close()
+  world = undefined
+})
+
+/** The topics do not exist, which keeps the answers cheap. */
+const topicsOf = (count: number) => {
+  const partitions = range(10).map((partition) => ({ partition, partitionIndex: partition }))
+  return range(count).map((at) => ({ name: `t${at}`, topic: `t${at}`, partitions, partitionIndexes: range(10) }))
+}
+
+it.each([
+  ["Fetch", 12],
+  ["ListOffsets", 7],
+  ["OffsetForLeaderEpoch", 4],
+  ["OffsetFetch", 7],
+  ["OffsetCommit", 8]
+])("%s takes 100,000 partitions in 10,000 topics, but not 110,000 in 11,000", async (api, version) => {
+  world = await KafkaWorld.make()
+  const client = world.connect()
+  await client.call("Metadata", 9, { topics: [] })
+  client.send(api, version, { groupId: "g", topics: topicsOf(10_000) })
+  const outcome = await until(() => (client.socket.closed() ? "closed" : client.socket.take().length > 0 && "answered"))
+  expect(outcome).toBe("answered")
+  client.send(api, version, { groupId: "g", topics: topicsOf(11_000) })
+  await until(() => client.socket.closed())
+})
+
+it("a commit of 100,000 offsets is stored, unless its records exceed one batch", async () => {
+  world = await KafkaWorld.make()
+  const names = range(100).map((at) => `orders-of-region-${at}`)
+  for (const name of names) await world.createTopic(name, { partitions: 1000 })
+  const client = world.connect()
+  const partitions = range(1000).map((at) => ({ partitionIndex: at, committedOffset: at, committedMetadata: "" }))
+  const commit = async (groupId: string) => {
+    const { topics } = await client.call("OffsetCommit", 8, { groupId, topics: names.map((name) => ({ name, partitions })) })
+    return [...new Set(topics.flatMap((topic: Fields) => topic.partitions.map(({ errorCode }: Fields) => errorCode)))]
+  }
+  expect([await commit("g".repeat(80)), await commit("g".repeat(100))]).toEqual([[0], [28]])
+  const { topics } = await client.call("OffsetFetch", 5, { groupId: "g".repeat(80), topics: null })
+  expect(topics.map((topic: Fields) => topic.partitions[999].committedOffset)).toEqual(names.map(() => 999))
+})
+
+it("a page of DescribeTopicPartitions does not read the topics of other pages", async () => {
+  world = await KafkaWorld.make()
+  for (const at of range(100)) await world.createTopic(`t${100 + at}`, { partitions: 1 })
+  const { list } = TenantTopics.prototype
+  let reads = 0
+  vi.spyOn(TenantTopics.prototype, "list").mockImplementation(function (this: TenantTopics) {
+    return new Proxy(list.call(this), {
+      get: (topics, key) => {
+        reads++
+        return Reflect.get(topics, key)
+      }
+    })
+  })
+  const request = { topics: [], responsePartitionLimit: 2, cursor: { topicName: "t150x", partitionIndex: 0 } }
+  const { nextCursor, topics } = await world.connect().call("DescribeTopicPartitions", 0, request)
+  expect([topics.map(({ name }: Fields) => name), nextCursor.topicName]).toEqual([["t151", "t152"], "t153"])
+  expect(reads).toBeLessThan(30)
+})
+
+it("the sweep reads a group's offsets only once one of them may have expired", async () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const hourMs = 3_600_000
+  const limits = { ...defaultGroupLimits, offsetRetentionMs: 10 * hourMs }
+  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time, limits))
+  const store = () => {
+    time.endTick()
+    shard.commit()
+  }
+  const commit = (partition: number, committedMs = time.nowMs()) => {
+    const committed = { offset: 1, leaderEpoch: -1, metadata: "", committedMs }
+    coordinator.storeOffsets("g", [{ topic: "t", partition, committed }], () => {})
+    store()
+  }
+  const leftAfter = (hours: number) => {
+    time.advance(hours * hourMs)
+    coordinator.maintain()
+    store()
+    return [...(coordinator.group("g")?.offsets.topics().get("t")?.keys() ?? [])]
+  }
+  const scans = vi.spyOn(GroupOffsets.prototype, "places")
+  commit(0)
+  expect(leftAfter(5)).toEqual([0])
+  commit(0)
+  expect(leftAfter(6)).toEqual([0])
+  expect(scans).not.toHaveBeenCalled()
+  // The clock was behind during this commit.
+  commit(1, time.nowMs() - 9 * hourMs)
+  expect([leftAfter(1), leftAfter(3)]).toEqual([[0], []])
+})
+
+it("a reset of offsets lets the event loop turn between slow partitions", async () => {
+  let hasTurned = false
+  const turnsSeen: Array<boolean> = []
+  const look = () => {
+    turnsSeen.push(hasTurned)
+    setImmediate(() => (hasTurned = true))
+    // It takes longer than one step on any machine.
+    for (const untilMs = performance.now() + 11; performance.now() < untilMs; );
+    return Effect.succeed(new ManualShard())
+  }
+  const topics = { nodeId: 1, get: () => ({ partitions: 2, topicId: 1, createdAtMs: 0 }), look }
+  const coordinator = { group: () => undefined, commit: () => "unknownMemberId" }
+  await Effect.runPromiseExit(new GroupOperations(coordinator as never, topics as never).reset("g", "t", { to: "latest" }))
+  expect(turnsSeen).toEqual([false, true])
+})
