@@ -38,5 +38,17 @@ export const dynamicRocketMq = ({ shows, api, set }: DynamicWorld): void => {
       await client.send("rocket-held", "x", { TRAN_MSG: true })
       await until(() => client.requests.filter(({ code }) => code === 39).length > 1, "it is asked twice")
     })
+
+    shows("rocketmq.held.countMemoryOverhead", "leaves room for fewer small messages", async () => {
+      await api("PUT", "topics/rocket-counted", {})
+      await set("rocketmq.held.bytesMax", 20_000)
+      await set("rocketmq.held.countMemoryOverhead", true)
+      const send = async () => (await client.send("rocket-counted", "x", { DELAY: 18 })).code
+      let count = 0
+      while (count < 1000 && (await send()) === 0) count++
+      expect(count).toBeLessThan(1000)
+      await set("rocketmq.held.countMemoryOverhead", false)
+      expect(await send()).toBe(0)
+    })
   })
 }

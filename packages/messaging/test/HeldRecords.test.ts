@@ -125,3 +125,27 @@ it.scopedLive("in a cluster, due records are appended in order, and only after a
     }
   }).pipe(Effect.provide(MetadataStore.layerMemory()))
 )
+
+it.scopedLive("the limit of held bytes counts the memory of small records only if the rules say so", () =>
+  Effect.gen(function* () {
+    let countsOverhead = false
+    const shard = yield* (yield* ShardEngine).open(
+      { tenant: "default", topic: "held", partition: 0 },
+      { durability: "fsync", cleanup: "compact" }
+    )
+    const held = yield* HeldRecords.open("default", shard, {
+      metadata: yield* Metadata,
+      writers: {} as PartitionWriters,
+      run: () => {},
+      rules: { heldBytesMax: () => 2500, countsOverhead: () => countsOverhead }
+    })
+    const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.from("x"), headers: [] })
+    const place = placeOf({ tenant: "default", name: "t", topicId: 1 } as Topic, 0)
+    const hold = (id: string) => Effect.isSuccess(held.hold({ ...place, id, record, dueMs: Date.now() + 3_600_000, user: "" }))
+    expect(yield* Effect.forEach([..."abcdefghij"], hold)).not.toContain(false)
+    countsOverhead = true
+    expect(yield* hold("k")).toBe(false)
+    countsOverhead = false
+    expect(yield* hold("k")).toBe(true)
+  }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
+)

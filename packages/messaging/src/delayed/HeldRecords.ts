@@ -47,6 +47,8 @@ export interface HeldRules {
   /** Whether the user who sent a delayed record may still write it. Absent: yes. */
   mayWrite?(topic: Topic, owner: RecordOwner, record: LogRecord): boolean
   heldBytesMax(): number
+  /** Whether `heldBytesMax` also counts the memory that it takes to keep each record. Absent: no. */
+  countsOverhead?(): boolean
   /** When a producer is first asked about a held record, and how often afterwards. */
   checkTimes(): { readonly afterMs: number; readonly intervalMs: number }
 }
@@ -79,6 +81,12 @@ const committedMin = 10_000
 const appendingMax = 10_000
 const answerBytesMax = 2 * 1024 * 1024
 
+const limitsOf = ({ rules }: HeldPorts) => ({
+  countMax,
+  bytesMax: rules.heldBytesMax(),
+  countsOverhead: rules.countsOverhead?.() ?? false
+})
+
 /** The target is stored in place of the delayed message's topic. The payload is the packed record. */
 const targetOf = ({ topic }: Message): HeldTarget => parseChecked(HeldTarget, topic)
 
@@ -101,7 +109,7 @@ export class HeldRecords {
   /** Until the scope closes. */
   static open(tenant: string, shard: Shard, ports: HeldPorts) {
     return Effect.gen(function* () {
-      const delayed = yield* Delayed.open(shard, systemTime, { countMax, bytesMax: ports.rules.heldBytesMax() }, targetOf)
+      const delayed = yield* Delayed.open(shard, systemTime, limitsOf(ports), targetOf)
       const held = new HeldRecords(tenant, delayed, ports)
       yield* visitInSteps(delayed.entries(), ({ id, message, scheduling }) =>
         held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
@@ -132,7 +140,7 @@ export class HeldRecords {
         this.expect(delayedPrefix + id, target, nowMs)
         resume(Effect.void)
       }
-      this.delayed.limits = { countMax, bytesMax: this.ports.rules.heldBytesMax() }
+      this.delayed.limits = limitsOf(this.ports)
       if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
         resume(Effect.fail(refused("full", "too many delayed messages, retries and open transactions")))
       }

@@ -62,6 +62,7 @@ export const groupRules = ({
     }),
   mayWrite: mayWriteHeld(rights, recordRules),
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
+  countsOverhead: () => settings.current["rocketmq.held.countMemoryOverhead"],
   checkTimes: () => {
     const afterMs = settings.current["rocketmq.transactions.checkAfterMs"]
     return { afterMs, intervalMs: 5 * afterMs }
