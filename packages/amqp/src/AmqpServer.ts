@@ -14,6 +14,7 @@ import { systemTime } from "@effectmq/messaging/Time"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
+import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Connection } from "@effectmq/network/Connection"
@@ -125,7 +126,7 @@ const make = (given: AmqpServerOptions) =>
     const connections = new Set<ServedConnection>()
 
     const queues = yield* Queues
-    const block = new PublisherBlock(alarms, queues.pressure)
+    const block = new PublisherBlock(alarms, queues.pressure, yield* HeapWatch)
     queues.pressure.onWritten = block.update
     const blockedBy = () => block.reason
     const pipeline = yield* makePipeline

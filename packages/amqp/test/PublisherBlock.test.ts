@@ -1,3 +1,4 @@
+import * as HeapWatch from "@effectmq/metrics/HeapWatch"
 import { expect, it } from "vitest"
 import { PublisherBlock } from "../src/internal/PublisherBlock.js"
 import { WritePressure } from "../src/queue/WritePressure.js"
@@ -38,4 +39,15 @@ it("the reserve of another node blocks publishers too, and two nodes do not keep
   expect(exchange()).toEqual(["low on disk", "low on disk"])
   full.disk.roomBytes = 2 ** 20
   expect(exchange()).toEqual([undefined, undefined])
+})
+
+it("a nearly full heap blocks publishers in a composition without alarms", () => {
+  const heap = HeapWatch.make()
+  const block = new PublisherBlock({ active: () => [] }, new WritePressure(), heap)
+  const reasonAt = (percent: number) => {
+    heap.collected({ liveBytes: percent, limitBytes: 100 })
+    block.update()
+    return block.reason
+  }
+  expect([79, 85, 69].map(reasonAt)).toEqual([undefined, "low on memory", undefined])
 })

@@ -3,12 +3,16 @@
  *
  * An alarm is raised by whoever finds it (`raise`, `clear`), or by a rule that is looked at every few seconds. Names are a
  * bounded set, because they are a metric's label: `effectmq_alarm_active{name}`.
+ *
+ * `layer` itself raises `memory-high` while the heap is nearly full, unless a rule of that name is watched.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import * as Clock from "effect/Clock"
+import { HeapWatch, heapProblem, memoryHigh } from "./HeapWatch.js"
 import { Meters } from "./Meters.js"
 
 export interface Alarm {
@@ -108,7 +112,22 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
           { discard: true }
         )
       )
-      yield* look.pipe(Effect.repeat(Schedule.spaced(options.intervalMs)), Effect.forkScoped)
+
+      const heap = yield* HeapWatch
+      let isRaisedForHeap = false
+      const lookAtHeap = Effect.suspend(() => {
+        if (rules.some(({ name }) => name === memoryHigh)) return Effect.void
+        const use = heap.nearlyFull()
+        // An alarm of this name that the program has raised by itself stays.
+        if (use === undefined && !isRaisedForHeap) return Effect.void
+        isRaisedForHeap = use !== undefined
+        return use === undefined ? clear(memoryHigh) : raise(memoryHigh, heapProblem(use))
+      })
+      const run = yield* FiberSet.makeRuntime<never>()
+      // The rest of the heap can fill up before the next periodic check.
+      const stopWatching = heap.onNearlyFull(() => run(lookAtHeap))
+      yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
+      yield* Effect.zipRight(look, lookAtHeap).pipe(Effect.repeat(Schedule.spaced(options.intervalMs)), Effect.forkScoped)
 
       const service: AlarmsService = {
         raise,

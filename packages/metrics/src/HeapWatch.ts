@@ -44,6 +44,13 @@ export const make = () => {
 
 const mebibyte = 1024 * 1024
 
+/** The name of the alarm that a nearly full heap raises. */
+export const memoryHigh = "memory-high"
+
+/** The message of that alarm. */
+export const heapProblem = ({ limitBytes, liveBytes }: HeapUse): string =>
+  `the heap holds ${Math.round(liveBytes / mebibyte)} MiB, ${Math.round((100 * liveBytes) / limitBytes)} % of its limit: raise it with NODE_OPTIONS=--max-old-space-size`
+
 /** V8's limit includes three semi-spaces for young objects, of 16 MiB by default. Data that stays cannot use them. */
 const measure = (): HeapUse => {
   const { heap_size_limit: total, used_heap_size: used } = getHeapStatistics()

@@ -1,4 +1,5 @@
 import * as Alarms from "@effectmq/metrics/Alarms"
+import * as HeapWatch from "@effectmq/metrics/HeapWatch"
 import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -26,6 +27,20 @@ describe("Alarms", () => {
       expect(alarms.history()).toMatchObject([{ name: "memory", message: "92 %" }])
     }).pipe(Effect.provide(layer))
   )
+
+  it.scoped("a nearly full heap raises memory-high without a rule, and only that alarm is cleared with it", () => {
+    const heap = HeapWatch.make()
+    return Effect.gen(function* () {
+      const alarms = yield* Alarms.Alarms
+      const activeAt = (percent: number) => {
+        heap.collected({ liveBytes: percent, limitBytes: 100 })
+        return Effect.map(TestClock.adjust("1 seconds"), () => alarms.active().map(({ name }) => name))
+      }
+      expect([yield* activeAt(79), yield* activeAt(85), yield* activeAt(69)]).toEqual([[], ["memory-high"], []])
+      yield* alarms.raise("memory-high", "as the program sees it")
+      expect(yield* activeAt(10)).toEqual(["memory-high"])
+    }).pipe(Effect.provide(layer), Effect.provideService(HeapWatch.HeapWatch, heap))
+  })
 
   it.scoped("raising again changes the words, not the alarm", () =>
     Effect.gen(function* () {

@@ -19,7 +19,7 @@ import { totalmem } from "node:os"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { type AlarmRule, Alarms, thresholdRule } from "@effectmq/metrics/Alarms"
-import { type HeapUse, HeapWatch } from "@effectmq/metrics/HeapWatch"
+import { type HeapUse, HeapWatch, heapProblem, memoryHigh } from "@effectmq/metrics/HeapWatch"
 import { type HistogramSummary, Meters } from "@effectmq/metrics/Meters"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -65,11 +65,6 @@ const noSyncs: HistogramSummary = { count: 0, sum: 0 }
 
 const percent = (part: number, whole: number): number => Math.round((100 * part) / whole)
 const milliseconds = (seconds: number): number => Math.round(seconds * 1000)
-
-const memoryHigh = "memory-high"
-
-const heapProblem = ({ limitBytes, liveBytes }: HeapUse): string =>
-  `the heap holds ${Math.round(liveBytes / 1024 / 1024)} MiB, ${percent(liveBytes, limitBytes)} % of its limit: raise it with NODE_OPTIONS=--max-old-space-size`
 
 export const alarmRules = (live: Live<Settings>, sources: AlarmSources): ReadonlyArray<AlarmRule> => {
   const setting = (key: AlarmKey | LimitKey): number => live.current[key]

@@ -1,17 +1,19 @@
 /**
- * Decides whether the AMQP publishers of this node are blocked: by one of its alarms, or because a disk has reached its reserve.
+ * Decides whether the AMQP publishers of this node are blocked: by one of its alarms, by a nearly full heap, or because a disk has reached its reserve.
  *
  * As in RabbitMQ, the reserve blocks all publishers. It counts for the replicas of this node's shard groups, and for those of the other
  * nodes whose queues its clients use.
  */
 import type { AlarmsService } from "@effectmq/metrics/Alarms"
+import type { HeapWatchService } from "@effectmq/metrics/HeapWatch"
 import type { WritePressure } from "../queue/WritePressure.js"
 
 const lowOnDisk = "low on disk"
+const lowOnMemory = "low on memory"
 
 /** Alarms that make publishers wait, and what they are told. */
 const reasonsByAlarm = new Map([
-  ["memory-high", "low on memory"],
+  ["memory-high", lowOnMemory],
   ["storage-takes-no-writes", lowOnDisk]
 ])
 
@@ -28,7 +30,9 @@ export class PublisherBlock {
 
   constructor(
     private readonly alarms: Pick<AlarmsService, "active">,
-    private readonly pressure: WritePressure
+    private readonly pressure: WritePressure,
+    /** A composition without alarms must not run out of heap either. */
+    private readonly heap?: Pick<HeapWatchService, "nearlyFull">
   ) {
     this.alarmsChanged()
   }
@@ -47,9 +51,10 @@ export class PublisherBlock {
   /** To be called after writes, and periodically. */
   readonly update = (): void => {
     const isAtReserve = this.pressure.measureRoom() === 0
-    const reasonForNodes = isAtReserve ? atReserve : this.alarm
+    const alarm = this.alarm ?? (this.heap?.nearlyFull() === undefined ? undefined : lowOnMemory)
+    const reasonForNodes = isAtReserve ? atReserve : alarm
     this.pressure.isBlocked = isAtReserve || this.pressure.hasAlarm(atReserve)
-    const reason = this.alarm ?? (this.pressure.isBlocked ? lowOnDisk : undefined)
+    const reason = alarm ?? (this.pressure.isBlocked ? lowOnDisk : undefined)
     if (reason === this.reason && reasonForNodes === this.reasonForNodes) return
     this.reason = reason
     this.reasonForNodes = reasonForNodes
