@@ -41,6 +41,20 @@ it.each([0, 1, 256, 257, 5000])("sorts %i items in steps, and keeps equal ones i
   expect(finishAtOnce(sortInSteps(items, compare))).toEqual(items.toSorted(compare))
 })
 
+it.each([2, 3, 5])("sorts %i sorted lists that follow each other, and keeps equal items in their order", (count) => {
+  const items = Array.from({ length: count * 1000 }, (_, at) => ({ at, key: at % 1000 }))
+  const compare = (left: { key: number }, right: { key: number }) => left.key - right.key
+  expect(finishAtOnce(sortInSteps(items, compare))).toEqual(items.toSorted(compare))
+})
+
+it("takes a number of steps that is proportional to the length of two sorted lists", () => {
+  const stepsFor = (length: number) => {
+    const items = Array.from({ length: 2 * length }, (_, at) => at % length)
+    return [...sortInSteps(items, (left, right) => left - right)].length
+  }
+  expect(stepsFor(64 * 4096)).toBeLessThanOrEqual(64 * stepsFor(4096))
+})
+
 it("shares the time of a turn among the jobs that continue in it", async () => {
   let nowMs = 0
   const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
