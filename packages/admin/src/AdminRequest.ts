@@ -27,7 +27,7 @@ import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import { AdminCaller } from "./AdminCaller.js"
-import { firstPortionOf, responseOf } from "./internal/Portion.js"
+import { firstPortionOf, type LazyFragment, responseOf } from "./internal/Portion.js"
 import { encodeList, encodeObject, type Items, parseInSlices } from "./internal/slicedJson.js"
 import { TenantQuery } from "./Queries.js"
 
@@ -225,7 +225,7 @@ export const okList = <A, E = never>(items: Items<A, E>, convert: (item: A) => u
 
 /** The same for an object whose members may be long lists, or streams of items that fail with `E`. */
 export const okWithLists = <E = never>(value: object) =>
-  Effect.map(firstPortionOf(encodeObject(value) as Stream<Uint8Array, E>), responseOf)
+  Effect.map(firstPortionOf(encodeObject(value) as Stream<LazyFragment, E>), responseOf)
 
 export const created = (value: unknown) => json(value, 201)
 export const done = HttpServerResponse.empty({ status: 204 })

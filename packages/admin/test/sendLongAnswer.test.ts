@@ -2,12 +2,15 @@
  * A long list on its way to a client that reads it, stalls or leaves, and one that fails midway.
  */
 import { once } from "node:events"
-import { createServer, get, type IncomingMessage } from "node:http"
+import { createServer, get, type IncomingMessage, ServerResponse } from "node:http"
 import { type AddressInfo, connect } from "node:net"
 import { text } from "node:stream/consumers"
+import { setImmediate } from "node:timers/promises"
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
-import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
+import { type HttpServerResponse, toWeb } from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
@@ -15,7 +18,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { okList } from "../src/AdminRequest.js"
 import { withErrors } from "../src/AdminServer.js"
 import { fetchedAnswer, HeldAnswers } from "../src/internal/longAnswers.js"
-import { firstPortionOf, longBodyOf, responseOf, unreadMsMax } from "../src/internal/Portion.js"
+import { firstPortionOf, longBodyOf, type Portion, responseOf, unreadMsMax } from "../src/internal/Portion.js"
 import { sendLongAnswer } from "../src/internal/sendLongAnswer.js"
 import { parseList } from "../src/internal/slicedJson.js"
 
@@ -57,6 +60,37 @@ it.each([
   const { response } = await request(count)
   expect(response.headers).toMatchObject({ "content-type": "application/json" })
   expect([JSON.parse(await text(response)).length, response.headers["transfer-encoding"]]).toEqual([count, encoding])
+})
+
+it("passes a long list to the socket as text, and to other readers of its response as bytes", async () => {
+  const names = Array.from({ length: 3000 }, (_, at) => `${at} ${"é😀".repeat(100)}`)
+  const write = vi.spyOn(ServerResponse.prototype, "write")
+  onTestFinished(() => write.mockRestore())
+  expect(JSON.parse(await text(await responseAt((await serve(okList(names))).port)))).toEqual(names)
+  expect(new Set(write.mock.calls.map(([chunk]) => typeof chunk))).toEqual(new Set(["string"]))
+  expect(await toWeb(await Effect.runPromise(okList(names))).json()).toEqual(names)
+})
+
+it("ends an answer whose last portion is empty", async () => {
+  const { port } = await serve(Effect.succeed(responseOf({ body: "[]", next: Effect.succeed({ body: "" }) })))
+  expect(await text(await responseAt(port))).toBe("[]")
+})
+
+it("frees a portion that has been read, even if the element of the stream survives", async () => {
+  const bodies: Array<WeakRef<object>> = []
+  const last = Effect.sync((): Portion => {
+    const body = Buffer.from("]")
+    bodies.push(new WeakRef(body))
+    return { body }
+  })
+  const body = longBodyOf(responseOf({ body: "[", next: last })) ?? Stream.empty
+  const elements = [...(await Effect.runPromise(Stream.runCollect(body)))]
+  expect(elements.map((take) => String(take()))).toEqual(["[", "]"])
+  // A `WeakRef` keeps its target until the turn ends.
+  await setImmediate()
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
+  expect([elements.length, bodies.map((one) => one.deref())]).toEqual([2, [undefined]])
 })
 
 it("converts no more than the connection takes, and closes that of a client that has stopped reading", async () => {

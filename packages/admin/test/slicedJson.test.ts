@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
+import { type Fragment, handOver, type LazyFragment } from "../src/internal/Portion.js"
 import { encodeList, encodeObject, parseInSlices, parseList, stringifyInSlices } from "../src/internal/slicedJson.js"
 
 const limits = { valuesMax: 1_000_000, depthMax: 10 }
@@ -41,25 +42,30 @@ it.each([
 })
 
 const runAll = async <A>(stream: Stream.Stream<A, unknown>) => [...(await Effect.runPromise(Stream.runCollect(stream)))]
-const bytesOf = async (stream: Stream.Stream<Uint8Array, unknown>) => Buffer.concat(await runAll(stream))
+const textOf = async (stream: Stream.Stream<LazyFragment, unknown>) =>
+  (await runAll(Stream.map(stream, (take) => take()))).join("")
+const parsed = (...fragments: Array<Fragment>) => parseList(Stream.fromIterable(fragments.map(handOver)))
 
 it("writes long answers as plain JSON, which a view reads in parts that are cut anywhere", async () => {
   for (const items of [[], ["one\n,"], queues.slice(0, 500), [...queues.slice(0, 1200), "é\n,b"]]) {
-    const bytes = await bytesOf(encodeList<unknown, never>(items, (item) => item))
-    expect(parseWithBigInts(bytes.toString())).toEqual(items)
-    for (const cut of [1, bytes.indexOf("\n"), bytes.indexOf("\n") + 1, bytes.length - 7])
-      expect(await runAll(parseList(Stream.make(bytes.subarray(0, cut), bytes.subarray(cut))))).toEqual(items)
+    const written = await textOf(encodeList<unknown, never>(items, (item) => item))
+    const bytes = Buffer.from(written)
+    expect(parseWithBigInts(written)).toEqual(items)
+    for (const cut of [1, bytes.indexOf("\n"), bytes.indexOf("\n") + 1, bytes.length - 7]) {
+      expect(await runAll(parsed(bytes.subarray(0, cut), bytes.subarray(cut)))).toEqual(items)
+      expect(await runAll(parsed(written.slice(0, cut), written.slice(cut)))).toEqual(items)
+    }
   }
-  expect(stringifyWithBigInts(parseWithBigInts(String(await bytesOf(encodeObject({ absent: undefined, ...file })))))).toBe(text)
+  expect(stringifyWithBigInts(parseWithBigInts(await textOf(encodeObject({ absent: undefined, ...file }))))).toBe(text)
 })
 
 it.each([0, 1, 2000, 2001, 5200])("writes a stream of %i items as it writes their array", async (count) => {
   const items = Array.from({ length: count }, (_, at) => at)
   const [ofArray, ofStream] = [encodeObject({ items }), encodeObject({ items: Stream.fromIterable(items) })]
-  expect(String(await bytesOf(ofStream))).toBe(String(await bytesOf(ofArray)))
+  expect(await textOf(ofStream)).toBe(await textOf(ofArray))
 })
 
 it("parses only the line of the item that is taken", async () => {
-  const items = parseList(Stream.succeed(Buffer.from("[1,2\n,not JSON\n,3]")))
+  const items = parsed(Buffer.from("[1,2\n,not JSON\n,3]"))
   expect(await runAll(Stream.take(items, 2))).toEqual([1, 2])
 })

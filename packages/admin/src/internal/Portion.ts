@@ -4,7 +4,13 @@
  *
  * An answer that fits into its first portion is an ordinary response. A longer one is a response with a stream, whose status is sent
  * before the rest is known. A reader may stop at any point, and then releases the answer.
+ *
+ * Two rules keep the cost of an answer independent of the size of the heap:
+ * - An answer of this node stays text until it reaches the socket. V8 runs a full collection for every 64 MiB of buffers that survive.
+ * - A `Stream` carries a `LazyFragment`, never the fragment. V8 often allocates Effect's chunks in the old generation, where they keep
+ *   their elements alive until the next full collection.
  */
+import type { HttpBody } from "@effect/platform/HttpBody"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
@@ -13,15 +19,26 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 
+/** A piece of a JSON text. Only the bytes from another node may begin or end within a character. */
+export type Fragment = string | Uint8Array
+
+/** Computes or hands over a fragment, and keeps no reference to it. It must be called at most once. */
+export type LazyFragment = () => Fragment
+
+export const handOver = (fragment: Fragment): LazyFragment => {
+  const held = [fragment]
+  return () => held.pop() as Fragment
+}
+
 export interface Portion {
-  readonly body: string | Uint8Array
+  readonly body: Fragment
   /** Computes the following portion, and must run at most once. It is absent in the last portion. */
   readonly next?: Effect.Effect<Portion> | undefined
   /** Frees what other nodes hold for the rest of the answer. Without it, they do so after `unreadMsMax`. */
   readonly release?: Effect.Effect<void> | undefined
 }
 
-/** Every portion but the last has at least this size. */
+/** Every portion but the last has at least this size. Text is counted in characters. */
 export const portionBytes = 256 * 1024
 
 /** An answer is dropped if its reader takes nothing for so long. */
@@ -29,10 +46,15 @@ export const unreadMsMax = 30_000
 
 const contentType = "application/json"
 
-export const bytesOf = ({ body }: Portion): Uint8Array => (typeof body === "string" ? Buffer.from(body) : body)
+const encoded = (fragment: Fragment): Uint8Array => (typeof fragment === "string" ? Buffer.from(fragment) : fragment)
+
+export const bytesOf = ({ body }: Portion): Uint8Array => encoded(body)
+
+export const joined = (fragments: ReadonlyArray<Fragment>): string | Buffer =>
+  fragments.every((fragment) => typeof fragment === "string") ? fragments.join("") : Buffer.concat(fragments.map(encoded))
 
 /** A failure in a later portion is a defect, because it can no longer become a status. */
-export const firstPortionOf = <E>(parts: Stream.Stream<Uint8Array, E>): Effect.Effect<Portion, E> =>
+export const firstPortionOf = <E>(parts: Stream.Stream<LazyFragment, E>): Effect.Effect<Portion, E> =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
     const release = Scope.close(scope, Exit.void)
@@ -41,33 +63,44 @@ export const firstPortionOf = <E>(parts: Stream.Stream<Uint8Array, E>): Effect.E
       Option.isNone(error) ? Effect.succeed(undefined) : Effect.fail(error.value)
     )
     const portion: Effect.Effect<Portion, E> = Effect.gen(function* () {
-      const taken: Array<Uint8Array> = []
+      const taken: Array<Fragment> = []
       for (let size = 0; size < portionBytes; ) {
         const parts = yield* pullUnlessEnded
-        if (parts === undefined) return { body: Buffer.concat(taken) }
-        for (const part of parts) {
-          taken.push(part)
-          size += part.length
+        if (parts === undefined) return { body: joined(taken) }
+        for (const take of parts) {
+          const fragment = take()
+          taken.push(fragment)
+          size += fragment.length
         }
       }
-      return { body: taken.length === 1 ? taken[0] : Buffer.concat(taken), next: Effect.orDie(portion), release }
+      return { body: taken.length === 1 ? taken[0] : joined(taken), next: Effect.orDie(portion), release }
     })
     return yield* Effect.onError(portion, () => release)
   })
 
-const streamOf = (first: Portion): Stream.Stream<Uint8Array> =>
+const streamOf = (first: Portion): Stream.Stream<LazyFragment> =>
   Stream.unfoldEffect(Effect.succeed(first) as Portion["next"], (next) =>
-    next === undefined ? Effect.succeedNone : Effect.map(next, (portion) => Option.some([bytesOf(portion), portion.next]))
+    next === undefined ? Effect.succeedNone : Effect.map(next, (portion) => Option.some([handOver(portion.body), portion.next]))
   ).pipe(Stream.ensuring(first.release ?? Effect.void))
 
-export const responseOf = (first: Portion, options: Pick<HttpServerResponse.Options, "status" | "headers"> = {}) =>
-  first.next === undefined
-    ? HttpServerResponse.uint8Array(bytesOf(first), { ...options, contentType })
-    : HttpServerResponse.stream(streamOf(first), { ...options, contentType })
+const takeBytes = (take: LazyFragment): Uint8Array => encoded(take())
 
-/** The bytes of a long JSON answer. It returns undefined for any other response, such as a file or a stream of events. */
-export const longBodyOf = ({ body }: HttpServerResponse.HttpServerResponse): Stream.Stream<Uint8Array> | undefined =>
-  body._tag === "Stream" && body.contentType === contentType ? Stream.orDie(body.stream) : undefined
+/** The stream of a response must consist of bytes, so the readers in this package look up its source. */
+const fragmentsByBody = new WeakMap<HttpBody, Stream.Stream<LazyFragment>>()
+
+export const responseOf = (first: Portion, options: Pick<HttpServerResponse.Options, "status" | "headers"> = {}) => {
+  if (first.next === undefined) return HttpServerResponse.uint8Array(bytesOf(first), { ...options, contentType })
+  const fragments = streamOf(first)
+  const response = HttpServerResponse.stream(Stream.map(fragments, takeBytes), { ...options, contentType })
+  fragmentsByBody.set(response.body, fragments)
+  return response
+}
+
+/** The body of a long JSON answer. It returns undefined for any other response, such as a file or a stream of events. */
+export const longBodyOf = ({ body }: HttpServerResponse.HttpServerResponse): Stream.Stream<LazyFragment> | undefined =>
+  body._tag === "Stream" && body.contentType === contentType
+    ? (fragmentsByBody.get(body) ?? Stream.map(Stream.orDie(body.stream), handOver))
+    : undefined
 
 /** As `Buffer.concat`. */
 function* concat(parts: ReadonlyArray<Uint8Array>): Generator<undefined, Buffer> {
@@ -85,7 +118,7 @@ function* concat(parts: ReadonlyArray<Uint8Array>): Generator<undefined, Buffer>
 export const whole = <A extends Portion>(first: A): Effect.Effect<A> =>
   Effect.gen(function* () {
     if (first.next === undefined) return first
-    const parts = yield* Stream.runCollect(streamOf(first))
+    const parts = yield* Stream.runCollect(Stream.map(streamOf(first), takeBytes))
     return { ...first, body: yield* inSteps(() => concat([...parts])), next: undefined }
   })
 

@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { disconnect } from "../AdminGuard.js"
 import { AdminError, errorResponse } from "../AdminRequest.js"
-import { longBodyOf, unreadMsMax, wholeResponseOf } from "./Portion.js"
+import { type LazyFragment, longBodyOf, unreadMsMax, wholeResponseOf } from "./Portion.js"
 
 const failed = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
 
@@ -30,11 +30,11 @@ export const sendLongAnswer = (response: HttpServerResponse, waitMsMax = unreadM
         Effect.as(Effect.logError("a long answer failed", defect), errorResponse(failed))
       )
     const outgoing = NodeHttpServerRequest.toServerResponse(request).writeHead(response.status, response.headers)
-    const write = (bytes: Uint8Array) =>
+    const write = (take: LazyFragment) =>
       Effect.async<void, Error>((resume) => {
-        outgoing.write(bytes, (error) => resume(error ? Effect.fail(error) : Effect.void))
+        outgoing.write(take(), (error) => resume(error ? Effect.fail(error) : Effect.void))
       })
-    return Stream.runForEach(body, (bytes) => Timeouts.timeout(write(bytes), waitMsMax)).pipe(
+    return Stream.runForEach(body, (take) => Timeouts.timeout(write(take), waitMsMax)).pipe(
       Effect.interruptible,
       Effect.catchAllCause((cause) => {
         disconnect(request)

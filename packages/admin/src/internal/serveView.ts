@@ -67,7 +67,7 @@ const callBy =
   <A>(method: string, path: string, body?: unknown) =>
     Effect.gen(function* () {
       const bytes = bufferOf(yield* Effect.flatMap(ask(method, path, body), wholeResponseOf))
-      if (bytes[0] === 0x5b) return Chunk.toReadonlyArray(yield* Stream.runCollect(parseList(Stream.succeed(bytes)))) as A
+      if (bytes[0] === 0x5b) return Chunk.toReadonlyArray(yield* Stream.runCollect(parseList(Stream.succeed(() => bytes)))) as A
       return (bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())) as A
     })
 
@@ -76,7 +76,7 @@ const listBy =
   <A>(path: string) =>
     Stream.flatMap(
       Stream.fromEffect(ask("GET", path)),
-      (response) => parseList(longBodyOf(response) ?? Stream.succeed(bufferOf(response))) as Stream.Stream<A>
+      (response) => parseList(longBodyOf(response) ?? Stream.succeed(() => bufferOf(response))) as Stream.Stream<A>
     )
 
 const foreignPage = new AdminError({ status: 403, error: "Forbidden", message: "this API refuses requests from browsers" })

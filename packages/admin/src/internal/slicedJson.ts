@@ -11,6 +11,7 @@ import * as Option from "effect/Option"
 import { hasProperty, isRecord } from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
+import { type Fragment, handOver, joined, type LazyFragment } from "./Portion.js"
 
 const scannedPerTurn = 1024 * 1024
 const writtenItemsPerTurn = 2000
@@ -87,7 +88,7 @@ const slicesOf = <A, E>(items: Items<A, E>): Stream.Stream<ReadonlyArray<A>, E> 
 }
 
 /**
- * The JSON array of the converted items. An item is converted when its bytes are needed.
+ * The JSON array of the converted items. An item is converted when its text is needed.
  *
  * A list of more than `unbrokenMax` slices has a line break before each further slice, where `parseList` finds it. JSON texts have none inside.
  */
@@ -95,63 +96,74 @@ export const encodeList = <A, E>(
   items: Items<A, E>,
   convert: (item: A) => unknown,
   unbrokenMax = 0
-): Stream.Stream<Uint8Array, E> =>
+): Stream.Stream<LazyFragment, E> =>
   Stream.suspend(() => {
     const pause = makePause()
     let isFirst = true
+    const lineOf = (slice: ReadonlyArray<A>) => stringifyWithBigInts(slice.map((item) => convert(item))).slice(1, -1)
     const encode = (slices: Chunk.Chunk<ReadonlyArray<A>>) => {
-      const lines = Array.from(slices, (slice) => stringifyWithBigInts(slice.map((item) => convert(item))).slice(1, -1))
-      const text = isFirst ? `[${lines.join(lines.length > unbrokenMax ? "\n," : ",")}` : `\n,${lines.join("\n,")}`
+      const [opening, separator] = isFirst ? ["[", slices.length > unbrokenMax ? "\n," : ","] : ["\n,", "\n,"]
       isFirst = false
-      return Effect.as(Chunk.unsafeHead(slices).length < itemsPerLine ? Effect.void : pause, Buffer.from(text))
+      const text = () => opening + Array.from(slices, lineOf).join(separator)
+      return Effect.as(Chunk.unsafeHead(slices).length < itemsPerLine ? Effect.void : pause, text)
     }
-    const end = Stream.sync(() => Buffer.from(isFirst ? "[]" : "]"))
+    const end = Stream.succeed(() => (isFirst ? "[]" : "]"))
     return Stream.concat(Stream.mapEffect(Stream.grouped(slicesOf(items), unbrokenMax + 1), encode), end)
   })
 
 const isSliced = (member: unknown): member is Items<unknown, unknown> => isLongList(member) || isStream(member)
 
 /** The JSON of an object whose members may be long lists, or streams of items. */
-export const encodeObject = (value: object): Stream.Stream<Uint8Array, unknown> => {
-  const text = (make: () => string) => Stream.sync(() => Buffer.from(make()))
-  if (Array.isArray(value) || !Object.values(value).some(isSliced)) return text(() => stringifyWithBigInts(value))
+export const encodeObject = (value: object): Stream.Stream<LazyFragment, unknown> => {
+  if (Array.isArray(value) || !Object.values(value).some(isSliced)) return Stream.succeed(() => stringifyWithBigInts(value))
   const members = Object.entries(value)
     .filter(([, member]) => member !== undefined)
     .flatMap(([key, member], at) => [
-      text(() => `${at === 0 ? "{" : ","}${JSON.stringify(key)}:`),
+      Stream.succeed(() => `${at === 0 ? "{" : ","}${JSON.stringify(key)}:`),
       isSliced(member)
         ? encodeList(member, (item) => item, writtenItemsPerTurn / itemsPerLine)
-        : text(() => stringifyWithBigInts(member))
+        : Stream.succeed(() => stringifyWithBigInts(member))
     ])
   return Stream.flatten(
     Stream.make(
       ...members,
-      text(() => "}")
+      Stream.succeed(() => "}")
     )
   )
 }
 
-/** The items of a JSON array of this API, parsed a line at a time. The bytes may be cut anywhere. */
-export const parseList = <E>(bytes: Stream.Stream<Uint8Array, E>): Stream.Stream<unknown, E> =>
+type Line = ReadonlyArray<LazyFragment>
+
+const splitAtLineBreaks = (fragment: Fragment): ReadonlyArray<Fragment> => {
+  if (typeof fragment === "string") return fragment.split("\n")
+  const pieces: Array<Uint8Array> = []
+  let start = 0
+  for (let end = fragment.indexOf(0x0a); end >= 0; end = fragment.indexOf(0x0a, start)) {
+    pieces.push(fragment.subarray(start, end))
+    start = end + 1
+  }
+  return [...pieces, fragment.subarray(start)]
+}
+
+/** The items of a JSON array of this API, parsed a line at a time. The fragments may be cut anywhere. */
+export const parseList = <E>(fragments: Stream.Stream<LazyFragment, E>): Stream.Stream<unknown, E> =>
   Stream.suspend(() => {
     const pause = makePause()
-    const pending: Array<Uint8Array> = []
-    const linesEndingIn = (part: Uint8Array): ReadonlyArray<Buffer> => {
-      const lines: Array<Buffer> = []
-      let start = 0
-      for (let end = part.indexOf(0x0a); end >= 0; end = part.indexOf(0x0a, start)) {
-        lines.push(Buffer.concat([...pending.splice(0), part.subarray(start, end)]))
-        start = end + 1
-      }
-      pending.push(part.subarray(start))
+    let pending: Line = []
+    const linesEndingIn = (take: LazyFragment): ReadonlyArray<Line> => {
+      const [first, ...others] = splitAtLineBreaks(take()).map(handOver)
+      const lines: Array<Line> = [[...pending, first], ...others.map((other) => [other])]
+      pending = lines.pop() ?? []
       return lines
     }
     // A line begins with the opening bracket or a comma, and the last one ends with the closing bracket.
-    const parse = (line: Buffer, end: string) =>
-      Chunk.unsafeFromArray(parseWithBigInts(`[${line.toString("utf8", 1)}${end}`) as ReadonlyArray<unknown>)
-    return Stream.mapConcat(bytes, linesEndingIn).pipe(
+    const parse = (line: Line, end: string) => {
+      const text = joined(line.map((take) => take())).toString()
+      return Chunk.unsafeFromArray(parseWithBigInts(`[${text.slice(1)}${end}`) as ReadonlyArray<unknown>)
+    }
+    return Stream.mapConcat(fragments, linesEndingIn).pipe(
       Stream.mapEffect((line) => Effect.map(pause, () => parse(line, "]"))),
-      Stream.concat(Stream.sync(() => parse(Buffer.concat(pending), ""))),
+      Stream.concat(Stream.sync(() => parse(pending, ""))),
       Stream.flattenChunks
     )
   })
