@@ -6,7 +6,7 @@ import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
 import type { AdminCall, AdminList } from "@effectmq/admin/AdminView"
-import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
+import type { AmqpBindingBody, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpHostSummary, AmqpOverview } from "@effectmq/schemas/admin/AmqpCluster"
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -88,9 +88,7 @@ export class Host {
           Stream.suspend(() => (count < laterPageSize ? Stream.empty : following(newest)))
         )
       })
-    return Effect.map(this.get<ReadonlyArray<A>>(`${path}?limit=${firstPageSize}`), (first) =>
-      Stream.concat(Stream.fromIterable(first), first.length < firstPageSize ? Stream.empty : following(first[firstPageSize - 1]))
-    )
+    return this.withFirstPage(path, following)
   }
 
   /** The same as an array. */
@@ -98,11 +96,24 @@ export class Host {
     return Effect.flatMap(this.named<A>(path), (items) => collected(Stream.map(items, convert)))
   }
 
+  /** The queues without their details, which costs a fraction. All but the first page come in one answer. The caller needs a role. */
+  get queueSummaries(): Answer<Items<AmqpQueueSummary>> {
+    const following = ({ name }: AmqpQueueSummary) =>
+      this.list<AmqpQueueSummary>(this.scoped(`/amqp/queues?after=${escaped(name)}`))
+    return this.withFirstPage("/amqp/queues", following)
+  }
+
   /** Bindings have no pages, so a list that fills its first page is read again without a limit. */
   bindings(ends: Readonly<Record<string, string>> = {}): Answer<Items<AmqpBindingBody>> {
     const pathOf = (parameters: typeof ends) => `/amqp/bindings?${new URLSearchParams(parameters)}`
     return Effect.map(this.get<ReadonlyArray<AmqpBindingBody>>(pathOf({ ...ends, limit: String(firstPageSize) })), (first) =>
       first.length < firstPageSize ? Stream.fromIterable(first) : this.list<AmqpBindingBody>(this.scoped(pathOf(ends)))
+    )
+  }
+
+  private withFirstPage<A>(path: string, following: (last: A) => Items<A>): Answer<Items<A>> {
+    return Effect.map(this.get<ReadonlyArray<A>>(`${path}?limit=${firstPageSize}`), (first) =>
+      Stream.concat(Stream.fromIterable(first), first.length < firstPageSize ? Stream.empty : following(first[firstPageSize - 1]))
     )
   }
 

@@ -1,7 +1,7 @@
 /** `/api/definitions`, both ways, of the cluster or of one virtual host. */
 import { AdminError, body, done, okWithLists } from "@effectmq/admin/AdminRequest"
-import type { AmqpBindingBody, AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
-import type { AmqpQueueDetails, AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpBindingBody, AmqpImportReport, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
+import type { AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import { RabbitUser } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { version } from "@effectmq/schemas/Version"
 import { exportedHash } from "@effectmq/security/core/RabbitHash"
@@ -35,10 +35,11 @@ const noting = <A extends { readonly name: string }>(given: Items<A>) => {
 }
 
 /** Without what exists anyway, and what belongs to a connection. Bindings are read last, and only those between exported ends are kept. */
-const topologyOf = (host: Host) =>
+const topologyOf = ({ caller }: ViewRequest, host: Host) =>
   Effect.gen(function* () {
     const { vhost } = host
-    const queues = noting(Stream.filter(yield* host.named<AmqpQueueDetails>(queuesPath), ({ exclusive }) => !exclusive))
+    const listed = yield* caller.tag === undefined ? host.queueSummaries : host.named<AmqpQueueSummary>(queuesPath)
+    const queues = noting(Stream.filter(listed, ({ exclusive }) => !exclusive))
     const bindings = yield* host.bindings()
     const exchanges = noting(yield* exchangesOf(host))
     const operatorPolicies = yield* policiesOf("operator-policies")(host)
@@ -73,7 +74,9 @@ const exported = (request: ViewRequest) =>
   Effect.gen(function* () {
     const isWhole = !("vhost" in request.params)
     const users = isWhole ? yield* request.call<ReadonlyArray<AmqpUser>>("GET", "/amqp-users?secrets=true") : []
-    const hosts = yield* request.ofHosts((host) => Effect.map(Effect.all([hostFields(host), topologyOf(host)]), (one) => [one]))
+    const hosts = yield* request.ofHosts((host) =>
+      Effect.map(Effect.all([hostFields(host), topologyOf(request, host)]), (one) => [one])
+    )
     const { clusterName } = yield* request.overview
     const all = (kind: keyof (typeof hosts)[number][1], more: ReadonlyArray<object> = []) =>
       Stream.map(

@@ -1,4 +1,5 @@
 /** `/api/queues`. */
+import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpQueueDetails, AmqpQueueRange, AmqpQueueSums } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -63,7 +64,7 @@ export const queueSums = (host: Host): Answer<{ readonly count: number; readonly
   })
 
 /** RabbitMQ names the type among the arguments of every queue. */
-export const argumentsOf = (queue: AmqpQueueDetails) => ({ "x-queue-type": queue.kind, ...queue.arguments })
+export const argumentsOf = (queue: AmqpQueueSummary) => ({ "x-queue-type": queue.kind, ...queue.arguments })
 
 /** Fields that are undefined are left out of the JSON. */
 const queueOf = (request: ViewRequest, { vhost }: Host) => {
