@@ -39,6 +39,7 @@ import * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { changeAccounts, ruleSteps } from "../internal/admin/changeAccounts.js"
@@ -60,15 +61,15 @@ const image = Effect.map(Metadata, (metadata) => metadata.image())
 const namesakes = (of: Image, name: string): ReadonlyArray<User> =>
   [...of.tenantsById.keys()].flatMap((tenantId) => userOf(of, tenantId, name) ?? [])
 
-/** Groups the accounts of all tenants by name, in the order of the names. */
-function* namesakesByName(of: Image): Generator<undefined, ReadonlyArray<ReadonlyArray<User>>> {
+/** Groups the accounts of all tenants by name, in the order of the names. Most names have one account, which needs no array. */
+function* namesakesByName(of: Image): Generator<undefined, ReadonlyArray<User | Array<User>>> {
   const users: Array<User> = []
   for (const user of of.usersByName.values()) if (users.push(user) % 256 === 0) yield
-  const groups: Array<Array<User>> = []
-  for (const user of yield* sortInSteps(users, ({ name: left }, { name: right }) => (left < right ? -1 : left > right ? 1 : 0))) {
-    const last = groups.at(-1)
-    if (last?.[0]?.name === user.name) last.push(user)
-    else if (groups.push([user]) % 256 === 0) yield
+  const sorted = yield* sortInSteps(users, ({ name: left }, { name: right }) => (left < right ? -1 : left > right ? 1 : 0))
+  const groups: Array<User | Array<User>> = []
+  for (let start = 0, end = 1; start < sorted.length; start = end++) {
+    while (sorted[end]?.name === sorted[start].name) end++
+    if (groups.push(end - start === 1 ? sorted[start] : sorted.slice(start, end)) % 256 === 0) yield
   }
   return groups
 }
@@ -116,7 +117,7 @@ const listUsers = Effect.gen(function* () {
   const names = yield* inSteps(() => namesakesByName(now))
   const rightsOf = yield* rightsReader
   if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(names.length))
-  return yield* okList(names, (users) => summaryOf(now, users, rightsOf, withHashes))
+  return yield* okList(names, (users) => summaryOf(now, Arr.ensure(users), rightsOf, withHashes))
 })
 
 const named = Effect.gen(function* () {

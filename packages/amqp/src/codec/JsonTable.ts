@@ -24,7 +24,7 @@ const toValue = (field: Field): unknown => {
 }
 
 export const tableToJson = (table: FieldTable): Readonly<Record<string, unknown>> =>
-  Object.fromEntries([...table].map(([name, field]) => [name, toValue(field)]))
+  table.size === 0 ? {} : Object.fromEntries([...table].map(([name, field]) => [name, toValue(field)]))
 
 const fromValue = (value: unknown): Field => {
   if (typeof value === "string") return { type: "S", value }
