@@ -50,8 +50,12 @@ export const readKey = (key: string): { readonly name: string; readonly page: nu
   return { name: key.slice(0, at), page: rest === removedMark ? removedMark : Number(rest) }
 }
 
+/** Shared, because allocating its buffer costs much more than encoding a head. */
+const headWriter = new ByteWriter({ sizeBytes: 1024 })
+
 export const encodeHead = ({ lowest, givenOut, countedTo, bytes, failures, passing }: LaneHead): Buffer => {
-  const writer = new ByteWriter({ sizeBytes: 64 })
+  const writer = headWriter
+  writer.reset()
   writer.uint8(passing === undefined ? version : headVersion)
   writer.varlong(lowest)
   writer.varlong(givenOut)
