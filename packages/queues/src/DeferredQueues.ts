@@ -30,8 +30,6 @@ export interface DeferredQueuesPorts {
   discard(tenant: string, name: string): Effect.Effect<void, StorageError>
 }
 
-const keyOf = (tenant: string, name: string): string => `${tenant}/${name}`
-
 class DeferredQueue implements OpeningQueuePorts {
   readonly foreignTopic = undefined
   readonly host: HostBehindStandIn
@@ -40,6 +38,7 @@ class DeferredQueue implements OpeningQueuePorts {
   fiber: Fiber.Fiber<unknown, unknown> | undefined
   /** It waits for the restore of its virtual host, and is not among the unbegun yet. */
   awaitsRestore = false
+  isInFirstTry = false
 
   constructor(
     private readonly all: DeferredQueues,
@@ -80,12 +79,12 @@ class DeferredQueue implements OpeningQueuePorts {
 }
 
 export class DeferredQueues {
-  /** Those that are not open yet. */
-  private readonly queuesByKey = new Map<string, DeferredQueue>()
+  /** Those that are not open yet, by tenant and then by name. No inner map is empty. */
+  private readonly queuesByTenant = new Map<string, Map<string, DeferredQueue>>()
   private readonly unbegun = new Set<DeferredQueue>()
   /** Those of the unbegun for which messages or consumers wait. */
   private readonly wanted = new Set<DeferredQueue>()
-  private readonly inFirstTry = new Set<DeferredQueue>()
+  private firstTryCount = 0
   /** A new iterator would have to skip all entries that were deleted from the front of the set. */
   private background: Iterator<DeferredQueue> | undefined
   private hasJustDeferred = false
@@ -97,20 +96,26 @@ export class DeferredQueues {
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     this.unbegun.clear()
     this.wanted.clear()
-    for (const queue of this.queuesByKey.values()) queue.awaitsRestore = false
-    const begun = [...this.queuesByKey.values()].filter(({ fiber }) => fiber !== undefined)
+    const begun: Array<DeferredQueue> = []
+    for (const queuesByName of this.queuesByTenant.values()) {
+      for (const queue of queuesByName.values()) {
+        queue.awaitsRestore = false
+        if (queue.fiber !== undefined) begun.push(queue)
+      }
+    }
     return Effect.forEach(begun, ({ interrupt }) => interrupt, { discard: true })
   })
 
   /** Whether a queue of this name stands for shards that it has not opened yet. */
   has(tenant: string, name: string): boolean {
-    return this.queuesByKey.size > 0 && this.queuesByKey.has(keyOf(tenant, name))
+    return this.queuesByTenant.get(tenant)?.has(name) === true
   }
 
   add(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue {
     const queue = new DeferredQueue(this, tenant, declaration, host)
     queue.host.standIn = new OpeningQueue(declaration, queue)
-    this.queuesByKey.set(keyOf(tenant, declaration.name), queue)
+    const queuesByName = this.queuesByTenant.get(tenant) ?? new Map<string, DeferredQueue>()
+    this.queuesByTenant.set(tenant, queuesByName.set(declaration.name, queue))
     if (host.isRestoring === true) queue.awaitsRestore = true
     else this.enqueue(queue)
     return queue.host.standIn
@@ -134,8 +139,10 @@ export class DeferredQueues {
   }
 
   forget(queue: DeferredQueue): void {
-    const key = keyOf(queue.tenant, queue.declaration.name)
-    if (this.queuesByKey.get(key) === queue) this.queuesByKey.delete(key)
+    const { declaration, tenant } = queue
+    const queuesByName = this.queuesByTenant.get(tenant)
+    if (queuesByName?.get(declaration.name) === queue) queuesByName.delete(declaration.name)
+    if (queuesByName?.size === 0) this.queuesByTenant.delete(tenant)
     queue.awaitsRestore = false
     this.unbegun.delete(queue)
     this.wanted.delete(queue)
@@ -143,11 +150,14 @@ export class DeferredQueues {
   }
 
   private endFirstTry(queue: DeferredQueue): void {
-    if (this.inFirstTry.delete(queue)) this.scheduleTurn()
+    if (!queue.isInFirstTry) return
+    queue.isInFirstTry = false
+    this.firstTryCount--
+    this.scheduleTurn()
   }
 
   private get hasBackgroundWork(): boolean {
-    return this.isQuiet && this.unbegun.size > 0 && this.inFirstTry.size < firstTriesMax
+    return this.isQuiet && this.unbegun.size > 0 && this.firstTryCount < firstTriesMax
   }
 
   private awaitQuiet(): void {
@@ -183,7 +193,8 @@ export class DeferredQueues {
     const { declaration, host, queueId, tenant } = queue
     this.unbegun.delete(queue)
     this.wanted.delete(queue)
-    this.inFirstTry.add(queue)
+    queue.isInFirstTry = true
+    this.firstTryCount++
     const open = () => ports.open(tenant, declaration, host, queueId)
     const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, (fault) => {
       this.endFirstTry(queue)

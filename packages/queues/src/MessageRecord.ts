@@ -124,9 +124,11 @@ const encode = (message: QueueMessage, isSplit = false): ByteWriter => {
   return writer
 }
 
+const noBytes = Buffer.alloc(0)
+
 /** Remembers the text of the bytes that it last read. */
 class TextReader {
-  private bytes: Buffer = Buffer.alloc(0)
+  private bytes: Buffer = noBytes
   private text = ""
 
   read(bytes: Buffer, start: number, end: number): string {

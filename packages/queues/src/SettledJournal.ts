@@ -40,6 +40,8 @@ type Records = ReadonlyArray<readonly [key: string, value: Buffer | undefined]>
 
 interface Restored {
   head: LaneHead | undefined
+  /** An engine has listed its shard. */
+  isFound: boolean
   pagesByNumber?: Map<number, SettledPage>
 }
 
@@ -101,7 +103,7 @@ export class SettledJournal {
     }
     let restored = this.restoredByShard.get(name)
     if (restored === undefined) {
-      restored = { head: undefined }
+      restored = { head: undefined, isFound: false }
       this.restoredByShard.set(name, restored)
     }
     if (page !== undefined) {
@@ -286,11 +288,17 @@ export class SettledJournal {
     return this.put(keys.map((key) => [key, undefined]))
   }
 
-  /** Clears what is said of shards that are no more. */
-  clear(exists: (shard: string) => boolean): Effect.Effect<void, StorageError> {
+  /** Notes that an engine has the shard, so that `clear` keeps its records. */
+  markFound(shard: string): void {
+    const restored = this.restoredByShard.get(shard)
+    if (restored !== undefined) restored.isFound = true
+  }
+
+  /** Clears the records of shards that are neither marked as found nor known to `exists`. */
+  clear(exists?: (shard: string) => boolean): Effect.Effect<void, StorageError> {
     const keys: Array<string> = []
-    const look = visitInSteps(this.restoredByShard, ([name, { pagesByNumber }]) => {
-      if (exists(name)) return
+    const look = visitInSteps(this.restoredByShard, ([name, { isFound, pagesByNumber }]) => {
+      if (isFound || exists?.(name) === true) return
       keys.push(headKey(name), ...[...(pagesByNumber?.keys() ?? [])].map((page) => pageKey(name, page)))
       this.restoredByShard.delete(name)
     })

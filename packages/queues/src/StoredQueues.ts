@@ -165,33 +165,37 @@ export class StoredQueues {
 
   /** The storage of a queue, with what it held when the process ended. After a failure it can be tried again. */
   storageOf(tenant: string, declaration: QueueDeclaration, queueId?: string): Effect.Effect<QueueStorage, StorageError> {
+    return Effect.gen(() => this.recover(tenant, declaration, queueId))
+  }
+
+  /** It is a method because V8 creates a prototype and hidden classes for each new generator function, which is slow for very many queues. */
+  private *recover(tenant: string, declaration: QueueDeclaration, queueId: string | undefined) {
     const { durable, name, settings } = declaration
     const { found, journal } = this
-    return Effect.gen(this, function* () {
-      if (!durable) return yield* this.shardsOf(tenant, declaration, undefined, undefined)
-      yield* journal.begin
-      const all = yield* found.of(tenant, name, settings.engine, true)
-      if (settings.recoversLeftovers === true) yield* found.setLeftover(all, false)
-      const isOwn = ({ id }: FoundShard) => settings.recoversLeftovers === true || mayBelongTo(id, queueId)
-      const own = all.filter((shard) => isOwn(shard) && !journal.leftoverQueues.has(queueOf(shard.id)))
-      const first = own.find(({ id }) => mayBelongTo(id, queueId))
-      const shards = yield* this.shardsOf(tenant, declaration, first, queueId)
-      // A queue has a second set of shards if it was used while the first was out of sight, or recovers those of another id.
-      const later = own.filter(({ id }) => id.topic !== first?.id.topic)
-      const lanes: Array<readonly [FoundShard, ShardLane]> = []
-      for (const shard of own) lanes.push([shard, yield* this.restore(shard, shards)])
-      for (const [shard, lane] of lanes) if (!later.includes(shard)) shards.add(shard.id.partition, lane)
-      for (const [shard, lane] of lanes) {
-        if (!later.includes(shard)) continue
-        const { partition } = shard.id
-        const target = shards.find(partition) ?? shards.add(partition, yield* this.restore(shards.shardOf(partition), shards))
-        yield* copyMessages(lane, target)
-      }
-      if (later.length > 0) yield* found.remove(found.take(tenant, name, (shard) => later.includes(shard)))
-      found.take(tenant, name, (shard) => own.includes(shard))
-      for (const lane of shards.lanes) journal.adopt(lane)
-      return shards
-    })
+    if (!durable) return yield* this.shardsOf(tenant, declaration, undefined, undefined)
+    yield* journal.begin
+    const all = yield* found.of(tenant, name, settings.engine, true)
+    if (settings.recoversLeftovers === true) yield* found.setLeftover(all, false)
+    const isOwn = ({ id }: FoundShard) => settings.recoversLeftovers === true || mayBelongTo(id, queueId)
+    const isLeftover = ({ id }: FoundShard) => journal.leftoverQueues.size > 0 && journal.leftoverQueues.has(queueOf(id))
+    const own = all.filter((shard) => isOwn(shard) && !isLeftover(shard))
+    const first = own.find(({ id }) => mayBelongTo(id, queueId))
+    const shards = yield* this.shardsOf(tenant, declaration, first, queueId)
+    // A queue has a second set of shards if it was used while the first was out of sight, or recovers those of another id.
+    const later = own.filter(({ id }) => id.topic !== first?.id.topic)
+    const lanes: Array<readonly [FoundShard, ShardLane]> = []
+    for (const shard of own) lanes.push([shard, yield* this.restore(shard, shards)])
+    for (const [shard, lane] of lanes) if (!later.includes(shard)) shards.add(shard.id.partition, lane)
+    for (const [shard, lane] of lanes) {
+      if (!later.includes(shard)) continue
+      const { partition } = shard.id
+      const target = shards.find(partition) ?? shards.add(partition, yield* this.restore(shards.shardOf(partition), shards))
+      yield* copyMessages(lane, target)
+    }
+    if (later.length > 0) yield* found.remove(found.take(tenant, name, (shard) => later.includes(shard)))
+    found.take(tenant, name, (shard) => own.includes(shard))
+    for (const lane of shards.lanes) journal.adopt(lane)
+    return shards
   }
 
   private engineOf({ settings }: QueueDeclaration): ShardEngineService | undefined {
@@ -226,15 +230,13 @@ export class StoredQueues {
     return ports
   }
 
-  private restore(found: FoundShard, { keepsAll, options }: QueueShards): Effect.Effect<ShardLane, StorageError> {
-    return Effect.gen(this, function* () {
-      const shard = yield* found.engine.open(found.id, options)
-      const lane = this.ports.newLane(found, keepsAll)
-      if (this.sources.find(lane.name) !== undefined) yield* lane.sources()?.recover(shard) ?? Effect.void
-      const head = this.journal.hand(lane, shard)
-      if (unsettledCount(lane, shard.endOffset()) > 0) lane.unsettledBytes = yield* takeStock(lane, shard, head)
-      lane.open(shard)
-      return lane
-    })
+  private *restore(found: FoundShard, { keepsAll, options }: QueueShards) {
+    const shard = yield* found.engine.open(found.id, options)
+    const lane = this.ports.newLane(found, keepsAll)
+    if (this.sources.find(lane.name) !== undefined) yield* lane.sources()?.recover(shard) ?? Effect.void
+    const head = this.journal.hand(lane, shard)
+    if (unsettledCount(lane, shard.endOffset()) > 0) lane.unsettledBytes = yield* takeStock(lane, shard, head)
+    lane.open(shard)
+    return lane
   }
 }

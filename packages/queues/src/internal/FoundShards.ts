@@ -1,7 +1,7 @@
 /**
  * The shards of queues that were in the engines at the start, until their queues are open. An engine that is down holds up only its own.
  */
-import { createHash } from "node:crypto"
+import * as crypto from "node:crypto"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -18,7 +18,11 @@ export interface FoundShard {
   readonly id: ShardId
 }
 
-export const hashOf = (name: string): string => createHash("sha256").update(name).digest("hex").slice(0, 32)
+/** `crypto.hash` exists since Node 20.12. It creates no native object, which the garbage collector would have to finalize. */
+const sha256Of = (text: string): string =>
+  crypto.hash === undefined ? crypto.createHash("sha256").update(text).digest("hex") : crypto.hash("sha256", text, "hex")
+
+export const hashOf = (name: string): string => sha256Of(name).slice(0, 32)
 export const queueOf = ({ tenant, topic }: ShardId): string => `${tenant}/${topic}`
 export const idSuffixOf = (queueId: string | undefined): string =>
   queueId === undefined ? "" : `_${hashOf(queueId).slice(0, 16)}`
@@ -28,7 +32,10 @@ export const mayBelongTo = ({ topic }: ShardId, queueId: string | undefined): bo
   !/_[0-9a-f]{16}$/.test(topic) || topic.endsWith(idSuffixOf(queueId))
 
 const isOfQueue = ({ topic }: ShardId): boolean => topic.startsWith(keptPrefix) || topic.startsWith(passingPrefix)
-const keyOf = (tenant: string, name: string): string => `${tenant}/${keptPrefix}${hashOf(name)}`
+/** Joining makes a flat string, which a map compares faster than a concatenated or sliced one. */
+const keyOf = (tenant: string, name: string): string => [tenant, keptPrefix + hashOf(name)].join("/")
+const keyOfShard = ({ tenant, topic }: ShardId): string => [tenant, topic.slice(0, topic.lastIndexOf("."))].join("/")
+const oldestFirst = (left: FoundShard, right: FoundShard): number => (left.id.topic < right.id.topic ? -1 : 1)
 const queuesOf = (shards: ReadonlyArray<FoundShard>): ReadonlySet<string> => new Set(shards.map(({ id }) => queueOf(id)))
 
 export class FoundShards {
@@ -55,23 +62,26 @@ export class FoundShards {
         else this.unlisted.add(engine)
       }
       const dead: Array<FoundShard> = []
-      const exists = new Set<string>()
       yield* visitInSteps(all, (shard) => {
         const { id } = shard
         this.add(shard)
-        exists.add(shardIdToString(id))
-        if (id.topic.startsWith(passingPrefix) || journal.removedQueues.has(queueOf(id))) dead.push(shard)
+        journal.markFound(shardIdToString(id))
+        if (id.topic.startsWith(passingPrefix) || this.isRemoved(id)) dead.push(shard)
       })
       yield* this.erase(dead, this.unlisted.size === 0 ? [...journal.removedQueues] : [], [])
-      if (this.unlisted.size === 0) yield* journal.clear((shard) => exists.has(shard))
+      if (this.unlisted.size === 0) yield* journal.clear()
     })
   }
 
+  private isRemoved(id: ShardId): boolean {
+    const { removedQueues } = this.journal
+    return removedQueues.size > 0 && removedQueues.has(queueOf(id))
+  }
+
   private add(shard: FoundShard): void {
-    const queue = queueOf(shard.id)
-    if (!shard.id.topic.startsWith(keptPrefix) || this.journal.removedQueues.has(queue)) return
-    const key = queue.slice(0, queue.lastIndexOf("."))
-    this.shardsByKey.set(key, [...(this.shardsByKey.get(key) ?? []), shard])
+    if (!shard.id.topic.startsWith(keptPrefix) || this.isRemoved(shard.id)) return
+    const key = keyOfShard(shard.id)
+    this.shardsByKey.set(key, this.shardsByKey.get(key)?.concat(shard) ?? [shard])
   }
 
   /** All under that name, the oldest first. Fails while an engine that may have some cannot be listed. `claims`: a queue opens with them. */
@@ -81,16 +91,26 @@ export class FoundShards {
     engineName: string | undefined,
     claims = false
   ): Effect.Effect<ReadonlyArray<FoundShard>, StorageError> {
-    return Effect.gen(this, function* () {
-      if (this.shardsByKey.size + this.unlisted.size === 0) return []
+    return Effect.suspend(() => {
+      if (this.shardsByKey.size + this.unlisted.size === 0) return Effect.succeed([])
       const key = keyOf(tenant, name)
+      const look = () => {
+        const shards = this.shardsByKey.get(key)
+        if (claims && shards !== undefined) this.claimedKeys.add(key)
+        return shards?.toSorted(oldestFirst) ?? []
+      }
+      return this.unlisted.size === 0 ? Effect.succeed(look()) : Effect.map(this.listAgain(key, engineName), look)
+    })
+  }
+
+  /** Lists the engines that were down at the start and may have shards under the key. */
+  private listAgain(key: string, engineName: string | undefined): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
       for (const engine of this.unlisted) {
         if (engine.name !== engineName && (this.shardsByKey.has(key) || !this.journal.knows(key))) continue
         const ids = yield* engine.list
         if (this.unlisted.delete(engine)) for (const id of ids) this.add({ engine, id })
       }
-      if (claims && this.shardsByKey.has(key)) this.claimedKeys.add(key)
-      return [...(this.shardsByKey.get(key) ?? [])].sort((left, right) => (left.id.topic < right.id.topic ? -1 : 1))
     })
   }
 

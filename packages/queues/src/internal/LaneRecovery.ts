@@ -25,6 +25,7 @@ export const takeStock = (lane: ShardLane, shard: Shard, head: LaneHead | undefi
   let bytes = isCounted ? head.bytes : 0
   const passingFrom = !keepsAll && lane.passingTo > settled.lowest ? lane.passingFrom : countedTo
   const from = Math.max(settled.lowest, Math.min(countedTo, passingFrom))
+  if (from >= shard.committedOffset()) return Effect.succeed(Math.max(0, bytes))
   const visit = (record: RecordCursor): void => {
     const { offset, valueEnd, valueStart } = record
     if (offset < from || settled.isSettled(offset)) return

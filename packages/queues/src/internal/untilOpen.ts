@@ -17,17 +17,20 @@ interface Attempt {
   readonly open: () => Effect.Effect<Queue, StorageError>
 }
 
-export const untilOpen = ({ name, open, tenant }: Attempt, time: Time, failed: (fault: string) => void): Effect.Effect<Queue> =>
-  Effect.gen(function* () {
-    for (let count = 0; ; count++) {
-      const exit = yield* Effect.exit(open())
-      if (exit._tag === "Success") return exit.value
-      const error = Cause.prettyErrors(exit.cause)[0]?.message ?? "interrupted"
-      failed(error)
-      if (count % triesPerLine === 0) {
-        const line = Effect.logError("a queue cannot be opened; retrying")
-        yield* Effect.annotateLogs(line, { tenant, queue: name, error })
-      }
-      yield* Effect.async<void>((resume) => Effect.sync(time.after(retryMs, () => resume(Effect.void))))
+export const untilOpen = Effect.fnUntraced(function* (
+  { name, open, tenant }: Attempt,
+  time: Time,
+  failed: (fault: string) => void
+) {
+  for (let count = 0; ; count++) {
+    const exit = yield* Effect.exit(open())
+    if (exit._tag === "Success") return exit.value
+    const error = Cause.prettyErrors(exit.cause)[0]?.message ?? "interrupted"
+    failed(error)
+    if (count % triesPerLine === 0) {
+      const line = Effect.logError("a queue cannot be opened; retrying")
+      yield* Effect.annotateLogs(line, { tenant, queue: name, error })
     }
-  })
+    yield* Effect.async<void>((resume) => Effect.sync(time.after(retryMs, () => resume(Effect.void))))
+  }
+})
