@@ -3,7 +3,7 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
-import { forEachInSteps, inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -29,6 +29,7 @@ import { eventExchange } from "./internal/events/EventSink.js"
 import { QueueQuota } from "./internal/QueueQuota.js"
 import { passDeadLetter, reachOf } from "./internal/passMessage.js"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import { applyStored } from "./internal/applyStored.js"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
 import { smallDeltaEntriesMax } from "./internal/largeChange.js"
@@ -257,9 +258,7 @@ export class VirtualHosts {
       const late: Array<DefinitionChange> = []
       this.lateChangesByHost.set(host, late)
       const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
-      yield* forEachInSteps(stored, (definition) =>
-        Effect.async<void>((resume) => host.applyStored(definition, () => resume(Effect.void)))
-      )
+      yield* applyStored(host, stored)
       while (late.length > 0 || this.backlog.isBehind(host)) {
         yield* this.backlog.whenApplied(host)
         // Policies come first, because a queue that is still opening misses a change of them.
