@@ -1,7 +1,15 @@
 import fc from "fast-check"
 import { expect, it } from "vitest"
 import { Table } from "../src/core/Table.js"
-import { emptyTree, leavesOf, withEntry, withoutKey } from "../src/internal/SortedTree.js"
+import {
+  emptyTree,
+  leavesOf,
+  type TreeNode,
+  valueIn,
+  withEntry,
+  withLastEntries,
+  withoutKey
+} from "../src/internal/SortedTree.js"
 
 const keyOf = (number: number): string => (number === 0 ? "/" : `${"ab"[number % 2]}/${number}`)
 const inOrder = (model: Map<string, number>) => [...model].sort(([left], [right]) => (left < right ? -1 : 1))
@@ -46,4 +54,40 @@ it("gives back its leaves when most entries are deleted", () => {
   for (let at = 0; at < 10_000; at++) tree = withEntry(tree, keyOf(at), at).root
   for (let at = 0; at < 10_000; at++) if (at % 25 !== 0) tree = withoutKey(tree, keyOf(at))
   expect([...leavesOf(tree)].length).toBeLessThan(400 / 4)
+})
+
+it("sets many entries of a tenant as it sets each, whether or not they are in order", () => {
+  const run = fc.record({ tenant: fc.constantFrom("a", "b", "c"), count: fc.nat(2500), gap: fc.constantFrom(0, 0, 5, -1, -40) })
+  fc.assert(
+    fc.property(fc.array(run, { maxLength: 8 }), fc.boolean(), (runs, isReversed) => {
+      let [table, model, next] = [Table.perTenant<number>(), Table.perTenant<number>(), 100_000]
+      for (const { count, gap, tenant } of runs) {
+        next += gap
+        const keys = Array.from({ length: count }, () => `${tenant}/${next++}`)
+        if (isReversed && tenant === "c") keys.reverse()
+        const [before, entriesBefore] = [table, [...table].join()]
+        table = table.setOfTenant(keys, [...keys.keys()])
+        for (const [at, key] of keys.entries()) model = model.set(key, at)
+        expect([...before].join()).toBe(entriesBefore)
+        const deleted = keys.filter((_, at) => at % 7 === 3)
+        for (const key of deleted) [table, model] = [table.delete(key), model.delete(key)]
+      }
+      expect([...table].join()).toBe([...model].join())
+      expect([...model].filter(([key, value]) => table.get(key) !== value)).toEqual([])
+      const sizesOf = (one: Table<number>) => [one.size, one.sizeOf("a"), one.sizeOf("b"), one.sizeOf("c")]
+      expect(sizesOf(table)).toEqual(sizesOf(model))
+    }),
+    { seed: 69, numRuns: 30 }
+  )
+})
+
+it("keeps its leaves full and at one depth when entries are added at its end", () => {
+  const keys = Array.from({ length: 64_000 }, (_, at) => String(100_000 + at))
+  const tree = withLastEntries(withLastEntries(emptyTree, keys.slice(0, 32), keys), keys.slice(32), keys.slice(32))
+  const depthsOf = (node: TreeNode): ReadonlyArray<number> => {
+    expect(node.keys.length).toBeLessThanOrEqual(32)
+    return node.isLeaf ? [0] : node.items.flatMap((child) => depthsOf(child as TreeNode)).map((depth) => depth + 1)
+  }
+  expect(depthsOf(tree)).toEqual(new Array(2000).fill(3))
+  expect(keys.filter((key) => valueIn(tree, key) !== key)).toEqual([])
 })

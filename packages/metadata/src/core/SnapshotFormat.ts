@@ -10,10 +10,12 @@
  * In a file of `effectmq cluster recover --save` the header also has `origin`, and in a backup it has `backupNodeIds`.
  */
 import { createHash } from "node:crypto"
+import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { stableJson } from "@effectmq/schemas/metadata/StableJson"
 import * as Either from "effect/Either"
-import { apply } from "./apply.js"
+import { apply, withAmqpDefinitions } from "./apply.js"
 import { type ChainPoint, hashOfHex, hashToHex } from "./EntryChain.js"
 import { emptyImage, type Image } from "./Image.js"
 import { imageEvents } from "./imageToEvents.js"
@@ -94,6 +96,8 @@ interface Header extends Omit<SnapshotContent, "image"> {
 export class SnapshotReader {
   private header: Header | undefined
   private image = emptyImage
+  /** Consecutive AMQP definitions of one tenant that are not in the image yet. There may be a million, so they are added in runs. */
+  private run: { readonly tenant: string; readonly definitions: Array<AmqpDefinition> } | undefined
   private lines = 0
   private ended = false
   /** Read since the last pause. */
@@ -167,14 +171,31 @@ export class SnapshotReader {
       return
     }
     try {
-      this.image = apply(this.image, decoded.right, sequence)
+      this.take(decoded.right, sequence)
       this.lines++
     } catch (defect) {
       this.problemFound = `event ${this.lines + 1} is invalid: ${String(defect)}`
     }
   }
 
+  private take(event: MetadataEvent, sequence: number): void {
+    if (event._tag !== "AmqpPut") {
+      this.endRun()
+      this.image = apply(this.image, event, sequence)
+      return
+    }
+    if (this.run?.tenant !== event.tenant || this.run.definitions.length === eventsPerSlice) this.endRun()
+    this.run ??= { tenant: event.tenant, definitions: [] }
+    this.run.definitions.push(event.definition)
+  }
+
+  private endRun(): void {
+    if (this.run !== undefined) this.image = withAmqpDefinitions(this.image, this.run.tenant, this.run.definitions)
+    this.run = undefined
+  }
+
   private last(bytes: Buffer): void {
+    this.endRun()
     const { lines } = fieldsOf(bytes)
     const ends = endLine(this.lines, this.digest.digest("hex"))
     if (lines !== this.lines) this.problemFound = `it holds ${this.lines} events and should hold ${String(lines)}`

@@ -5,11 +5,13 @@
  */
 import {
   emptyTree,
+  greatestKeyOf,
   leavesOf,
   type TreeNode,
   valueIn,
   withConvertedValues,
   withEntry,
+  withLastEntries,
   withoutKey,
   withoutPrefix
 } from "../internal/SortedTree.js"
@@ -72,6 +74,16 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   set(key: string, value: V): Table<V> {
     const { isNew, root } = withEntry(this.root, key, value)
     return new Table(root, this.size + Number(isNew), this.counted(key, Number(isNew)))
+  }
+
+  /** Sets entries of one tenant. It is much faster than `set` if the keys ascend and are above all others, as those of a snapshot are. */
+  setOfTenant(keys: ReadonlyArray<string>, values: ReadonlyArray<V>): Table<V> {
+    const [first] = keys
+    if (first === undefined) return this
+    const greatest = greatestKeyOf(this.root) ?? ""
+    if (!keys.every((key, at) => key > (at === 0 ? greatest : (keys[at - 1] as string))))
+      return keys.reduce((table: Table<V>, key, at) => table.set(key, values[at] as V), this)
+    return new Table(withLastEntries(this.root, keys, values), this.size + keys.length, this.counted(first, keys.length))
   }
 
   delete(key: string): Table<V> {

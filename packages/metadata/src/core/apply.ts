@@ -2,7 +2,7 @@
  * How one event makes the next image. Total over every event that a decider made, in the order it made them; anything else
  * is a bug and throws. Reads no clock.
  */
-import { amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { type AmqpDefinition, amqpDefinitionKey } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
@@ -137,6 +137,12 @@ const changed = (image: Image, event: MetadataEvent): Partial<Image> => {
       return { recentCommands: rememberCommand(image.recentCommands, commandId, { command, reply }) }
     }
   }
+}
+
+/** Equals an `AmqpPut` for each of the tenant's definitions, and is faster. */
+export const withAmqpDefinitions = (image: Image, tenant: string, definitions: ReadonlyArray<AmqpDefinition>): Image => {
+  const keys = definitions.map((definition) => nameKey(tenant, amqpDefinitionKey(definition)))
+  return { ...image, amqpByKey: image.amqpByKey.setOfTenant(keys, definitions) }
 }
 
 export const apply = (image: Image, event: MetadataEvent, sequence: number): Image => ({

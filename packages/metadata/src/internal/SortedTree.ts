@@ -82,6 +82,30 @@ export const withEntry = (tree: TreeNode, key: string, value: unknown): { readon
   return outcome
 }
 
+/** Returns the greatest key, or undefined if the tree is empty. */
+export const greatestKeyOf = (node: TreeNode): string | undefined =>
+  node.isLeaf ? node.keys.at(-1) : greatestKeyOf(childOf(node, node.keys.length - 1))
+
+/** The result may be one item too wide, and the caller then splits it. */
+const addLastLeaf = (branch: TreeNode, leaf: TreeNode): TreeNode => {
+  const at = branch.keys.length - 1
+  if (childOf(branch, at).isLeaf) return withChildren(branch, at + 1, 0, [leaf])
+  const child = addLastLeaf(childOf(branch, at), leaf)
+  return child.keys.length > widthMax ? withChildren(branch, at, 1, halvesOf(child)) : withChild(branch, at, child)
+}
+
+/** Adds whole leaves, so it copies one path for each leaf. The keys must ascend, and must be above all keys of the tree. */
+export const withLastEntries = (tree: TreeNode, keys: ReadonlyArray<string>, values: ReadonlyArray<unknown>): TreeNode => {
+  let root = tree
+  for (let at = 0; at < keys.length; at += widthMax) {
+    const leaf = nodeOf(true, keys.slice(at, at + widthMax), values.slice(at, at + widthMax))
+    if (root.keys.length === 0) root = leaf
+    else root = root.isLeaf ? withChildren(emptyTree, 0, 0, [root, leaf]) : addLastLeaf(root, leaf)
+    if (root.keys.length > widthMax) root = withChildren(emptyTree, 0, 0, halvesOf(root))
+  }
+  return root
+}
+
 const joined = (left: TreeNode, right: TreeNode): TreeNode =>
   nodeOf(left.isLeaf, left.keys.concat(right.keys), [...left.items, ...right.items])
 
