@@ -15,6 +15,8 @@ export const retryMs = 200
 export const patienceMs = 10_000
 /** Queues that no client waits for are attached so many at a time. */
 const backgroundMax = 256
+/** At most so many of them begin in one turn of the event loop, because each request of a client waits for several turns. */
+const backgroundPerTurnMax = 32
 
 export interface LinkedQueue {
   /** Called while it is among `wanting` and there is a session. */
@@ -102,12 +104,13 @@ export class QueueLink implements SessionOwner {
   }
 
   /** Queues that their group cannot open stay among `wanting`, so each review lets some more through. */
-  private scheduleBacklog(room = backgroundMax - this.wanting.size): void {
-    if (this.isBacklogDue || this.backlog.length === 0 || room <= 0 || this.isStopped) return
+  private scheduleBacklog(countMin = 0): void {
+    if (this.isBacklogDue || this.backlog.length === 0 || this.isStopped) return
+    if (countMin === 0 && this.wanting.size >= backgroundMax) return
     this.isBacklogDue = true
     this.ports.turns.time.afterTick(() => {
       this.isBacklogDue = false
-      const count = Math.max(room, backgroundMax - this.wanting.size)
+      const count = Math.max(countMin, Math.min(backgroundPerTurnMax, backgroundMax - this.wanting.size))
       for (let left = count; left > 0; left--) this.backlog.shift()?.takeTurn?.()
       this.scheduleBacklog()
     })

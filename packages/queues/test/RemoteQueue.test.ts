@@ -1,3 +1,4 @@
+import type { LinkedQueue } from "../src/QueueLink.js"
 import { packedMessage } from "../src/QueueMessage.js"
 import type { RemoteQueue } from "../src/RemoteQueue.js"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
@@ -440,4 +441,29 @@ it("attaches only the first thousand queues and the used ones while their virtua
   for (const queue of queues) queue.configure(queue.settings)
   await world.settle()
   expect(attachedCount()).toBe(1499)
+})
+
+it("begins to attach only a few waiting queues in each turn, so that clients are served between them", () => {
+  const { link, time } = new LinkedWorld()
+  const turnOfEach: Array<number> = []
+  let turn = 0
+  const idleQueue = (): LinkedQueue => ({
+    attach: () => {},
+    detached: () => {},
+    takeTurn: () => void turnOfEach.push(turn),
+    review: () => {},
+    stated: () => {},
+    notice: () => {}
+  })
+  const first = Array.from({ length: 256 }, idleQueue)
+  for (const queue of first) link.want(queue)
+  for (let count = 0; count < 500; count++) expect(link.hasRoomFor(idleQueue())).toBe(false)
+  const countTurns = (): void => {
+    if (++turn < 100) time.afterTick(countTurns)
+  }
+  time.afterTick(countTurns)
+  for (const queue of first) link.satisfied(queue)
+  time.endTick()
+  expect(turnOfEach.length).toBe(500)
+  expect(new Set(turnOfEach).size).toBe(Math.ceil(500 / 32))
 })
