@@ -90,7 +90,7 @@ const merged = (batches: Array<SequencedBatch>, committedOffset: number) => {
 
 it("batches are merged only if they are committed and consecutive", () => {
   const batches = fiveBatches(0, 100)
-  const firstThree = { firstSequence: 0, lastSequence: 5, baseOffset: -1, lastOffset: 105 }
+  const firstThree = { firstSequence: 0, lastSequence: 5, baseOffset: -2, lastOffset: 105 }
   expect(merged(batches, 106)).toEqual([firstThree, batches[3], batches[4]])
   expect(merged(batches.toSpliced(3, 1), 200)).toEqual([firstThree, batches[4]])
 })
@@ -103,4 +103,14 @@ it("a merged entry recognises retries where sequences wrap around, also after on
   sequences.expect(headers[2], 1)
   const verdicts = headers.map((header) => sequences.check(header))
   expect(verdicts.map((one) => (typeof one === "string" ? one : one.baseOffset))).toEqual([-1, -1, -1, 108, "append"])
+})
+
+it("a merged entry does not acknowledge other records that reuse the sequences of its last batch", () => {
+  const sequences = new ProducerSequences(defaultProducerLimits)
+  sequences.restore({ producerId: 1, epoch: 0, seenMs: 1, firstSequence: 0, batches: merged(fiveBatches(0, 100), 200) })
+  const verdictOf = (baseSequence: number, values: Array<string>) =>
+    sequences.check(readBatchHeader(batchOf(values, { producerId: 1, producerEpoch: 0, baseSequence })))
+  const verdicts = [verdictOf(8, ["c"]), verdictOf(9, ["c"]), verdictOf(7, ["c", "d", "e"]), verdictOf(8, ["c", "d", "e"])]
+  expect(verdicts).toEqual(range(4).map(() => "out-of-order"))
+  expect([verdictOf(6, ["a", "b"]), verdictOf(8, ["a", "b"])]).toMatchObject([{ baseOffset: -1 }, { baseOffset: 108 }])
 })

@@ -131,8 +131,8 @@ export class ProducerMap {
   }
 
   /**
-   * Merges the batches of the longest silent producers until the packed ones take at most `bytesMax`. A producer with one entry takes at
-   * most 42 bytes. The batches before `offset` must be committed. The job yields where its caller may pause.
+   * Merges the batches of the longest silent producers until the packed ones take at most `bytesMax`. A producer with one entry takes up
+   * to about 44 bytes. The batches before `offset` must be committed. The job yields where its caller may pause.
    */
   *mergeInSteps(offset: number, bytesMax: number): Generator<void> {
     let left = this.packedById?.size ?? 0

@@ -8,18 +8,21 @@ import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
 export interface SequencedBatch {
   readonly firstSequence: number
   readonly lastSequence: number
-  /** `unknownOffset` in an entry that stands for several consecutive batches. */
+  /** Negative in an entry that stands for several consecutive batches: minus the number of sequences in the last of them. */
   readonly baseOffset: number
   /** The offset of the producer's last record. */
   readonly lastOffset: number
 }
 
-export const unknownOffset = -1
+const unknownOffset = -1
 
 const sequenceCount = 2 ** 31
 
 /** The number of steps from one sequence to another. Sequences wrap around. */
 const distance = (from: number, to: number): number => (to - from + sequenceCount) % sequenceCount
+
+const lastBatchLengthOf = ({ baseOffset, firstSequence, lastSequence }: SequencedBatch): number =>
+  baseOffset < 0 ? -baseOffset : distance(firstSequence, lastSequence) + 1
 
 /** Merges the consecutive batches before `offset` into one entry, which still tells that their sequences are stored. */
 export const mergeBatches = (batches: ReadonlyArray<SequencedBatch>, offset: number): Array<SequencedBatch> => {
@@ -29,26 +32,33 @@ export const mergeBatches = (batches: ReadonlyArray<SequencedBatch>, offset: num
     const continues = last !== undefined && batch.lastOffset < offset && distance(last.lastSequence, batch.firstSequence) === 1
     // A longer range could contain the producer's next sequences, after they have wrapped around.
     if (continues && distance(last.firstSequence, batch.lastSequence) < sequenceCount / 2) {
-      merged[merged.length - 1] = { ...batch, firstSequence: last.firstSequence, baseOffset: unknownOffset }
+      merged[merged.length - 1] = { ...batch, firstSequence: last.firstSequence, baseOffset: -lastBatchLengthOf(batch) }
     } else merged.push(batch)
   }
   return merged
 }
 
-/** Finds the earlier copy of a batch. Of the batches in a merged entry, only the last has a known offset. */
+/**
+ * Finds the earlier copy of a batch. Of the batches in a merged entry, only the last has a known offset and known bounds. That one must match
+ * exactly, because KafkaJS gives the sequences of a failed send to the next records, although that send may have been stored.
+ */
 export const findCopy = (
   batches: ReadonlyArray<SequencedBatch>,
   firstSequence: number,
   lastSequence: number
 ): SequencedBatch | undefined => {
   for (const batch of batches) {
-    if (batch.baseOffset !== unknownOffset) {
+    if (batch.baseOffset >= 0) {
       if (batch.firstSequence === firstSequence && batch.lastSequence === lastSequence) return batch
       continue
     }
-    const offsetDelta = distance(firstSequence, lastSequence)
-    if (distance(batch.firstSequence, firstSequence) + offsetDelta > distance(batch.firstSequence, batch.lastSequence)) continue
-    return lastSequence === batch.lastSequence ? { ...batch, firstSequence, baseOffset: batch.lastOffset - offsetDelta } : batch
+    const length = distance(firstSequence, lastSequence) + 1
+    const lastLength = lastBatchLengthOf(batch)
+    if (lastSequence === batch.lastSequence && length === lastLength) {
+      return { ...batch, firstSequence, baseOffset: batch.lastOffset + 1 - length }
+    }
+    const earlierLength = distance(batch.firstSequence, batch.lastSequence) + 1 - lastLength
+    if (distance(batch.firstSequence, firstSequence) + length <= earlierLength) return { ...batch, baseOffset: unknownOffset }
   }
   return undefined
 }

@@ -12,8 +12,8 @@
  * | /ids            | version, the first producer id that was never given                                                    |
  * | /leader         | never has a value: release 0.7.0 wrote tombstones of it, which are ignored                             |
  *
- * A baseOffset of -1 marks an entry that stands for several consecutive batches. Releases up to 0.8.0 take it for one batch, so they
- * accept the producer's next batch and refuse a retry as out of order.
+ * A negative baseOffset marks an entry that stands for several consecutive batches, and is minus the number of sequences in the last of them.
+ * Releases up to 0.8.0 take such an entry for one batch, so they accept the producer's next batch and refuse a retry as out of order.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
