@@ -1,11 +1,16 @@
 /**
  * More idempotent producers than a snapshot has room for, if it lists each of their batches.
  */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { liveOf } from "@effectmq/schemas/config/Live"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { activatePartitions } from "../src/internal/PartitionGroup.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import type { SequencedBatch } from "../src/internal/ProducerState.js"
 import { decodeProducerSnapshot } from "../src/producers/ProducerRecords.js"
@@ -78,6 +83,33 @@ it("a takeover from an object store knows all producers that may still retry", a
   store.begins(table)
   const idle = decodeProducerSnapshot(slot.read() ?? Buffer.alloc(0))?.producers
   expect(idle?.map(({ producerId }) => producerId - firstId)).toEqual(range(1000).map((at) => 19_000 + at))
+})
+
+it("no snapshot has a merged entry while a node of an earlier release may read it", async () => {
+  let stored: Uint8Array | undefined
+  const { store, table } = await partitionWith(130_000, { read: () => stored, write: (snapshot) => void (stored = snapshot) })
+  store.mayMerge = () => false
+  table.isKept = true
+  store.maintain()
+  const moved = decodeProducerSnapshot(store.snapshotOf(table.shard.id.topic, table.shard.id.partition) ?? Buffer.alloc(0))
+  const shared = decodeProducerSnapshot(stored ?? Buffer.alloc(0))
+  expect([moved, shared].map((one) => one?.producers.every(({ batches }) => batches.length === 5))).toEqual([true, true])
+  expect(shared?.producers.length).toBe(10_000)
+})
+
+it("batches may be merged once the last node has been upgraded", async () => {
+  const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: nodeId === 1 ? "0.8.1" : "0.8.0" }]))
+  const metadata = { image: () => ({ nodesById }) as unknown as Image }
+  const active = { groupId: 2, epoch: 0, isLost: () => false } as ActiveGroup
+  const store = await activatePartitions(active, "memory", liveOf(defaultProducerLimits), metadata).pipe(
+    Effect.flatMap((group) => group.producers("default")),
+    Effect.scoped,
+    Effect.provide(ShardEngines.layer({})),
+    Effect.runPromise
+  )
+  expect(store.mayMerge()).toBe(false)
+  nodesById.set(2, { version: "0.8.1" })
+  expect(store.mayMerge()).toBe(true)
 })
 
 /** The batches of the longest silent producer, after all batches before `committedOffset` were merged. */

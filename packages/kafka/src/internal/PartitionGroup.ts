@@ -1,6 +1,8 @@
 /**
  * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
  */
+import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Ownership } from "@effectmq/cluster/Ownership"
@@ -15,6 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import type { ProducerLimits } from "../producers/ProducerSequences.js"
 import { ProducerStore } from "../producers/ProducerStore.js"
+import { mergedBatchesSince } from "./producerSnapshots.js"
 
 export interface PartitionGroup {
   readonly engines: ShardEnginesService
@@ -34,7 +37,12 @@ export const runSteps = (steps: Iterable<void>): Effect.Effect<void> =>
     for (const _ of steps) yield* pause
   })
 
-export const activatePartitions = (active: ActiveGroup, engineName: EngineName, limits: Live<ProducerLimits>) =>
+export const activatePartitions = (
+  active: ActiveGroup,
+  engineName: EngineName,
+  limits: Live<ProducerLimits>,
+  metadata?: Pick<MetadataService, "image">
+) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const producersByTenant = new Map<string, ProducerStore>()
@@ -57,6 +65,7 @@ export const activatePartitions = (active: ActiveGroup, engineName: EngineName, 
         })
         store.configure(limits.current)
         store.isHeapFull = () => heap.nearlyFull() !== undefined
+        store.mayMerge = () => metadata === undefined || isEveryNodeAtLeast(metadata.image(), mergedBatchesSince)
         producersByTenant.set(tenant, store)
         return store
       }).pipe(opening)

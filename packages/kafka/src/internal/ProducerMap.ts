@@ -147,10 +147,13 @@ export class ProducerMap {
     }
   }
 
-  /** The producers with their batches before `offset`. The longest silent are left out only if merging their batches is not enough. */
-  encoded(offset: number, { bytesMax }: { readonly bytesMax: number }): EncodedProducers {
+  /** The producers with their batches before `offset`. The longest silent are left out if merging their batches is not enough or not allowed. */
+  encoded(
+    offset: number,
+    { bytesMax, mayMerge = true }: { readonly bytesMax: number; readonly mayMerge?: boolean }
+  ): EncodedProducers {
     const recent = Array.from(this.recentById.values(), (producer) => pack(before(producer, offset)))
-    finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
+    if (mayMerge) finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
     const packed = [...(this.packedById?.values() ?? [])]
     const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
     const texts = this.packedOffsetMax < offset ? packed : packed.map(settle)

@@ -14,6 +14,9 @@ export const snapshotBytesMax = 15 * 1024 * 1024
 /** An object store rewrites the snapshot with each manifest, so batches are merged much earlier there. */
 const sharedUnmergedBytesMax = 1024 * 1024
 
+/** Earlier releases refuse a retry within a merged entry as out of order, which is fatal for librdkafka and makes Java's client send a duplicate. */
+export const mergedBatchesSince = "0.8.1"
+
 /** The largest snapshot that is stored in this shard. */
 export const storedBytesMaxOf = (store: Shard): number => Math.min(snapshotBytesMax, batchLimitsOf(store).sharedBytesMax)
 
@@ -32,13 +35,13 @@ const otherBytesMax = 1024
  * Describes only what is durable, so it stays right whatever becomes of the writes in flight. To stay within `bytesMax`, it merges the
  * batches of the longest silent producers, and then leaves such producers out. The producers keep at least half of `bytesMax`.
  */
-export const takeSnapshot = (table: ProducerTable, bytesMax: number): ProducerSnapshot<EncodedProducers> => {
+export const takeSnapshot = (table: ProducerTable, bytesMax: number, mayMerge = true): ProducerSnapshot<EncodedProducers> => {
   const offset = table.settledOffset
   const { aborted, firstOpenOffset, startOffset } = table.transactions
   const all = Number.isFinite(firstOpenOffset) ? [...table.transactions.firstOffsetsByProducer] : []
   const open = all.filter(([, firstOffset]) => firstOffset < offset)
   const room = Math.max(bytesMax / 2, bytesMax - otherBytesMax - transactionBytesMax * (open.length + aborted.length))
-  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room })
+  const producers = table.sequences.producersById.encoded(offset, { bytesMax: room, mayMerge })
   return { topicId: table.topicId, offset, producers, transactions: { startOffset, open, aborted, isComplete: true } }
 }
 
@@ -56,17 +59,24 @@ export const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, n
   (table.shard.snapshotSlot?.() === undefined || nowMs - savedAtMs >= sharedPauseMs)
 
 const entriesKept = 1000
+/** The limit for an object store while batches may not be merged. */
+const unmergedProducersMax = 10_000
 
 /**
  * An object store rewrites the snapshot with each manifest. It gets all open transactions and all producers that may
  * still retry, and only the newest aborted ranges and idle producers.
  */
-export const abridge = (snapshot: ProducerSnapshot<EncodedProducers>, nowMs: number): ProducerSnapshot<EncodedProducers> => {
+export const abridge = (
+  snapshot: ProducerSnapshot<EncodedProducers>,
+  nowMs: number,
+  mayMerge: boolean
+): ProducerSnapshot<EncodedProducers> => {
   const { producers, transactions } = snapshot
+  const counts = { countMin: entriesKept, countMax: mayMerge ? Number.POSITIVE_INFINITY : unmergedProducersMax }
   const lastDropped = transactions?.aborted.at(-entriesKept - 1)
   return {
     ...snapshot,
-    producers: producers.withoutStale(entriesKept, (seenMs) => nowMs - postponedMs(seenMs) - seenMs >= retriedMsMax),
+    producers: producers.withoutStale(counts, (seenMs) => nowMs - postponedMs(seenMs) - seenMs >= retriedMsMax),
     transactions:
       transactions === undefined || lastDropped === undefined
         ? transactions

@@ -14,6 +14,7 @@
  *
  * A negative baseOffset marks an entry that stands for several consecutive batches, and is minus the number of sequences in the last of them.
  * Releases up to 0.8.0 take such an entry for one batch, so they accept the producer's next batch and refuse a retry as out of order.
+ * Batches are therefore merged only when no node runs such a release.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"

@@ -120,6 +120,8 @@ export class ProducerStore implements ProducerTableHost {
   private isMarkUnreadable = false
   private tierRetryMs = Number.NEGATIVE_INFINITY
   isHeapFull: () => boolean = () => false
+  /** False while a snapshot may be read by a node that does not understand merged batches. */
+  mayMerge: () => boolean = () => true
 
   private constructor(
     private readonly shard: Shard,
@@ -230,7 +232,7 @@ export class ProducerStore implements ProducerTableHost {
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
-        yield* prepareSnapshot(table, this.shard)
+        if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
         due.push(table)
         entries += sequences.size
       }
@@ -282,7 +284,7 @@ export class ProducerStore implements ProducerTableHost {
     let entries = 0
     for (const { offset, table } of this.keptByKey.values()) {
       if (!table.isKept || table.shard.committedOffset() === offset) continue
-      yield* prepareSnapshot(table, this.shard)
+      if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
       due.push(table)
       entries += 1 + table.sequences.size
       if (entries < entriesPerStep) continue
@@ -314,9 +316,8 @@ export class ProducerStore implements ProducerTableHost {
     const kept = this.keptByKey.get(key)
     if (kept === undefined) return this.snapshotsByKey.get(key)
     const { table, unfinished } = kept
-    return encodeProducerSnapshot(
-      unfinished === undefined ? takeSnapshot(table, snapshotBytesMax) : { ...unfinished.snapshot, topicId: table.topicId }
-    )
+    if (unfinished !== undefined) return encodeProducerSnapshot({ ...unfinished.snapshot, topicId: table.topicId })
+    return encodeProducerSnapshot(takeSnapshot(table, snapshotBytesMax, this.mayMerge()))
   }
 
   /** Drops the table of a partition that another shard group now owns. A snapshot is kept in case the partition returns. */
@@ -453,12 +454,12 @@ export class ProducerStore implements ProducerTableHost {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
       if (table.unrecoveredOffset !== undefined || !this.isCurrent(table)) continue
-      const snapshot = takeSnapshot(table, bytesMax)
+      const snapshot = takeSnapshot(table, bytesMax, this.mayMerge())
       const value = encodeProducerSnapshot(snapshot)
       if (this.builder.sizeBytes + value.length > bytesMax) append()
       this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
-      if (done === undefined) slot?.write(encodeProducerSnapshot(abridge(snapshot, this.time.nowMs())))
+      if (done === undefined) slot?.write(encodeProducerSnapshot(abridge(snapshot, this.time.nowMs(), this.mayMerge())))
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)

@@ -60,7 +60,7 @@ const make = (given: Options<TopicsOptions>) =>
       group.onLeave(() => {
         for (const topics of topicsByTenant.values()) topics.closeDeparted(undefined, group.ownership)
       })
-      return activatePartitions(group, options.engine, limits)
+      return activatePartitions(group, options.engine, limits, metadata)
     }, options.nodeId)
 
     const topicsOf = (tenant: string): TenantTopics => {
