@@ -85,6 +85,25 @@ it("a takeover from an object store knows all producers that may still retry", a
   expect(idle?.map(({ producerId }) => producerId - firstId)).toEqual(range(1000).map((at) => 19_000 + at))
 })
 
+it("a large copy in an object store is not rewritten in every round, unless retention is about to remove batches", async () => {
+  const written: Array<Uint8Array> = []
+  const { store, table, time } = await partitionWith(100_000, {
+    read: () => written.at(-1),
+    write: (copy) => void written.push(copy)
+  })
+  table.isKept = true
+  table.retention = { retentionBytes: 2 ** 30 }
+  const countAfter = (ms: number) => {
+    time.advance(ms)
+    table.unsavedTimestampMs = time.nowMs()
+    store.maintain()
+    return written.length
+  }
+  expect([0, 5000, 5000, 60_000].map(countAfter)).toEqual([1, 1, 1, 2])
+  table.retention = { retentionMs: 1000 }
+  expect(countAfter(5000)).toBe(3)
+})
+
 it("no snapshot has a merged entry while a node of an earlier release may read it", async () => {
   let stored: Uint8Array | undefined
   const { store, table } = await partitionWith(130_000, { read: () => stored, write: (snapshot) => void (stored = snapshot) })

@@ -1,5 +1,5 @@
 /**
- * Takes the snapshot of a partition's producers and transactions, and decides when compaction calls for one.
+ * Takes the snapshot of a partition's producers and transactions, and decides when one is due.
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
@@ -53,10 +53,46 @@ const sharedPauseMs = 60_000
  * as the default expiry of producers. The timestamps of a backfill are that old from the start, and a replica that runs 0.8.0 or earlier
  * then keeps the batch for only one pass.
  */
-export const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, nowMs: number): boolean =>
+const isDueBeforeCompaction = (table: ProducerTable, savedAtMs: number, nowMs: number): boolean =>
   compacts(table.retention.cleanup ?? "delete") &&
   table.unsavedTimestampMs + defaultProducerLimits.producerExpirationMs < nowMs + retriedMsMax &&
   (table.shard.snapshotSlot?.() === undefined || nowMs - savedAtMs >= sharedPauseMs)
+
+export interface SavedTable {
+  readonly table: ProducerTable
+  /** Offset up to which the newest snapshot goes. */
+  offset: number
+  /** The time of the last snapshot that included the copy in a shared store. */
+  savedAtMs: number
+  /** The size of that copy. */
+  copyBytes?: number
+  /** Set once the shared store is known to have a copy. Reading a large one takes milliseconds. */
+  hasCopy?: boolean
+}
+
+const bytesPerSnapshot = 64 * 1024 * 1024
+/** What others may append to a partition before `maintain` writes a snapshot. */
+const recordsPerSnapshot = 100_000
+/** A larger copy in an object store delays the next snapshot that can wait, by one millisecond for each `copyBytesPerMs` beyond this size. */
+const unpacedCopyBytesMax = 1.5 * 1024 * 1024
+const copyBytesPerMs = 128
+
+/** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
+export const isSnapshotDue = (saved: SavedTable, nowMs: number): boolean => {
+  const { copyBytes = 0, offset, savedAtMs, table } = saved
+  const { shard } = table
+  if (isDueBeforeCompaction(table, savedAtMs, nowMs) || table.bytesSinceSnapshot >= bytesPerSnapshot || table.isExpiring)
+    return true
+  if (offset < Math.max(shard.startOffset(), shard.tieredEndOffset?.() ?? 0)) return true
+  if (Math.abs(nowMs - savedAtMs) < (copyBytes - unpacedCopyBytesMax) / copyBytesPerMs) return false
+  if (shard.committedOffset() - offset >= recordsPerSnapshot) return true
+  // Other protocols append too, so the table does not know how close a limit of size is.
+  if (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs)) return true
+  const slot = shard.snapshotSlot?.()
+  if (slot === undefined) return false
+  saved.hasCopy ||= slot.read() !== undefined
+  return !saved.hasCopy
+}
 
 const entriesKept = 1000
 /** The limit for an object store while batches may not be merged. */

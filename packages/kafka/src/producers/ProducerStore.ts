@@ -26,8 +26,9 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import {
   abridge,
-  isDueBeforeCompaction,
+  isSnapshotDue,
   prepareSnapshot,
+  type SavedTable,
   snapshotBytesMax,
   storedBytesMaxOf,
   takeSnapshot
@@ -55,9 +56,6 @@ import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
 
 /** Ids marked as used at once. */
 const idsPerRange = 1000
-const bytesPerSnapshot = 64 * 1024 * 1024
-/** What others may append to a partition before `maintain` writes a snapshot. */
-const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
 /** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
@@ -74,12 +72,7 @@ export interface ProducerStoreOptions {
   readonly firstProducerId?: number
 }
 
-interface Kept {
-  readonly table: ProducerTable
-  /** Offset up to which the newest snapshot goes. */
-  offset: number
-  /** The time of the last snapshot that included the copy in a shared store. */
-  savedAtMs: number
+interface Kept extends SavedTable {
   /** Set while the table lacks what only the tier has. The snapshot that it started from is not replaced meanwhile. */
   unfinished: Recovery | undefined
 }
@@ -87,18 +80,6 @@ interface Kept {
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
 const decode = (stored: Uint8Array | undefined) => stored && readProducerSnapshot(stored)
-
-/** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
-const isSnapshotDue = ({ offset, savedAtMs, table }: Kept, nowMs: number): boolean => {
-  const { shard } = table
-  if (isDueBeforeCompaction(table, savedAtMs, nowMs)) return true
-  if (shard.committedOffset() - offset >= recordsPerSnapshot || table.bytesSinceSnapshot >= bytesPerSnapshot) return true
-  // Other protocols append too, so the table does not know how close a limit of size is.
-  if (table.isExpiring || (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs))) return true
-  if (offset < Math.max(shard.startOffset(), shard.tieredEndOffset?.() ?? 0)) return true
-  const slot = shard.snapshotSlot?.()
-  return slot !== undefined && slot.read() === undefined
-}
 
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
@@ -459,12 +440,15 @@ export class ProducerStore implements ProducerTableHost {
       if (this.builder.sizeBytes + value.length > bytesMax) append()
       this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
-      if (done === undefined) slot?.write(encodeProducerSnapshot(abridge(snapshot, this.time.nowMs(), this.mayMerge())))
+      const isCopied = slot !== undefined && done === undefined
+      const copy = isCopied ? encodeProducerSnapshot(abridge(snapshot, this.time.nowMs(), this.mayMerge())) : undefined
+      if (copy !== undefined) slot?.write(copy)
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
       if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
       if (kept !== undefined && done === undefined) kept.savedAtMs = this.time.nowMs()
+      if (kept !== undefined && copy !== undefined) kept.copyBytes = copy.length
       table.savingCount++
       written.push([table, snapshot.offset])
       if (this.builder.sizeBytes >= batchBytesMax) append()
