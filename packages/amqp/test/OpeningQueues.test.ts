@@ -34,13 +34,20 @@ const startEmpty = async () => {
     Logger.defaultLogger,
     Logger.make(({ message }) => void logged.push(String(message)))
   )
+  const openedNames: Array<string> = []
   const hosts = new VirtualHosts({
     definitions,
     defaultTenant: "default",
     run: (effect) => void Effect.runFork(Effect.provide(effect, logger)),
     random: () => 0,
     topics: () => Effect.succeed({ share: () => 0, delay: () => {}, follow: () => {} }),
-    queues: { ...queues, open: (...given) => mayOpen.whenOpen(Effect.zipRight(failIfBroken, queues.open(...given))) }
+    queues: {
+      ...queues,
+      open: (...given) => {
+        openedNames.push(given[1].name)
+        return mayOpen.whenOpen(Effect.zipRight(failIfBroken, queues.open(...given)))
+      }
+    }
   })
   definitions.onChange((...change) => hosts.changed(...change))
   const host = await Effect.runPromise(hosts.open("default"))
@@ -69,7 +76,7 @@ const startEmpty = async () => {
       .sort(),
     stored: definitions.of("default")?.flatMap((one) => (one.kind === "binding" ? [one.binding.routingKey] : []))
   })
-  return { declare, definitions, failOpening, finishOpening, host, importQueue, keys, logged, write }
+  return { declare, definitions, failOpening, finishOpening, host, hosts, importQueue, keys, logged, openedNames, write }
 }
 
 /** Imports a queue with the bindings `old` and `kept`. */
@@ -324,6 +331,14 @@ it("removes the many bindings of a transient queue in steps, before the stored q
   const transient = new Promise((resolve) => host.declareQueue({ ...jobs, durable: false }, undefined, {}, resolve))
   expect(String(await transient)).toContain("durable")
   expect(keys()).toEqual({ inMemory: ["kept", "old"], stored: ["kept", "old"] })
+})
+
+it("does not open a stored queue if the virtual host stops during those steps", async () => {
+  const { host, hosts, openedNames, owner } = await startBlockedByLarge()
+  host.release(owner)
+  hosts.stopChanges()
+  await vi.waitUntil(() => host.topology.bindingCount <= 2, { interval: 1 })
+  expect(openedNames).toEqual(["jobs"])
 })
 
 it("does not open a stored queue that is deleted during those steps", async () => {

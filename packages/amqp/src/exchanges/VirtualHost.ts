@@ -342,7 +342,7 @@ export class VirtualHost implements QueueHost {
     this.removals.remove("queue", hosted.definition.name)
     const answer = () => done && this.removals.whenFree("queue", hosted.definition.name, () => done(undefined, ready))
     const ready: number = this.ports.endQueue(hosted.queue, () => queueMicrotask(answer))
-    const open = (queue: QueueDefinition) => this.applyStored({ kind: "queue", queue }, () => {})
+    const open = (queue: QueueDefinition) => this.router.gate.isStopped || this.applyStored({ kind: "queue", queue }, () => {})
     this.removals.whenFree("queue", hosted.definition.name, () => this.opening.unblock(hosted.definition.name, open))
   }
 

@@ -6,7 +6,8 @@
  * - If a stored queue fails to open, its bindings wait for the next attempt. They are still stored, so the deletion of their exchange must find them.
  * - When it opens at last, it gets them in steps, and counts as being opened until it has them all.
  * - A stored queue whose name a transient queue holds is blocked. It counts as failed, and its next attempt begins when that queue has
- *   ended and its bindings are gone. An earlier attempt would have to remove them all in one turn.
+ *   ended and its bindings are gone. An earlier attempt would have to remove them all in one turn. The steps of that removal can
+ *   outlast the virtual host, which then makes no attempt.
  */
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"

@@ -7,7 +7,7 @@ import { runInSteps } from "@effectmq/schemas/Ticks"
 
 export class RoutingGate {
   isBehind = false
-  private isStopped = false
+  isStopped = false
   private isDraining = false
   private readonly waiting = new Fifo<() => void>()
 
