@@ -116,10 +116,10 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
       const heap = yield* HeapWatch
       let isRaisedForHeap = false
       const lookAtHeap = Effect.suspend(() => {
-        if (rules.some(({ name }) => name === memoryHigh)) return Effect.void
+        // An alarm of this name that the program has raised by itself stays as it is.
+        const isForeign = activeByName.has(memoryHigh) && !isRaisedForHeap
+        if (isForeign || rules.some(({ name }) => name === memoryHigh)) return Effect.void
         const use = heap.nearlyFull()
-        // An alarm of this name that the program has raised by itself stays.
-        if (use === undefined && !isRaisedForHeap) return Effect.void
         isRaisedForHeap = use !== undefined
         return use === undefined ? clear(memoryHigh) : raise(memoryHigh, heapProblem(use))
       })
@@ -130,7 +130,11 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
       yield* Effect.zipRight(look, lookAtHeap).pipe(Effect.repeat(Schedule.spaced(options.intervalMs)), Effect.forkScoped)
 
       const service: AlarmsService = {
-        raise,
+        raise: (name, message) =>
+          Effect.suspend(() => {
+            if (name === memoryHigh) isRaisedForHeap = false
+            return raise(name, message)
+          }),
         clear,
         watch: (rule) =>
           Effect.sync(() => {

@@ -39,6 +39,11 @@ describe("Alarms", () => {
       expect([yield* activeAt(79), yield* activeAt(85), yield* activeAt(69)]).toEqual([[], ["memory-high"], []])
       yield* alarms.raise("memory-high", "as the program sees it")
       expect(yield* activeAt(10)).toEqual(["memory-high"])
+      expect([yield* activeAt(85), yield* activeAt(10)]).toEqual([["memory-high"], ["memory-high"]])
+      yield* alarms.clear("memory-high")
+      expect(yield* activeAt(85)).toEqual(["memory-high"])
+      yield* alarms.raise("memory-high", "as the program sees it")
+      expect(yield* activeAt(10)).toEqual(["memory-high"])
     }).pipe(Effect.provide(layer), Effect.provideService(HeapWatch.HeapWatch, heap))
   })
 
