@@ -1,11 +1,16 @@
 /**
  * More idempotent producers than a snapshot has room for, if it lists each of their batches.
  */
+import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { liveOf } from "@effectmq/schemas/config/Live"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { activatePartitions } from "../src/internal/PartitionGroup.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import type { SequencedBatch } from "../src/internal/ProducerState.js"
 import { decodeProducerSnapshot } from "../src/producers/ProducerRecords.js"
@@ -80,6 +85,52 @@ it("a takeover from an object store knows all producers that may still retry", a
   expect(idle?.map(({ producerId }) => producerId - firstId)).toEqual(range(1000).map((at) => 19_000 + at))
 })
 
+it("a large copy in an object store is not rewritten in every round, unless retention is about to remove batches", async () => {
+  const written: Array<Uint8Array> = []
+  const { store, table, time } = await partitionWith(100_000, {
+    read: () => written.at(-1),
+    write: (copy) => void written.push(copy)
+  })
+  table.isKept = true
+  table.retention = { retentionBytes: 2 ** 30 }
+  const countAfter = (ms: number) => {
+    time.advance(ms)
+    table.unsavedTimestampMs = time.nowMs()
+    store.maintain()
+    return written.length
+  }
+  expect([0, 5000, 5000, 60_000].map(countAfter)).toEqual([1, 1, 1, 2])
+  table.retention = { retentionMs: 1000 }
+  expect(countAfter(5000)).toBe(3)
+})
+
+it("no snapshot has a merged entry while a node of an earlier release may read it", async () => {
+  let stored: Uint8Array | undefined
+  const { store, table } = await partitionWith(130_000, { read: () => stored, write: (snapshot) => void (stored = snapshot) })
+  store.mayMerge = () => false
+  table.isKept = true
+  store.maintain()
+  const moved = decodeProducerSnapshot(store.snapshotOf(table.shard.id.topic, table.shard.id.partition) ?? Buffer.alloc(0))
+  const shared = decodeProducerSnapshot(stored ?? Buffer.alloc(0))
+  expect([moved, shared].map((one) => one?.producers.every(({ batches }) => batches.length === 5))).toEqual([true, true])
+  expect(shared?.producers.length).toBe(10_000)
+})
+
+it("batches may be merged once the last node has been upgraded", async () => {
+  const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: nodeId === 1 ? "0.8.1" : "0.8.0" }]))
+  const metadata = { image: () => ({ nodesById }) as unknown as Image }
+  const active = { groupId: 2, epoch: 0, isLost: () => false } as ActiveGroup
+  const store = await activatePartitions(active, "memory", liveOf(defaultProducerLimits), metadata).pipe(
+    Effect.flatMap((group) => group.producers("default")),
+    Effect.scoped,
+    Effect.provide(ShardEngines.layer({})),
+    Effect.runPromise
+  )
+  expect(store.mayMerge()).toBe(false)
+  nodesById.set(2, { version: "0.8.1" })
+  expect(store.mayMerge()).toBe(true)
+})
+
 /** The batches of the longest silent producer, after all batches before `committedOffset` were merged. */
 const merged = (batches: Array<SequencedBatch>, committedOffset: number) => {
   const producers = new ProducerMap()
@@ -90,7 +141,7 @@ const merged = (batches: Array<SequencedBatch>, committedOffset: number) => {
 
 it("batches are merged only if they are committed and consecutive", () => {
   const batches = fiveBatches(0, 100)
-  const firstThree = { firstSequence: 0, lastSequence: 5, baseOffset: -1, lastOffset: 105 }
+  const firstThree = { firstSequence: 0, lastSequence: 5, baseOffset: -2, lastOffset: 105 }
   expect(merged(batches, 106)).toEqual([firstThree, batches[3], batches[4]])
   expect(merged(batches.toSpliced(3, 1), 200)).toEqual([firstThree, batches[4]])
 })
@@ -103,4 +154,14 @@ it("a merged entry recognises retries where sequences wrap around, also after on
   sequences.expect(headers[2], 1)
   const verdicts = headers.map((header) => sequences.check(header))
   expect(verdicts.map((one) => (typeof one === "string" ? one : one.baseOffset))).toEqual([-1, -1, -1, 108, "append"])
+})
+
+it("a merged entry does not acknowledge other records that reuse the sequences of its last batch", () => {
+  const sequences = new ProducerSequences(defaultProducerLimits)
+  sequences.restore({ producerId: 1, epoch: 0, seenMs: 1, firstSequence: 0, batches: merged(fiveBatches(0, 100), 200) })
+  const verdictOf = (baseSequence: number, values: Array<string>) =>
+    sequences.check(readBatchHeader(batchOf(values, { producerId: 1, producerEpoch: 0, baseSequence })))
+  const verdicts = [verdictOf(8, ["c"]), verdictOf(9, ["c"]), verdictOf(7, ["c", "d", "e"]), verdictOf(8, ["c", "d", "e"])]
+  expect(verdicts).toEqual(range(4).map(() => "out-of-order"))
+  expect([verdictOf(6, ["a", "b"]), verdictOf(8, ["a", "b"])]).toMatchObject([{ baseOffset: -1 }, { baseOffset: 108 }])
 })

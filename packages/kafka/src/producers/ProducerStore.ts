@@ -26,8 +26,9 @@ import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import {
   abridge,
-  isDueBeforeCompaction,
+  isSnapshotDue,
   prepareSnapshot,
+  type SavedTable,
   snapshotBytesMax,
   storedBytesMaxOf,
   takeSnapshot
@@ -55,9 +56,6 @@ import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
 
 /** Ids marked as used at once. */
 const idsPerRange = 1000
-const bytesPerSnapshot = 64 * 1024 * 1024
-/** What others may append to a partition before `maintain` writes a snapshot. */
-const recordsPerSnapshot = 100_000
 const batchBytesMax = 1024 * 1024
 /** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
@@ -74,12 +72,7 @@ export interface ProducerStoreOptions {
   readonly firstProducerId?: number
 }
 
-interface Kept {
-  readonly table: ProducerTable
-  /** Offset up to which the newest snapshot goes. */
-  offset: number
-  /** The time of the last snapshot that included the copy in a shared store. */
-  savedAtMs: number
+interface Kept extends SavedTable {
   /** Set while the table lacks what only the tier has. The snapshot that it started from is not replaced meanwhile. */
   unfinished: Recovery | undefined
 }
@@ -87,18 +80,6 @@ interface Kept {
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
 const decode = (stored: Uint8Array | undefined) => stored && readProducerSnapshot(stored)
-
-/** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
-const isSnapshotDue = ({ offset, savedAtMs, table }: Kept, nowMs: number): boolean => {
-  const { shard } = table
-  if (isDueBeforeCompaction(table, savedAtMs, nowMs)) return true
-  if (shard.committedOffset() - offset >= recordsPerSnapshot || table.bytesSinceSnapshot >= bytesPerSnapshot) return true
-  // Other protocols append too, so the table does not know how close a limit of size is.
-  if (table.isExpiring || (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs))) return true
-  if (offset < Math.max(shard.startOffset(), shard.tieredEndOffset?.() ?? 0)) return true
-  const slot = shard.snapshotSlot?.()
-  return slot !== undefined && slot.read() === undefined
-}
 
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
@@ -120,6 +101,8 @@ export class ProducerStore implements ProducerTableHost {
   private isMarkUnreadable = false
   private tierRetryMs = Number.NEGATIVE_INFINITY
   isHeapFull: () => boolean = () => false
+  /** False while a snapshot may be read by a node that does not understand merged batches. */
+  mayMerge: () => boolean = () => true
 
   private constructor(
     private readonly shard: Shard,
@@ -230,7 +213,7 @@ export class ProducerStore implements ProducerTableHost {
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
-        yield* prepareSnapshot(table, this.shard)
+        if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
         due.push(table)
         entries += sequences.size
       }
@@ -282,7 +265,7 @@ export class ProducerStore implements ProducerTableHost {
     let entries = 0
     for (const { offset, table } of this.keptByKey.values()) {
       if (!table.isKept || table.shard.committedOffset() === offset) continue
-      yield* prepareSnapshot(table, this.shard)
+      if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
       due.push(table)
       entries += 1 + table.sequences.size
       if (entries < entriesPerStep) continue
@@ -314,9 +297,8 @@ export class ProducerStore implements ProducerTableHost {
     const kept = this.keptByKey.get(key)
     if (kept === undefined) return this.snapshotsByKey.get(key)
     const { table, unfinished } = kept
-    return encodeProducerSnapshot(
-      unfinished === undefined ? takeSnapshot(table, snapshotBytesMax) : { ...unfinished.snapshot, topicId: table.topicId }
-    )
+    if (unfinished !== undefined) return encodeProducerSnapshot({ ...unfinished.snapshot, topicId: table.topicId })
+    return encodeProducerSnapshot(takeSnapshot(table, snapshotBytesMax, this.mayMerge()))
   }
 
   /** Drops the table of a partition that another shard group now owns. A snapshot is kept in case the partition returns. */
@@ -453,17 +435,20 @@ export class ProducerStore implements ProducerTableHost {
       const { topic, partition } = table.shard.id
       const key = keyOf(topic, partition)
       if (table.unrecoveredOffset !== undefined || !this.isCurrent(table)) continue
-      const snapshot = takeSnapshot(table, bytesMax)
+      const snapshot = takeSnapshot(table, bytesMax, this.mayMerge())
       const value = encodeProducerSnapshot(snapshot)
       if (this.builder.sizeBytes + value.length > bytesMax) append()
       this.builder.append(this.time.nowMs(), key, value)
       const slot = table.shard.snapshotSlot?.()
-      if (done === undefined) slot?.write(encodeProducerSnapshot(abridge(snapshot, this.time.nowMs())))
+      const isCopied = slot !== undefined && done === undefined
+      const copy = isCopied ? encodeProducerSnapshot(abridge(snapshot, this.time.nowMs(), this.mayMerge())) : undefined
+      if (copy !== undefined) slot?.write(copy)
       table.bytesSinceSnapshot = 0
       table.unsavedTimestampMs = Number.POSITIVE_INFINITY
       const kept = this.keptByKey.get(key)
       if (kept !== undefined && (done === undefined || slot === undefined)) kept.offset = table.settledOffset
       if (kept !== undefined && done === undefined) kept.savedAtMs = this.time.nowMs()
+      if (kept !== undefined && copy !== undefined) kept.copyBytes = copy.length
       table.savingCount++
       written.push([table, snapshot.offset])
       if (this.builder.sizeBytes >= batchBytesMax) append()
