@@ -1,18 +1,22 @@
 /**
  * The memory engine: shards of one process, gone with it. Bounded by each shard's retention and by one bound on all of them.
  *
- * At the bound, retention is applied to all shards; what does not fit then is refused as `full`, nothing else is dropped.
+ * At the bound, each append applies retention to its shard and to the next 1,000 shards that have one. What does not fit then is refused as
+ * `full`, and nothing else is dropped.
  * By default a tenant leaves a part of the free space to the others.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Schedule from "effect/Schedule"
+import { dueInSteps, passPauseMs } from "./internal/cleaningPasses.js"
+import { mayNeedCompaction } from "./internal/compaction/CompactionChecks.js"
 import { guard } from "./internal/guard.js"
 import { type MemoryEntry, type MemoryHost, MemoryShard } from "./internal/MemoryShard.js"
+import { hasRetention } from "./internal/Retention.js"
 import { compacts, type ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
@@ -27,15 +31,21 @@ export interface MemoryEngineOptions {
   readonly batchBytesMax?: number | undefined
   /** How long compaction keeps the record that removes a key; 5 minutes. */
   readonly tombstoneRetentionMs?: number | undefined
-  /** How often retention by age and compaction run; 5 s. */
+  /** How often retention by age and compaction run; 5 s. With more than 20,000 shards, the interval grows up to three times. */
   readonly cleanIntervalMs?: number | undefined
 }
 
 /** A tenant may write while it holds at most this multiple of the free bytes: alone, seven eighths of the engine. */
 const heldPerFreeMax = 7
+/** An append that does not fit looks at so many other shards at most. */
+const looksPerAppendMax = 1000
 
 class MemoryLog implements MemoryHost {
   readonly shardsByName = new Map<string, MemoryShard>()
+  readonly cleanings = { count: 0 }
+  readonly #shardsWithRetention = new Set<MemoryShard>()
+  /** Where the next append that does not fit continues in `#shardsWithRetention`. */
+  #roomCursor: Iterator<MemoryShard> | undefined
   bytesMax = 0
   readonly batchBytesMax: number
   #hasFairShares = true
@@ -80,6 +90,8 @@ class MemoryLog implements MemoryHost {
     const known = this.shardsByName.get(name)
     if (known !== undefined) {
       known.options = options
+      this.#noteOptions(known)
+      this.cleanings.count++
       known.retain(this.now())
       return known
     }
@@ -87,12 +99,21 @@ class MemoryLog implements MemoryHost {
       throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     const shard = new MemoryShard(this, id, options)
     this.shardsByName.set(name, shard)
+    this.#noteOptions(shard)
     return shard
+  }
+
+  #noteOptions(shard: MemoryShard): void {
+    if (hasRetention(shard.options)) this.#shardsWithRetention.add(shard)
+    else this.#shardsWithRetention.delete(shard)
   }
 
   remove(id: ShardId): void {
     const name = shardIdToString(id)
-    this.shardsByName.get(name)?.remove()
+    const shard = this.shardsByName.get(name)
+    if (shard === undefined) return
+    shard.remove()
+    this.#shardsWithRetention.delete(shard)
     this.shardsByName.delete(name)
   }
 
@@ -112,9 +133,18 @@ class MemoryLog implements MemoryHost {
     }
   }
 
-  makeRoom(): void {
+  makeRoom(shard: MemoryShard): void {
     const nowMs = this.now()
-    for (const shard of this.shardsByName.values()) shard.retain(nowMs)
+    shard.retain(nowMs)
+    for (let looks = 0; looks < Math.min(this.#shardsWithRetention.size, looksPerAppendMax); ) {
+      this.#roomCursor ??= this.#shardsWithRetention.values()
+      const next = this.#roomCursor.next()
+      if (next.done === true) this.#roomCursor = undefined
+      else {
+        next.value.retain(nowMs)
+        looks++
+      }
+    }
   }
 
   /** Retention and compaction, one run at a time. */
@@ -125,12 +155,15 @@ class MemoryLog implements MemoryHost {
   }
 
   async #clean(which: "due" | "all"): Promise<void> {
-    this.makeRoom()
+    // An iterator that rests keeps every former table of its set alive.
+    this.#roomCursor = undefined
+    const steps = new Steps()
+    const mayExpire = (shard: MemoryShard, nowMs: number) => shard.mayNeedRetention(nowMs)
+    for await (const shard of dueInSteps(this.#shardsWithRetention, mayExpire, this.now, steps)) shard.retain(this.now())
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options
-    for (const shard of [...this.shardsByName.values()]) {
-      if (compacts(shard.options.cleanup))
-        await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now)
-    }
+    const mayCompact = which === "due" ? mayNeedCompaction : (shard: MemoryShard) => compacts(shard.options.cleanup)
+    for await (const shard of dueInSteps<MemoryShard>(this.shardsByName.values(), mayCompact, this.now, steps))
+      await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now)
   }
 }
 
@@ -156,8 +189,9 @@ export const make = (given: Options<MemoryEngineOptions> = {}) =>
     )
     const stop = live.onChange((changed) => log.configure(changed))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    const every = Schedule.spaced(options.cleanIntervalMs ?? 5000)
-    yield* Effect.promise(() => log.clean("due")).pipe(Effect.schedule(every), Effect.forkScoped)
+    const pause = Effect.suspend(() => Effect.sleep(passPauseMs(options.cleanIntervalMs ?? 5000, log.shardsByName.size)))
+    const pass = Effect.promise(() => log.clean("due"))
+    yield* Effect.zipRight(pause, pass).pipe(Effect.forever, Effect.forkScoped)
     return service(log)
   })
 

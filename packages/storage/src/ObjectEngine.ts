@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Disk } from "./Disk.js"
+import { passPauseMs } from "./internal/cleaningPasses.js"
 import { DiskCache } from "./internal/objects/DiskCache.js"
 import { ObjectLog, type Sharing } from "./internal/objects/ObjectLog.js"
 import { type ObjectLogOptions, resolveObjectLogOptions } from "./internal/objects/ObjectLogOptions.js"
@@ -42,7 +43,7 @@ export type ObjectEngineOptions = {
    * too: with it, an engine starts while the store is away.
    */
   readonly diskCache?: { readonly directory: string; readonly bytesMax: number } | undefined
-  /** How often retention, merging and compaction look whether anything is due; 10 s. */
+  /** How often retention, merging and compaction look whether anything is due; 10 s. With more than 20,000 shards, the interval grows up to three times. */
   readonly cleanIntervalMs?: number | undefined
   /** How often objects are looked for that a crash has left; 6 hours. */
   readonly sweepIntervalMs?: number | undefined
@@ -119,7 +120,9 @@ const service = (
           return shard
         })
         if (before === undefined || !isSet) return opening
-        return Effect.tap(opening, () => log.calls.tell(Effect.ignoreLogged(attempt("cleaning", () => upkeep.clean("due")))))
+        return Effect.tap(opening, (shard) =>
+          log.calls.tell(Effect.ignoreLogged(attempt("cleaning", () => upkeep.clean("due", shard))))
+        )
       }),
     list: names === undefined ? listed : listing(log, names, listed),
     remove: (id) =>
@@ -192,19 +195,20 @@ export const make = (given: Options<ObjectEngineOptions>) =>
       const help = `Bytes in the log of engine ${options.name} that are not merged yet`
       meters.value.gauge(`effectmq_${options.name}_unmerged_bytes`, help, () => log.unmergedBytes)
     }
-    const regularly = (action: string, intervalMs: number, run: () => Promise<unknown>) =>
+    const regularly = (action: string, pauseMs: () => number, run: () => Promise<unknown>) =>
       Effect.tryPromise({ try: run, catch: (cause) => toStorageError(action, cause) }).pipe(
         Effect.catchAll((error) => Effect.logWarning(`${action} failed; retrying`, error)),
-        Effect.delay(intervalMs),
+        (pass) => Effect.suspend(() => Effect.delay(pass, pauseMs())),
         Effect.forever,
         Effect.forkScoped
       )
-    const { cleanIntervalMs = 10_000 } = options
-    yield* regularly("merging the log in the object store", cleanIntervalMs, upkeep.merger.mergeDue)
-    yield* regularly("storing a manifest in the object store", cleanIntervalMs, upkeep.resolveDoubts)
-    yield* regularly("cleaning topics in the object store", cleanIntervalMs, () => upkeep.clean("due"))
-    yield* regularly("deleting earlier logs from the object store", cleanIntervalMs, upkeep.sweepEarlierLogs)
-    yield* regularly("sweeping the object store", options.sweepIntervalMs ?? 6 * 3_600_000, upkeep.sweep)
+    const { cleanIntervalMs = 10_000, sweepIntervalMs = 6 * 3_600_000 } = options
+    const cleanPauseMs = () => passPauseMs(cleanIntervalMs, log.shardsByName.size)
+    yield* regularly("merging the log in the object store", cleanPauseMs, upkeep.merger.mergeDue)
+    yield* regularly("storing a manifest in the object store", cleanPauseMs, upkeep.resolveDoubts)
+    yield* regularly("cleaning topics in the object store", cleanPauseMs, () => upkeep.clean("due"))
+    yield* regularly("deleting earlier logs from the object store", () => cleanIntervalMs, upkeep.sweepEarlierLogs)
+    yield* regularly("sweeping the object store", () => sweepIntervalMs, upkeep.sweep)
     return service(options.name, log, upkeep, names, cache)
   })
 

@@ -13,8 +13,11 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { markedDamage } from "./DamagedRocks.js"
 import { DiskReserve } from "./DiskReserve.js"
+import { dueInSteps } from "./internal/cleaningPasses.js"
+import { mayNeedCompaction } from "./internal/compaction/CompactionChecks.js"
 import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
+import { mayNeedRetention } from "./internal/Retention.js"
 import { compact } from "./internal/rocks/RocksCompaction.js"
 import { isDamageText, missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump, prepareDump } from "./internal/rocks/RocksDump.js"
@@ -22,6 +25,7 @@ import { checkWitness, loadShards } from "./internal/rocks/RocksLoad.js"
 import { RocksLog, type RocksLogOptions } from "./internal/rocks/RocksLog.js"
 import { isRebuilding, rebuildIfWanted, requestRebuild } from "./internal/rocks/RocksRebuild.js"
 import { rewriteChunk } from "./internal/rocks/RocksRewrite.js"
+import type { RocksShard } from "./internal/rocks/RocksShard.js"
 import { scrubRocks } from "./internal/rocks/scrubRocks.js"
 import * as NodeDisk from "./NodeDisk.js"
 import type { Rewrite } from "./Rewrite.js"
@@ -74,6 +78,10 @@ const failed =
     return definiteError({ reason: isDamageText(message) ? "corrupt" : "io", message: `${action}: ${message}`, cause })
   }
 
+const mayNeedCleaning = (shard: RocksShard, nowMs: number): boolean =>
+  shard.runs.length > 0 &&
+  (mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.bytes, nowMs) || mayNeedCompaction(shard, nowMs))
+
 const isUsed = (directory: string): boolean =>
   existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory) || markedDamage(directory) !== undefined
 
@@ -120,7 +128,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 
     const clean = async (which: "due" | "all") => {
-      for (const shard of [...log.shardsByName.values()]) {
+      for await (const shard of dueInSteps(log.shardsByName.values(), which === "all" ? () => true : mayNeedCleaning, now)) {
         log.retain(shard)
         const { tombstoneRetentionMs = options.tombstoneRetentionMs ?? 5 * 60 * 1000 } = shard.options
         await compact(log, shard, which, tombstoneRetentionMs)
@@ -177,6 +185,7 @@ export const layer = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEn
 export const layerOnDemand = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEngine, StorageError> =>
   onDemand({
     name: "rocksdb",
+    batchBytesMax: logOptions(liveOf(options).current).batchBytesMax,
     engine: layer(options),
     isUsed: () => {
       const { directory, witnessPath } = liveOf(options).current

@@ -5,13 +5,16 @@
  * Which topics it is for is said by `ShardOptions.tier`. Compacted topics stay on the disk.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { isReservedTopic, tierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { passPauseMs } from "./internal/cleaningPasses.js"
 import { BlockReader } from "./internal/objects/BlockReader.js"
 import { ShardReader } from "./internal/objects/ShardReader.js"
 import { StoreAvailability } from "./internal/objects/StoreAvailability.js"
@@ -41,7 +44,7 @@ export interface TieredEngineOptions {
   readonly localMs?: number | undefined
   /** Batches of the tier kept in memory for readers; 64 MiB. */
   readonly cacheBytes?: number | undefined
-  /** How often it is looked whether anything is due; 10 s. */
+  /** How often it is looked whether anything is due; 10 s. With more than 20,000 shards, the interval grows up to three times. */
   readonly cleanIntervalMs?: number | undefined
   /**
    * Called before each pass. After it has returned true, every object that has the mark of one of `writers`, and that this engine does not know,
@@ -96,17 +99,27 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       stored.runs = []
     }
 
-    const one = yield* Effect.makeSemaphore(1)
+    const inTurn = inTurns(1)
     const cleanOne = (shard: TieredShard, which: "due" | "all", mayCopy = true) =>
-      one.withPermits(1)(upkeep.clean(shard, mayCopy && isOn(shard.options), which))
+      inTurn(upkeep.clean(shard, mayCopy && isOn(shard.options), which))
+    const shardsToClean = (which: "due" | "all") => {
+      const chosen: Array<TieredShard> = []
+      const [limits, nowMs] = [tierLimitsOf(live.current), now()]
+      const choose = (shard: TieredShard) => {
+        if (!shard.isRetainedHere && shard.runs.length === 0 && !isOn(shard.options)) return
+        if (which === "all" || upkeep.mayNeedCleaning(shard, isOn(shard.options), limits, nowMs)) chosen.push(shard)
+      }
+      return Effect.as(visitInSteps([...shards.values()], choose), chosen)
+    }
     let fault: string | undefined
     /** Says once that the tier is away, and once that it is back. */
     const cleanAll = (which: "due" | "all") =>
       Effect.gen(function* () {
         if (live.current.takeSweepRequest?.() === true) isSweepRequested = true
         let away: ObjectStoreError | undefined
-        for (const shard of [...shards.values()]) {
-          if (!shard.isRetainedHere && shard.runs.length === 0 && !isOn(shard.options)) continue
+        const pause = makePause()
+        for (const shard of yield* shardsToClean(which)) {
+          yield* pause
           // What is wrong with one shard holds up no other, and retention needs no store.
           const cleaned = yield* Effect.either(cleanOne(shard, which, away === undefined))
           if (cleaned._tag === "Right") continue
@@ -116,9 +129,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
             yield* Effect.annotateLogs(Effect.logError("a topic cannot be moved to the tier", error), { topic: shard.id.topic })
         }
         if (away !== undefined) return yield* Effect.fail(away)
-        yield* one.withPermits(1)(upkeep.sweep)
+        yield* inTurn(upkeep.sweep)
         if (isSweepRequested) {
-          yield* one.withPermits(1)(sweepOrphans(store, journal, writers?.all ?? new Set()))
+          yield* inTurn(sweepOrphans(store, journal, writers?.all ?? new Set()))
           isSweepRequested = false
         }
         if (fault !== undefined) yield* Effect.logInfo("the storage tier answers again")
@@ -132,7 +145,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
           return Effect.annotateLogs(told, { error: error.message })
         })
       )
-    yield* cleanAll("due").pipe(Effect.delay(live.current.cleanIntervalMs ?? 10_000), Effect.forever, Effect.forkScoped)
+    const { cleanIntervalMs = 10_000 } = live.current
+    const untilNextPass = Effect.suspend(() => Effect.sleep(passPauseMs(cleanIntervalMs, shards.size)))
+    yield* Effect.zipRight(untilNextPass, cleanAll("due")).pipe(Effect.forever, Effect.forkScoped)
     /** The objects of removed shards, until the journal says that they are to go. After a restart, a new shard of the name would otherwise have them. */
     const removedRunsByName = new Map<string, TieredShard["runs"]>()
     const forgetRemoved = (id: ShardId) =>
@@ -176,7 +191,9 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       // The disk first: what is copied from there afterwards is not stale.
       ...(inner.rewrite && {
         rewrite: (rewrite) =>
-          Effect.tap(inner.rewrite?.(rewrite) ?? Effect.succeed({}), () => rewriteTier({ blocks, upkeep, one, holders }, rewrite))
+          Effect.tap(inner.rewrite?.(rewrite) ?? Effect.succeed({}), () =>
+            rewriteTier({ blocks, upkeep, inTurn, holders }, rewrite)
+          )
       }),
       tierFault: () => fault,
       open: (id, options) => (isOwn(id) ? inner.open(id, options) : open(id, options)),

@@ -54,7 +54,8 @@ it("writes and reads the golden records", () => {
   const catalog = load(golden)
   expect([catalog.isBegun, catalog.keepers, catalog.rowsByShard.get(shard)?.start]).toEqual([true, ["0123456789abcdef"], start])
   expect(catalog.storeMark).toBe(mark)
-  expect(catalog.objects()).toEqual([rows[0], rows[2], rows[3]])
+  expect([...(catalog.rowsByShard.get(shard)?.objects.values() ?? [])]).toEqual([rows[0], rows[2], rows[3]])
+  expect([...catalog.givenUpByKey.values()]).toEqual([rows[2]])
 })
 
 it("does not take an object in an unknown state for one that may be deleted", () => {

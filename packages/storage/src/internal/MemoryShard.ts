@@ -2,30 +2,31 @@
  * A shard that is only in memory. What is appended is committed before the microtask queue is done.
  */
 import { withKeyTest } from "../KeyPatterns.js"
-import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { keep } from "../LentBatch.js"
-import { type AppendCallback, type ReadOptions, type ReadResult, retains, type Shard, type ShardOptions } from "../Shard.js"
+import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../StorageError.js"
 import { definiteError } from "../WriteOutcome.js"
 import { BaseShard } from "./BaseShard.js"
 import { BatchTail } from "./BatchTail.js"
+import { checkCompaction } from "./compaction/CompactionChecks.js"
 import { CompactionPass } from "./compaction/CompactionPass.js"
-import { dueCompactionEnd } from "./compaction/CompactionPolicy.js"
-import { retentionCut } from "./Retention.js"
+import { mayNeedRetention, retentionCut } from "./Retention.js"
 
 /** What a shard needs of its engine. */
 export interface MemoryHost {
   readonly batchBytesMax: number
-  /** Bytes that all shards may hold together. */
+  /** See `Shard.cleanings`. */
+  readonly cleanings: { count: number }
   /** Why the tenant may not store so many more bytes now; undefined if it may. */
   shortage(tenant: string, sizeBytes: number): string | undefined
   /** Adds to the bytes that the tenant holds. */
   count(tenant: string, sizeBytes: number): void
   closed: boolean
-  /** Retention of all shards at once, when they hold too much. */
-  makeRoom(): void
+  /** Applies retention to this shard and to some others, because an append to it does not fit. */
+  makeRoom(shard: MemoryShard): void
   /** Calls back once the current code is done. */
   soon(shard: MemoryShard, entry: MemoryEntry): void
 }
@@ -53,6 +54,10 @@ export class MemoryShard extends BaseShard implements Shard {
     return this.cleanEnd
   }
 
+  cleanings(): { readonly count: number } {
+    return this.host.cleanings
+  }
+
   sizeBytes(): number {
     return this.#tail.sizeBytes
   }
@@ -61,7 +66,7 @@ export class MemoryShard extends BaseShard implements Shard {
     const { host, id } = this
     if (host.closed) return definiteError({ reason: "closed", message: "the storage engine was closed" })
     if (host.shortage(id.tenant, sizeBytes) === undefined) return undefined
-    host.makeRoom()
+    host.makeRoom(this)
     const message = host.shortage(id.tenant, sizeBytes)
     return message === undefined ? undefined : definiteError({ reason: "full", message, isDeviceFault: true })
   }
@@ -91,6 +96,7 @@ export class MemoryShard extends BaseShard implements Shard {
 
   trimNow(offset: number): void {
     this.start = Math.max(this.start, Math.min(offset, this.committed))
+    this.host.cleanings.count++
     const before = this.#tail.sizeBytes
     // All that end at the start or before.
     this.#tail.dropFirst(this.#tail.indexOf(this.start))
@@ -101,17 +107,22 @@ export class MemoryShard extends BaseShard implements Shard {
     return Effect.sync(() => Math.max(this.start, this.#tail.offsetForTimestamp(timestampMs, this.committed) ?? this.committed))
   }
 
+  mayNeedRetention(nowMs: number): boolean {
+    const tail = this.#tail
+    return tail.sizeBytes > 0 && mayNeedRetention(this.options, batchMaxTimestampMs(tail.at(0)), tail.sizeBytes, nowMs)
+  }
+
   /** Applies retention by age and size. */
   retain(nowMs: number): void {
-    const { retentionMs, retentionBytes, cleanup } = this.options
-    if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return
+    if (!this.mayNeedRetention(nowMs)) return
+    const { retentionMs, retentionBytes } = this.options
     const cut = retentionCut(this.#tail.runs(this.committed), this.#tail.sizeBytes, { retentionMs, retentionBytes, nowMs })
     if (cut !== undefined) this.trimNow(cut)
   }
 
   /** Leaves only the newest committed record of every key, where that is due. */
   async compact(which: "due" | "all", tombstoneRetentionMs: number, now: () => number): Promise<void> {
-    const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, now())
+    const limit = await checkCompaction(this, this.#tail.runs(this.committed), which, now())
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
     const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs: now(), tombstoneRetentionMs, cipher: this.options.cipher })
@@ -131,12 +142,14 @@ export class MemoryShard extends BaseShard implements Shard {
     for (let index = this.#tail.indexOf(limit); index < this.#tail.count; index++) batches.push(this.#tail.at(index))
     this.#tail.replace(batches)
     this.cleanEnd = pass.endOffset
+    this.host.cleanings.count++
     this.tombstonesDueMs = pass.tombstonesDueMs
     this.host.count(this.id.tenant, this.#tail.sizeBytes - before)
   }
 
   remove(): void {
     this.removed = true
+    this.host.cleanings.count++
     this.host.count(this.id.tenant, -this.#tail.sizeBytes)
     this.#tail.replace([])
   }

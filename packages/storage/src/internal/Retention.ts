@@ -2,11 +2,21 @@
  * Which offset retention by age and size moves the start of a shard to.
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { retains, type ShardOptions } from "../Shard.js"
 
 export interface RetainedRun {
   readonly endOffset: number
   readonly sizeBytes: number
   readonly maxTimestampMs: number
+}
+
+export const hasRetention = ({ cleanup, retentionBytes, retentionMs }: ShardOptions): boolean =>
+  retains(cleanup) && (retentionMs ?? retentionBytes) !== undefined
+
+/** Returns false only if retention would remove nothing from a shard. `oldestMs` is the `maxTimestampMs` of its first run. */
+export const mayNeedRetention = (options: ShardOptions, oldestMs: number, sizeBytes: number, nowMs: number): boolean => {
+  const { cleanup, retentionBytes = Number.POSITIVE_INFINITY, retentionMs = Number.POSITIVE_INFINITY } = options
+  return retains(cleanup) && (oldestMs < nowMs - retentionMs || sizeBytes >= retentionBytes)
 }
 
 /**

@@ -15,6 +15,7 @@ import type { StorageError } from "../StorageError.js"
 
 export interface OnDemandOptions {
   readonly name: EngineName
+  readonly batchBytesMax: number
   readonly engine: Layer.Layer<ShardEngine, StorageError>
   /** Whether something is stored in it already. */
   readonly isUsed: () => boolean
@@ -22,7 +23,13 @@ export interface OnDemandOptions {
   readonly missing: () => string | undefined
 }
 
-export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): Layer.Layer<ShardEngine, StorageError> =>
+export const onDemand = ({
+  batchBytesMax,
+  engine,
+  isUsed,
+  missing,
+  name
+}: OnDemandOptions): Layer.Layer<ShardEngine, StorageError> =>
   Layer.scoped(
     ShardEngine,
     Effect.gen(function* () {
@@ -63,6 +70,7 @@ export const onDemand = ({ engine, isUsed, missing, name }: OnDemandOptions): La
       )
       const service: ShardEngineService = {
         name,
+        batchBytesMax,
         open: (id, options) => Effect.flatMap(open, (engine) => unpaused.whenOpen(engine.open(id, options))),
         list: Effect.suspend(() => opened?.list ?? unavailable ?? Effect.succeed([])),
         remove: (id) => Effect.suspend(() => opened?.remove(id) ?? unavailable ?? Effect.void),

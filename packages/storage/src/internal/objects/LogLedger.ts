@@ -146,7 +146,8 @@ export class LogLedger {
    */
   isSealCheckDue(shards: Iterable<HeldShard>, intervalMs: number): boolean {
     if (Math.abs(this.now() - this.sealCheckedAtMs) < intervalMs) return false
-    return [...shards].some(({ isOwned, runs }) => !isOwned && runs.some(({ object }) => this.usesByObject.has(object)))
+    for (const shard of shards) if (!shard.isOwned && shard.runs.some(({ object }) => this.usesByObject.has(object))) return true
+    return false
   }
 
   /** Deletes the objects that have passed step 2. Returns false, and deletes nothing, if the log is sealed. Calls must not overlap. */

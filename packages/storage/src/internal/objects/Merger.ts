@@ -160,17 +160,19 @@ export class Merger {
   }
 
   private isFailing(shard: ObjectShard): boolean {
-    const failedAtMs = this.failedAtMsByShard.get(shard) ?? Number.NEGATIVE_INFINITY
     if (shard.doubtfulRuns.length > 0 || shard.renewalFault !== undefined) return true
-    return Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
+    const failedAtMs = this.failedAtMsByShard.get(shard)
+    return failedAtMs !== undefined && Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
   }
 
   private isSkipped(run: Run, shard: ObjectShard): boolean {
     return run.firstOffset < shard.reservedEnd || this.damaged.has(run)
   }
 
+  /** The shards that may have runs to merge now. */
   private shards(): ReadonlyArray<ObjectShard> {
-    return [...this.log.shardsByName.values()].filter((shard) => this.log.mayChange(shard) && !this.isFailing(shard))
+    const { log } = this
+    return [...log.shardsByName.values()].filter((shard) => shard.hasLooseRuns && log.mayChange(shard) && !this.isFailing(shard))
   }
 
   /** The jobs for the selected runs, sorted by topic and partition. */
@@ -204,8 +206,12 @@ export class Merger {
     const [backlog, held] = [new Backlog(), new Backlog()]
     for (const shard of log.shardsByName.values()) {
       if (!shard.isOwned) continue
-      const runs = shard.runs.filter((run) => levelOf(run.object) === 0 && !this.damaged.has(run))
       const isFailing = this.isFailing(shard)
+      if (!shard.hasLooseRuns) {
+        shard.isStalled = isFailing
+        continue
+      }
+      const runs = shard.runs.filter((run) => levelOf(run.object) === 0 && !this.damaged.has(run))
       shard.isStalled = isFailing || (shard.isStalled && this.isUrgent(runs))
       for (const run of runs) {
         const isReserved = run.firstOffset < shard.reservedEnd

@@ -47,6 +47,8 @@ export interface ShardHost {
   release(shard: ObjectShard, runs: ReadonlyArray<Run>): void
 }
 
+const isLoose = ({ object }: Run): boolean => isOfLog(object)
+
 export class ObjectShard extends BaseShard implements Shard {
   runs: Array<Run>
   /** Another node may have taken it over: it is left alone until it is opened again. */
@@ -63,6 +65,8 @@ export class ObjectShard extends BaseShard implements Shard {
   isStalled = false
   /** The end of the runs that an earlier owner left in its log. A key rotation sets it to 0 once it has moved them. */
   inheritedEnd: number
+  /** Whether some runs are in log objects or shared objects. Merges have no work with other shards. */
+  hasLooseRuns: boolean
   /** The highest end offset of all manifests that this owner has tried to store. */
   manifestEnd: number
   /** New runs that a manifest with an unknown outcome lists. Their objects are kept until another manifest is stored. */
@@ -91,6 +95,7 @@ export class ObjectShard extends BaseShard implements Shard {
     this.manifestEnd = manifest.endOffset
     this.runs = [...manifest.runs]
     this.inheritedEnd = this.runs.reduce((end, run) => (isOfLog(run.object) ? run.endOffset : end), 0)
+    this.hasLooseRuns = this.runs.some(isLoose)
     this.bytes = totalBytes(this.runs)
   }
 
@@ -155,6 +160,7 @@ export class ObjectShard extends BaseShard implements Shard {
   /** A run of the log is stored. */
   commit(run: Run): void {
     this.runs.push(run)
+    this.hasLooseRuns = true
     this.bytes += runBytes(run)
     this.committed = run.endOffset
   }
@@ -243,6 +249,7 @@ export class ObjectShard extends BaseShard implements Shard {
   replace(old: ReadonlyArray<Run>, by: ReadonlyArray<Run>): void {
     const candidates = [...this.runs, ...by]
     this.runs = this.replaced(old, by)
+    this.hasLooseRuns = this.runs.some(isLoose)
     this.bytes = totalBytes(this.runs)
     const kept = new Set(this.runs)
     this.host.release(

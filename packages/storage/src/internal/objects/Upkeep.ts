@@ -5,13 +5,16 @@
  * - New segments are stored before a manifest names them, and the old are removed after. A crash in between leaves objects to sweep.
  * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { Rewrite } from "../../Rewrite.js"
 import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
+import { dueInSteps } from "../cleaningPasses.js"
+import { checkCompaction, mayNeedCompaction } from "../compaction/CompactionChecks.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
-import { type RetainedRun, retentionCut } from "../Retention.js"
+import { mayNeedRetention, type RetainedRun, retentionCut } from "../Retention.js"
 import { hasBatch } from "./BlockReader.js"
 import { inParallel } from "./inParallel.js"
 import { groupsOf, segmentBytesOf } from "./MergePlan.js"
@@ -69,16 +72,19 @@ export class Upkeep {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** `all` does at once what would be due later, and sweeps. */
-  async clean(which: "due" | "all"): Promise<void> {
+  /** `all` does at once what would be due later, and sweeps. `only` limits the work to the retention and compaction of one shard. */
+  async clean(which: "due" | "all", only?: ObjectShard): Promise<void> {
     const { log, merger } = this
     log.endedLogs.forgetUnused()
-    await this.retain()
+    const shards = () => (only === undefined ? log.shardsByName.values() : [only])
+    const steps = new Steps()
+    await this.retain(shards(), steps)
+    const mayCompact = (shard: ObjectShard, nowMs: number) =>
+      (which === "all" ? shard.compacts() : mayNeedCompaction(shard, nowMs) && this.mayCompact(shard)) && log.mayChange(shard)
     let failure: unknown
-    for (const shard of [...log.shardsByName.values()]) {
-      if (!log.mayChange(shard)) continue
+    for await (const shard of dueInSteps(shards(), mayCompact, this.now, steps)) {
       try {
-        if (shard.compacts() && (which === "all" || this.mayCompact(shard))) await this.compactIfDue(shard, which)
+        await this.compactIfDue(shard, which)
       } catch (error) {
         // A shard that fails holds up no other.
         if (!isStoreFailure(error)) throw error
@@ -86,7 +92,7 @@ export class Upkeep {
       }
     }
     const mergeFailure = which === "all" ? await this.moveToSegments(this.committedEnds()) : undefined
-    await merger.collectGarbage(which === "all" ? "now" : "due")
+    if (only === undefined) await merger.collectGarbage(which === "all" ? "now" : "due")
     if ((failure ?? mergeFailure) !== undefined) throw failure ?? mergeFailure
     if (which === "all") await this.sweep()
   }
@@ -179,16 +185,17 @@ export class Upkeep {
     return sources[sources.length - 1].endOffset
   }
 
-  private async retain(): Promise<void> {
-    const nowMs = this.now()
-    const moving = [...this.log.shardsByName.values()].map((shard) => {
-      const { retentionMs, retentionBytes, cleanup } = shard.options
-      if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return undefined
-      if (!this.log.mayChange(shard)) return undefined
-      const cut = retentionCut(sized(shard.runs), shard.sizeBytes(), { retentionMs, retentionBytes, nowMs }, shard.keptFrom?.())
-      if (cut === undefined) return undefined
-      return new Promise<StorageError | undefined>((resolve) => shard.moveStart(cut, resolve))
-    })
+  private async retain(shards: Iterable<ObjectShard>, steps: Steps): Promise<void> {
+    const mayExpire = (shard: ObjectShard, nowMs: number) =>
+      shard.sizeBytes() > 0 && mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.sizeBytes(), nowMs)
+    const moving: Array<Promise<StorageError | undefined>> = []
+    for await (const shard of dueInSteps(shards, mayExpire, this.now, steps)) {
+      const { cleanup, retentionMs, retentionBytes } = shard.options
+      if (!retains(cleanup) || !this.log.mayChange(shard)) continue
+      const limits = { retentionMs, retentionBytes, nowMs: this.now() }
+      const cut = retentionCut(sized(shard.runs), shard.sizeBytes(), limits, shard.keptFrom?.())
+      if (cut !== undefined) moving.push(new Promise((resolve) => shard.moveStart(cut, resolve)))
+    }
     const failed = (await Promise.all(moving)).find((error) => error !== undefined && error.reason !== "fenced")
     if (failed !== undefined) throw failed
   }
@@ -201,7 +208,7 @@ export class Upkeep {
   }
 
   private async compactIfDue(shard: ObjectShard, which: "due" | "all"): Promise<void> {
-    if ((await dueCompactionEnd(shard, sized(shard.runs), which, this.now())) === undefined) return
+    if ((await checkCompaction(shard, sized(shard.runs), which, this.now())) === undefined) return
     await this.log.resolveDoubt(shard)
     const startOffset = shard.startOffset()
     await this.reserve(shard, () => this.compact(shard, which)).catch((error) => {

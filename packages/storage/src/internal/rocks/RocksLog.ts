@@ -60,6 +60,7 @@ interface Group {
 
 export class RocksLog implements RocksHost {
   readonly shardsByName = new Map<string, RocksShard>()
+  readonly cleanings = { count: 0 }
   nextShardNumber = 1
   /** The count of synced writes. Each of them stores it, and the witness records it before the write is acknowledged. */
   syncCount = 0
@@ -102,6 +103,7 @@ export class RocksLog implements RocksHost {
     const known = this.shardsByName.get(name)
     if (known !== undefined) {
       known.options = options
+      this.cleanings.count++
       this.retain(known)
       return known
     }
@@ -120,6 +122,7 @@ export class RocksLog implements RocksHost {
     const shard = this.shardsByName.get(name)
     if (shard === undefined) return Promise.resolve()
     shard.removed = true
+    this.cleanings.count++
     this.shardsByName.delete(name)
     this.#removed.push(shard.number)
     return this.settled()
@@ -321,6 +324,7 @@ export class RocksLog implements RocksHost {
     for (const run of shard.runs) if (!stays(run)) writes.delete(runKey(shard.number, run.firstOffset))
     shard.runs = shard.runs.filter(stays)
     shard.cleanEnd = cleanEnd
+    this.cleanings.count++
     this.#changed.add(shard)
   }
 

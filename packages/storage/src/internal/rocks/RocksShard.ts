@@ -34,6 +34,8 @@ export class RocksEntry {
 export interface RocksHost {
   readonly batchBytesMax: number
   readonly reserve: Reserve | undefined
+  /** See `Shard.cleanings`. */
+  readonly cleanings: { count: number }
   /** Why nothing can be appended now. */
   refusal(): StorageError | undefined
   isCongested(): boolean
@@ -74,6 +76,10 @@ export class RocksShard extends BaseShard implements Shard {
 
   compactedOffset(): number {
     return this.cleanEnd
+  }
+
+  cleanings(): { readonly count: number } {
+    return this.host.cleanings
   }
 
   sizeBytes(): number {
@@ -140,6 +146,7 @@ export class RocksShard extends BaseShard implements Shard {
       return
     }
     this.start = to
+    this.host.cleanings.count++
     if (to > this.tailStart) {
       this.tail.dropFirst(this.tail.indexOf(to))
       this.tailStart = this.tail.firstOffset(to)

@@ -7,6 +7,7 @@
  * - Objects are uploaded and deleted only in the store that has the group's mark.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
+import { Steps } from "@effectmq/schemas/Ticks"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { Shard } from "../../Shard.js"
@@ -14,6 +15,7 @@ import type { ShardEngineService } from "../../ShardEngine.js"
 import type { StorageError } from "../../StorageError.js"
 import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js"
 import { definiteError } from "../../WriteOutcome.js"
+import { dueInSteps } from "../cleaningPasses.js"
 import { objectKey } from "../objects/ObjectNames.js"
 import { hasReason } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
@@ -145,20 +147,36 @@ export class CatalogWriter {
   }
 
   /** Gives up the objects that no shard needs. No upload of this epoch may be running. */
-  async markUnused(): Promise<void> {
-    const { catalog, options } = this.replica
+  async markUnused(steps = new Steps()): Promise<void> {
     // The journal has the catalog without options if it began after the catalog did.
     await this.turns.take(() => this.openShard())
-    await this.commit(() =>
-      [...catalog.rowsByShard].flatMap(([name, { objects, start }]) => {
-        const incarnation = options.incarnationOf(shardIdFromString(name) as ShardId)()
-        const startOffset = start !== undefined && belongsTo(start, incarnation) ? start.offset : undefined
-        const isUsed = (row: ObjectRow) =>
-          row.state === "there" && belongsTo(row, incarnation) && row.run.endOffset > (startOffset ?? 0)
-        const changes = [...objects.values()].flatMap((row) => (isUsed(row) ? [] : this.givingUp(row)))
-        return start !== undefined && startOffset === undefined ? [...changes, putStart(name, undefined)] : changes
-      })
-    )
+    const names: Array<string> = []
+    const all = this.replica.catalog.rowsByShard.keys()
+    for await (const name of dueInSteps(all, (one) => this.hasUnused(one), this.node.now, steps)) names.push(name)
+    for (const some of Arr.chunksOf(names, changesPerBatch)) await this.commit(() => some.flatMap((name) => this.unused(name)))
+  }
+
+  /** An open shard has already sorted out its rows, so most shards need no look at each of them. */
+  private hasUnused(name: string): boolean {
+    const rows = this.replica.catalog.rowsByShard.get(name)
+    const tiered = this.replica.shardsByName.get(name)?.tiered
+    const isAllUsed =
+      tiered !== undefined && tiered.rows.length === rows?.objects.size && (rows.start === undefined || tiered.startOffset > 0)
+    return !isAllUsed && this.unused(name).length > 0
+  }
+
+  /** The changes that give up the rows that the shard does not need. */
+  private unused(name: string): ReadonlyArray<Change> {
+    const { catalog, options } = this.replica
+    const rows = catalog.rowsByShard.get(name)
+    if (rows === undefined) return []
+    const { objects, start } = rows
+    const incarnation = options.incarnationOf(shardIdFromString(name) as ShardId)()
+    const startOffset = start !== undefined && belongsTo(start, incarnation) ? start.offset : undefined
+    const isUsed = (row: ObjectRow) =>
+      row.state === "there" && belongsTo(row, incarnation) && row.run.endOffset > (startOffset ?? 0)
+    const changes = [...objects.values()].flatMap((row) => (isUsed(row) ? [] : this.givingUp(row)))
+    return start !== undefined && startOffset === undefined ? [...changes, putStart(name, undefined)] : changes
   }
 
   /**
@@ -183,9 +201,7 @@ export class CatalogWriter {
     const { calls, now } = this.node
     const { catalog } = this.replica
     const isFinal = (row: ObjectRow) => row.state === "going" || Math.abs(now() - row.atMs) >= abandonedMs
-    const unused = catalog
-      .objects()
-      .filter((row) => row.state === "going" || (row.state === "abandoned" && (isFinal(row) || !this.deletedOnce.has(row))))
+    const unused = [...catalog.givenUpByKey.values()].filter((row) => isFinal(row) || !this.deletedOnce.has(row))
     const isCopy = unused.length > 0 && (catalog.keepers.length > 0 || this.writers.keepsInherited?.() === true)
     const deletable = unused.filter(({ run }) => !isCopy || this.writers.all.has(writerOf(run.object)))
     if (deletable.length < unused.length && !this.hasWarnedOfCopy) {

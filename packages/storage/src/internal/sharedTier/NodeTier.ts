@@ -2,6 +2,7 @@
  * The shared tier of one node: its replicas and primaries, and the three loops that work for all of them. One frees the disk, one uploads
  * and deletes, and one scrubs.
  */
+import { Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { RewriteProgress } from "../../Keyring.js"
 import { ObjectStoreError } from "../../ObjectStore.js"
@@ -9,10 +10,12 @@ import type { Rewritten } from "../../Rewrite.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
 import type { GroupTier, GroupTierOptions, SharedTier } from "../../SharedTier.js"
 import { StorageError } from "../../StorageError.js"
+import { dueInSteps, passPauseMs } from "../cleaningPasses.js"
 import { runBytes } from "../objects/Run.js"
 import { isDamage, toStorageError } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
 import { type ScrubPace, scrubTier } from "./scrubTier.js"
+import type { SharedShard } from "./SharedShard.js"
 import { type PrimaryNode, TierPrimary } from "./TierPrimary.js"
 import { TierReplica } from "./TierReplica.js"
 
@@ -112,8 +115,10 @@ export class NodeTier implements SharedTier<ShardEngineService> {
 
   private start(): void {
     const { intervalMs, scrubPace } = this.node
-    void this.repeat("trim", () => intervalMs, this.trimAll)
-    void this.repeat("upload", () => intervalMs, this.stepAll)
+    const shardCount = () => this.replicas.reduce((count, { shardsByName }) => count + shardsByName.size, 0)
+    const pauseMs = () => passPauseMs(intervalMs, shardCount())
+    void this.repeat("trim", pauseMs, this.trimAll)
+    void this.repeat("upload", pauseMs, this.stepAll)
     void this.repeat(
       "scrub",
       () => scrubPace().intervalMs,
@@ -145,9 +150,10 @@ export class NodeTier implements SharedTier<ShardEngineService> {
   }
 
   private readonly trimAll = async (problems: Array<unknown>): Promise<boolean> => {
+    const [limits, steps] = [this.node.limits(), new Steps()]
     for (const replica of this.replicas) {
-      for (const shard of [...replica.shardsByName.values()]) {
-        if (!replica.catalog.isBegun && shard.mode === "own") continue
+      const isDue = (shard: SharedShard, nowMs: number) => replica.mayNeedTrim(shard, limits, nowMs)
+      for await (const shard of dueInSteps(replica.shardsByName.values(), isDue, this.node.now, steps)) {
         const problem = await replica.trimLocal(shard).catch((error: unknown) => error)
         if (problem !== undefined) problems.push(problem)
       }
@@ -157,9 +163,10 @@ export class NodeTier implements SharedTier<ShardEngineService> {
 
   private readonly stepAll = async (problems: Array<unknown>): Promise<boolean> => {
     let isDue = false
+    const steps = new Steps()
     for (const primary of [...this.primaries]) {
       const { errors, hasCopied } = await this.uploads
-        .take(() => primary.step())
+        .take(() => primary.step(steps))
         .catch((error) => ({ hasCopied: false, errors: [error] }))
       problems.push(...errors)
       isDue ||= hasCopied

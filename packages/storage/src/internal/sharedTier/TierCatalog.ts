@@ -65,6 +65,8 @@ export class TierCatalog {
   storeMark: string | undefined
   keepers: ReadonlyArray<string> = []
   readonly rowsByShard = new Map<string, ShardRows>()
+  /** The objects in the states `going` and `abandoned`, by the keys of their records. */
+  readonly givenUpByKey = new Map<string, ObjectRow>()
   private revision = 0
 
   constructor(private readonly onBegun: () => void) {}
@@ -83,15 +85,12 @@ export class TierCatalog {
     return this.rowsByShard.get(row.shard)?.objects.get(row.run.object) === row
   }
 
-  objects(): ReadonlyArray<ObjectRow> {
-    return [...this.rowsByShard.values()].flatMap(({ objects }) => [...objects.values()])
-  }
-
   clear(): void {
     this.isBegun = false
     this.storeMark = undefined
     this.keepers = []
     this.rowsByShard.clear()
+    this.givenUpByKey.clear()
   }
 
   private decodeRecord(key: string, value: string | undefined): () => void {
@@ -115,9 +114,13 @@ export class TierCatalog {
       const start = value === undefined ? undefined : parseChecked(SharedStart, value)
       return () => this.change(shard, (rows) => void (rows.start = start))
     }
-    if (value === undefined) return () => this.change(shard, ({ objects }) => void objects.delete(object))
-    const stored = parseChecked(SharedObject, value)
-    return () => this.change(shard, ({ objects }) => void objects.set(object, { ...stored, shard, run: runOf(stored.run) }))
+    const stored = value === undefined ? undefined : parseChecked(SharedObject, value)
+    return () => {
+      const row = stored && { ...stored, shard, run: runOf(stored.run) }
+      this.change(shard, ({ objects }) => void (row === undefined ? objects.delete(object) : objects.set(object, row)))
+      if (row?.state === "going" || row?.state === "abandoned") this.givenUpByKey.set(key, row)
+      else this.givenUpByKey.delete(key)
+    }
   }
 
   private change(shard: string, edit: (rows: ShardRows) => void): void {

@@ -8,20 +8,23 @@
  */
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
+import type { Steps } from "@effectmq/schemas/Ticks"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { ForwardingShard } from "../../ForwardingShard.js"
 import { ObjectStoreError } from "../../ObjectStore.js"
-import { retains, type Shard, type ShardOptions } from "../../Shard.js"
+import type { Shard, ShardOptions } from "../../Shard.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
 import type { TierLeadOptions } from "../../SharedTier.js"
 import { OffsetOutOfRange, type StorageError } from "../../StorageError.js"
 import type { TierWriters } from "../../TierWriters.js"
+import { dueInSteps } from "../cleaningPasses.js"
 import { SegmentBuilder } from "../objects/Segment.js"
 import { isOutage } from "../objects/StoreAvailability.js"
 import { isDamage, toStorageError } from "../objects/StoreCalls.js"
+import { hasRetention } from "../Retention.js"
 import { gatherSegment } from "../tier/gatherSegment.js"
-import { cutOf, retainPauseMs, retainPauseMsMax } from "../tier/tierPolicy.js"
+import { cutOf, isRetainDue, retainPauseMs, type TierLimits } from "../tier/tierPolicy.js"
 import { CatalogWriter } from "./CatalogWriter.js"
 import type { SharedShard } from "./SharedShard.js"
 import { begin, type Change, type ObjectRow, putObject, putStart } from "./TierCatalog.js"
@@ -42,6 +45,9 @@ export interface StepResult {
 
 const attempt = <A>(run: () => Promise<A>): Effect.Effect<A, StorageError> =>
   Effect.tryPromise({ try: run, catch: (cause) => toStorageError("changing the catalog of the tier", cause) })
+
+const uncopiedStart = ({ local, tiered }: SharedShard): number =>
+  Math.max(tiered.endOffset, tiered.startOffset, local.startOffset())
 
 /** A shard as the group's owner uses it. A trim is recorded in the catalog first, since the replicas trim only their local records. */
 class PrimaryShard extends ForwardingShard {
@@ -101,21 +107,31 @@ export class TierPrimary {
   }
 
   /** Uploads at most one object of each shard. A shard that fails holds up no other, and retention needs no store. */
-  async step(): Promise<StepResult> {
-    const { replica, writer } = this
+  async step(steps: Steps): Promise<StepResult> {
+    const { node, replica, writer } = this
     const errors: Array<unknown> = []
     const note = (error: unknown) => void (error instanceof OffsetOutOfRange || errors.push(error))
     const isAway = () =>
       errors.some((error) => error === writer.wrongStore || (error instanceof ObjectStoreError && isOutage(error)))
     if (!(await this.prepare())) return { hasCopied: false, errors }
-    const shards = [...replica.shardsByName.values()]
-    for (const shard of shards) await this.retain(shard).catch(note)
-    await writer.markUnused()
+    const limits = node.limits()
+    const uncopied: Array<SharedShard> = []
+    const mayNeedRetention = (shard: SharedShard, nowMs: number) => {
+      if (this.mayNeedCopy(shard, limits, nowMs)) uncopied.push(shard)
+      return this.needsRetentionCheck(shard, nowMs)
+    }
+    for await (const shard of dueInSteps(replica.shardsByName.values(), mayNeedRetention, node.now, steps))
+      await this.retain(shard).catch(note)
+    await writer.markUnused(steps)
     await writer.deleteUnused().catch(note)
     for (const row of replica.damage.current().suspects) if (!isAway()) await this.check(row).catch(note)
     for (const row of [...replica.damage.current().messagesByRow.keys()]) if (!isAway()) await this.repair(row).catch(note)
     let hasCopied = false
-    for (const shard of shards) if (!isAway() && (await this.copy(shard).catch(note)) === true) hasCopied = true
+    for (const shard of uncopied) {
+      if (isAway()) break
+      if (steps.isDue()) await steps.pause()
+      if ((await this.copy(shard).catch(note)) === true) hasCopied = true
+    }
     return { hasCopied, errors }
   }
 
@@ -211,14 +227,17 @@ export class TierPrimary {
     return shard.isRemoved || this.leaving.has(shard) || this.writer.isClosed ? undefined : shard.incarnation()
   }
 
+  private needsRetentionCheck(shard: SharedShard, nowMs: number): boolean {
+    if (shard.mode === "own" || !hasRetention(shard.options) || !isRetainDue(shard.retainAtMs, nowMs)) return false
+    return shard.local.startOffset() < shard.local.committedOffset() || shard.tiered.rows.length > 0
+  }
+
   /** Retention of the whole shard. The local engine only keeps its own part below the size. */
   private async retain(shard: SharedShard): Promise<void> {
     const { calls, now } = this.node
     const { local, options, tiered } = shard
-    const { cleanup, retentionBytes, retentionMs } = options
-    if (shard.mode === "own" || !retains(cleanup) || (retentionMs ?? retentionBytes) === undefined) return
-    const waitMs = shard.retainAtMs - now()
-    if ((waitMs > 0 && waitMs <= retainPauseMsMax) || this.incarnationOf(shard) === undefined) return
+    const { retentionBytes, retentionMs } = options
+    if (!this.needsRetentionCheck(shard, now()) || this.incarnationOf(shard) === undefined) return
     shard.retainAtMs = now() + retainPauseMs(options)
     const isOvertaken =
       local.sizeBytes() >= (retentionBytes ?? Number.POSITIVE_INFINITY) && local.startOffset() > tiered.endOffset
@@ -231,20 +250,25 @@ export class TierPrimary {
     await this.moveStart(shard, to)
   }
 
+  /** Returns false only if no upload is due. For a shard with nothing to upload, it restarts the wait. */
+  private mayNeedCopy(shard: SharedShard, { afterMs, objectBytes }: TierLimits, nowMs: number): boolean {
+    if (!this.node.usesTier(shard.options)) return false
+    const from = uncopiedStart(shard)
+    if (from < shard.local.committedOffset())
+      return from < shard.diskStart || nowMs - shard.pendingSinceMs >= afterMs || shard.pendingBytes >= objectBytes
+    shard.pendingBytes = 0
+    shard.pendingSinceMs = nowMs
+    return false
+  }
+
   /** Uploads the shard's next object, if that is due. */
   private async copy(shard: SharedShard): Promise<boolean> {
     const { calls, limits, now, objects } = this.node
     const { afterMs, objectBytes } = limits()
     const { local } = shard
-    if (!this.node.usesTier(shard.options) || this.incarnationOf(shard) === undefined) return false
-    const from = Math.max(shard.tiered.endOffset, shard.tiered.startOffset, local.startOffset())
-    if (from >= local.committedOffset()) {
-      shard.pendingBytes = 0
-      shard.pendingSinceMs = now()
-      return false
-    }
+    if (this.incarnationOf(shard) === undefined || !this.mayNeedCopy(shard, limits(), now())) return false
+    const from = uncopiedStart(shard)
     const isOverdue = from < shard.diskStart || now() - shard.pendingSinceMs >= afterMs
-    if (!isOverdue && shard.pendingBytes < objectBytes) return false
     await this.writer.requireStore()
     const cipher = await objects.cipherOf(shard.storedId)
     const generation = cipher?.generation ?? 0

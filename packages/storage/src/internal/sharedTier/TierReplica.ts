@@ -11,10 +11,11 @@ import type { ShardEngineService } from "../../ShardEngine.js"
 import type { GroupTierOptions } from "../../SharedTier.js"
 import type { StorageError } from "../../StorageError.js"
 import { withoutCompaction } from "../../TopicShard.js"
+import { dueInSteps } from "../cleaningPasses.js"
 import type { Run } from "../objects/Run.js"
 import { type StoreCalls, toStorageError } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
-import { localCutOf, localOptionsOf, type TierLimits } from "../tier/tierPolicy.js"
+import { localCutOf, localOptionsOf, mayNeedLocalCut, type TierLimits } from "../tier/tierPolicy.js"
 import { SharedShard, type TierMode } from "./SharedShard.js"
 import { CatalogShard, catalogId, catalogOptions, TierCatalog } from "./TierCatalog.js"
 import { TierDamage } from "./TierDamage.js"
@@ -76,6 +77,17 @@ export class TierReplica {
         await this.openCatalog({ ...catalogOptions, ...withoutCompaction })
       this.isLoaded = true
     })
+  }
+
+  /** Returns false only if `trimLocal` would do nothing. */
+  mayNeedTrim(shard: SharedShard, limits: TierLimits, nowMs: number): boolean {
+    if (!this.catalog.isBegun && shard.mode === "own") return false
+    if (shard.mode !== this.modeOf(shard.name, shard.options, shard)) return true
+    const { endOffset, runs, startOffset } = shard.tiered
+    const localStart = shard.local.startOffset()
+    if (shard.settledEnd !== endOffset || startOffset > localStart) return true
+    if (endOffset <= localStart) return false
+    return shard.diskStart > localStart || mayNeedLocalCut(runs, localStart, shard.options, limits, nowMs)
   }
 
   /** Drops the shard's local records that the tier has and that are due. Returns why some of them must stay. */
@@ -165,7 +177,8 @@ export class TierReplica {
   }
 
   private async configureAll(): Promise<void> {
-    for (const shard of [...this.shardsByName.values()]) await this.configure(shard)
+    const isOutdated = (shard: SharedShard) => shard.mode !== this.modeOf(shard.name, shard.options, shard)
+    for await (const shard of dueInSteps(this.shardsByName.values(), isOutdated, this.node.now)) await this.configure(shard)
   }
 
   private async configure(shard: SharedShard): Promise<void> {
@@ -184,8 +197,9 @@ export class TierReplica {
   private modeOf(name: string, options: ShardOptions, shard: SharedShard | undefined): TierMode {
     if (!this.catalog.isBegun || !(this.node.usesTier(options) || this.catalog.rowsByShard.has(name))) return "own"
     if (shard === undefined) return "shared"
-    const { diskStart, local, tiered } = shard
-    if (shard.incarnation() !== undefined) return Math.max(tiered.endOffset, local.startOffset()) < diskStart ? "both" : "shared"
+    const { diskStart, local } = shard
+    if (shard.incarnation() !== undefined)
+      return local.startOffset() < diskStart && shard.tiered.endOffset < diskStart ? "both" : "shared"
     const { localBytes, objectBytes } = this.node.limits()
     return local.sizeBytes() > 2 * ((options.tier?.localBytes ?? localBytes) + objectBytes) ? "both" : "shared"
   }

@@ -4,6 +4,7 @@
  * Half of the reads go to objects whose records are still on the disk, because those can be repaired. The objects are drawn at random, so
  * restarts do not make the scrub read the same ones each time.
  */
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { ObjectRow } from "./TierCatalog.js"
 import type { TierPrimary } from "./TierPrimary.js"
 import type { TierNode } from "./TierReplica.js"
@@ -34,15 +35,21 @@ const draw = (candidates: Array<Candidate>): ReadonlyArray<Candidate> =>
 export const scrubTier = async (primaries: Iterable<TierPrimary>, node: TierNode, pace: () => ScrubPace): Promise<boolean> => {
   if (pace().bytesPerSecond === 0) return false
   const nowMs = node.now()
-  const due = [...primaries].flatMap((primary) => {
-    const { damage, shardsByName } = primary.replica
+  const due: Array<Candidate> = []
+  const steps = new Steps()
+  for (const primary of [...primaries]) {
+    const { catalog, damage, shardsByName } = primary.replica
     const isDue = (row: ObjectRow) =>
       Math.abs(nowMs - (damage.checkedAtMsByRow.get(row) ?? Number.NEGATIVE_INFINITY)) >=
       (damage.isDamaged(row) ? pace().intervalMs : soundForMs)
-    return [...shardsByName.values()].flatMap(({ diskStart, tiered }) =>
-      tiered.rows.filter(isDue).map((row) => ({ primary, row, isLocal: row.run.firstOffset >= diskStart }))
-    )
-  })
+    for (const name of [...catalog.rowsByShard.keys()]) {
+      if (steps.isDue()) await steps.pause()
+      const shard = shardsByName.get(name)
+      if (shard === undefined) continue
+      for (const row of shard.tiered.rows)
+        if (isDue(row)) due.push({ primary, row, isLocal: row.run.firstOffset >= shard.diskStart })
+    }
+  }
   const pause = (bytes: number) => {
     const { bytesPerSecond } = pace()
     return node.calls.sleep(bytesPerSecond === 0 ? 0 : (1000 * Math.max(bytes, requestBytesMin)) / bytesPerSecond)

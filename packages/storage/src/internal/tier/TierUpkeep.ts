@@ -13,10 +13,11 @@ import { copyMarkerName, type TierWriters, writerOf } from "../../TierWriters.js
 import { objectKey } from "../objects/ObjectNames.js"
 import type { Run } from "../objects/Run.js"
 import { bytesOf, type SegmentBuilder } from "../objects/Segment.js"
+import { hasRetention } from "../Retention.js"
 import { gatherSegment } from "./gatherSegment.js"
 import { forget, put, start, type TierJournal } from "./TierJournal.js"
 import type { TieredShard } from "./TieredShard.js"
-import { abandonedMs, cutOf, localCutOf, retainPauseMs, retainPauseMsMax, type TierLimits } from "./tierPolicy.js"
+import { abandonedMs, cutOf, isRetainDue, localCutOf, mayNeedLocalCut, retainPauseMs, type TierLimits } from "./tierPolicy.js"
 
 type Failure = StorageError | ObjectStoreError | OffsetOutOfRange
 
@@ -53,6 +54,23 @@ export class TierUpkeep {
     private readonly now: () => number,
     private readonly writers: TierWriters | undefined
   ) {}
+
+  /** Returns false only if `clean` would find nothing due. For a shard with nothing to copy, it restarts the wait, as `clean` would. */
+  mayNeedCleaning(shard: TieredShard, isOn: boolean, limits: TierLimits, nowMs: number): boolean {
+    const { local, options, runs } = shard
+    const localStart = local.startOffset()
+    const hasRecords = runs.length > 0 || localStart < local.committedOffset()
+    const isRetained = (shard.isRetainedHere || runs.length > 0) && hasRetention(options)
+    if (hasRecords && isRetained && isRetainDue(shard.retainAtMs, nowMs)) return true
+    if (mayNeedLocalCut(runs, localStart, options, limits, nowMs)) return true
+    if (!isOn) return false
+    if (runs.length > 0 && this.isOvertaken(shard)) return true
+    if (Math.max(shard.tieredEndOffset(), localStart) < local.committedOffset())
+      return nowMs - shard.pendingSinceMs >= limits.afterMs || shard.pendingBytes >= limits.objectBytes
+    shard.pendingBytes = 0
+    shard.pendingSinceMs = nowMs
+    return false
+  }
 
   /** One pass over a shard; `all`: also of what would not be worth it yet. */
   clean(shard: TieredShard, isOn: boolean, which: "due" | "all"): Effect.Effect<void, Failure> {
@@ -163,10 +181,8 @@ export class TierUpkeep {
 
   /** Retention of all of the shard. The local engine only sees to it that the disk alone is not over the size. */
   private retain(shard: TieredShard, which: "due" | "all"): Effect.Effect<void, Failure> {
-    const { cleanup, retentionBytes, retentionMs } = shard.options
-    if (!retains(cleanup) || (retentionMs === undefined && retentionBytes === undefined)) return Effect.void
-    const waitMs = shard.retainAtMs - this.now()
-    if (which === "due" && waitMs > 0 && waitMs <= retainPauseMsMax) return Effect.void
+    const { retentionBytes, retentionMs } = shard.options
+    if (!hasRetention(shard.options) || (which === "due" && !isRetainDue(shard.retainAtMs, this.now()))) return Effect.void
     shard.retainAtMs = this.now() + retainPauseMs(shard.options)
     return Effect.gen(this, function* () {
       if (this.isOvertaken(shard)) yield* shard.trim(shard.local.startOffset())

@@ -58,7 +58,7 @@ export class TieredShard implements Shard {
 
   /** One past the last offset that the tier has; 0: it has nothing. */
   tieredEndOffset(): number {
-    return this.runs[this.runs.length - 1]?.endOffset ?? 0
+    return this.runs.at(-1)?.endOffset ?? 0
   }
 
   holdRetention(keptFrom: () => number): void {
@@ -107,6 +107,10 @@ export class TieredShard implements Shard {
 
   isCongested(): boolean {
     return this.local.isCongested?.() === true
+  }
+
+  copiesBatches(): boolean {
+    return this.local.copiesBatches?.() === true
   }
 
   appendBytesMax(): number | undefined {

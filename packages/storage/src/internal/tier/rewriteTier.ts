@@ -1,6 +1,7 @@
 /**
  * A `Rewrite` of the tier: object by object, of shards that are open and of those that are not.
  */
+import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
 import { type ShardId, shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { Rewrite } from "../../Rewrite.js"
@@ -16,7 +17,7 @@ interface Tier {
   readonly blocks: BlockReader
   readonly upkeep: TierUpkeep
   /** Copies to the tier take turns with this. */
-  readonly one: Effect.Semaphore
+  readonly inTurn: InTurn
   /** The runs of shards, by name. A shard changes its map when it is opened. */
   readonly holders: ReadonlyArray<ReadonlyMap<string, { runs: ReadonlyArray<Run> }>>
 }
@@ -28,9 +29,8 @@ const converted = async (blocks: BlockReader, id: ShardId, run: Run, rewrite: Re
   return builder
 }
 
-export const rewriteTier = ({ blocks, holders, one, upkeep }: Tier, rewrite: Rewrite): Effect.Effect<void, StorageError> =>
+export const rewriteTier = ({ blocks, holders, inTurn, upkeep }: Tier, rewrite: Rewrite): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
-    const inTurn = one.withPermits(1)
     const attempt = <A>(run: () => Promise<A>) =>
       Effect.tryPromise({ try: run, catch: (cause) => toStorageError("rewriting the tier", cause) })
     const listed = () => holders.flatMap((map) => [...map].flatMap(([name, { runs }]) => runs.map((run) => ({ name, run }))))

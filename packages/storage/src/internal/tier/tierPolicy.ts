@@ -2,7 +2,7 @@
  * The rules that a node's own tier and the shared tier have in common: which shards use a tier, and what stays on the disk.
  */
 import { compacts, type ShardOptions } from "../../Shard.js"
-import { type Run, runBytes } from "../objects/Run.js"
+import { type Run, runBytes, runIndexOf } from "../objects/Run.js"
 import { retentionCut } from "../Retention.js"
 
 export interface TierLimits {
@@ -19,7 +19,7 @@ const mebibyte = 1024 * 1024
 /** Larger than most are: what is kept of a shard on the disk is a few of them. */
 const usualSegmentBytes = 128 * mebibyte
 
-export const retainPauseMsMax = 3_600_000
+const retainPauseMsMax = 3_600_000
 
 export const tierLimitsOf = (options: { readonly [K in keyof TierLimits]?: number | undefined }): TierLimits => ({
   objectBytes: options.objectBytes ?? 32 * mebibyte,
@@ -64,6 +64,28 @@ export const localCutOf = (
   nowMs: number
 ): number | undefined =>
   cutOf(runs, { retentionMs: tier?.localMs ?? limits.localMs, retentionBytes: tier?.localBytes ?? limits.localBytes, nowMs })
+
+/** Returns false only if `localCutOf` would find nothing among the runs that end behind `localStart`. It allocates nothing. */
+export const mayNeedLocalCut = (
+  runs: ReadonlyArray<Run>,
+  localStart: number,
+  { tier }: ShardOptions,
+  limits: TierLimits,
+  nowMs: number
+): boolean => {
+  const first = runIndexOf(runs, localStart)
+  if (first === runs.length) return false
+  let laterBytes = 0
+  for (let at = first + 1; at < runs.length; at++) laterBytes += runBytes(runs[at])
+  return (
+    laterBytes >= (tier?.localBytes ?? limits.localBytes) ||
+    runs[first].maxTimestampMs < nowMs - (tier?.localMs ?? limits.localMs)
+  )
+}
+
+/** Whether a check of retention that was planned for `retainAtMs` is due. It is also due if the clock has stepped far back. */
+export const isRetainDue = (retainAtMs: number, nowMs: number): boolean =>
+  retainAtMs <= nowMs || retainAtMs - nowMs > retainPauseMsMax
 
 /** The pause between two checks of a shard's retention. A check costs a read of its index. */
 export const retainPauseMs = ({ retentionMs = 0 }: ShardOptions): number =>
