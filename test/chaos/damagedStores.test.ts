@@ -24,7 +24,12 @@ it("rebuilds each store from the other nodes, and gives up none without a majori
   for (const nodeId of nodeIds) book.launch(nodeId)
   await book.serving(nodeIds, ["online"])
   expect(await book.api(1, "/api/v1/topics/ledger", "PUT", { partitions: 1, engine: "rocksdb" })).toBeDefined()
-  expect(await book.api(1, "/api/v1/records/ledger", "POST", { key: "kept", payload: "kept-payload" })).toBeDefined()
+  // A start reads the blocks that describe the shards. The other records keep the middle one out of those blocks.
+  const keys = ["before", "kept", "after"]
+  for (const key of keys) {
+    const payload = `${key}-payload`.padEnd(70_000)
+    expect(await book.api(1, "/api/v1/records/ledger", "POST", { key, payload })).toBeDefined()
+  }
   const at = (nodeId: number, ...names: ReadonlyArray<string>) => join(book.dataDir(nodeId), ...names)
   const rocksFiles = (nodeId: number) =>
     existsSync(at(nodeId, "rocksdb")) ? readdirSync(at(nodeId, "rocksdb")).map((name) => at(nodeId, "rocksdb", name)) : []
@@ -71,13 +76,15 @@ it("rebuilds each store from the other nodes, and gives up none without a majori
   await book.kill(3)
   for (const path of withRecord(3))
     writeFileSync(path, readFileSync(path, "latin1").replace("kept-payload", "KEPT-payload"), "latin1")
-  await logs(book.launch(3), "copies its RocksDB shards again")
+  const scrubbed = book.launch(3)
+  await logs(scrubbed, "stored data is damaged: reading the RocksDB database")
+  await logs(scrubbed, "copies its RocksDB shards again")
   await hasRecord(3)
   await book.serving(nodeIds, ["online"])
 
   await book.kill(2)
   const read = () => book.api<{ records: ReadonlyArray<{ key: string }> }>(3, "/api/v1/topics/ledger/records?partition=0")
-  await expect.poll(async () => (await read())?.records.map(({ key }) => key), { timeout: waitMsMax }).toEqual(["kept"])
+  await expect.poll(async () => (await read())?.records.map(({ key }) => key), { timeout: waitMsMax }).toEqual(keys)
   await until(
     async () => (await book.api(1, "/api/v1/topics/late", "PUT", {})) !== undefined,
     "nodes 1 and 3 have a leader",

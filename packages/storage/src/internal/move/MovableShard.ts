@@ -32,6 +32,28 @@ interface Held {
 
 type Listener = (committedOffset: number) => void
 
+type Counter = NonNullable<ReturnType<NonNullable<Shard["cleanings"]>>>
+
+/** An engine's `Shard.cleanings`, plus the shards that have moved away. A reader that still has it then asks those shards for their new counter. */
+class MovableCleanings implements Counter {
+  departures = 0
+
+  constructor(private readonly ofEngine: Counter) {}
+
+  get count(): number {
+    return this.ofEngine.count + this.departures
+  }
+}
+
+const cleaningsByCounter = new WeakMap<Counter, MovableCleanings>()
+
+const cleaningsOf = (shard: Shard): MovableCleanings | undefined => {
+  const counter = shard.cleanings?.()
+  if (counter === undefined) return undefined
+  if (!cleaningsByCounter.has(counter)) cleaningsByCounter.set(counter, new MovableCleanings(counter))
+  return cleaningsByCounter.get(counter)
+}
+
 export class MovableShard extends ForwardingShard {
   private held: Held | undefined
   /** The last value that was written to the `ForkSlot`. The current engine may have no such slot, while the next engine needs the value. */
@@ -46,6 +68,10 @@ export class MovableShard extends ForwardingShard {
 
   override endOffset(): number {
     return this.held?.endOffset ?? this.shard.endOffset()
+  }
+
+  cleanings(): Counter | undefined {
+    return cleaningsOf(this.shard)
   }
 
   override forkSlot(): ForkSlot {
@@ -121,6 +147,8 @@ export class MovableShard extends ForwardingShard {
     if (shard !== this.shard) {
       const before = this.shard
       this.shard = shard
+      const cleanings = cleaningsOf(before)
+      if (cleanings !== undefined) cleanings.departures++
       for (const each of this.subscriptions ?? []) {
         each.stop()
         each.stop = shard.onCommitted(each.listener)

@@ -68,7 +68,7 @@ export class ShardMoves {
     this.engineByName = new Map(engines.map((engine) => [engine.name, engine]))
   }
 
-  /** The engine, with shards that can be moved. */
+  /** The engine, with shards that can be moved. The members are copied one by one, because an engine may be an instance of a class. */
   movable(engine: ShardEngineService): ShardEngineService {
     const { backup, damage, definitions, fenced, hasTier, isShared, prepareBackup, repair, sync, tierFault, unsupported } = engine
     return {
@@ -88,6 +88,11 @@ export class ShardMoves {
       ...(tierFault === undefined ? {} : { tierFault: tierFault.bind(engine) }),
       ...(engine.sharedTier === undefined ? {} : { sharedTier: engine.sharedTier }),
       ...(engine.mergeBacklog === undefined ? {} : { mergeBacklog: engine.mergeBacklog.bind(engine) }),
+      ...(engine.tierWriters === undefined ? {} : { tierWriters: engine.tierWriters }),
+      ...(engine.keys === undefined ? {} : { keys: engine.keys }),
+      ...(engine.release === undefined ? {} : { release: engine.release.bind(engine) }),
+      ...(engine.rewrite === undefined ? {} : { rewrite: engine.rewrite.bind(engine) }),
+      ...(engine.scrub === undefined ? {} : { scrub: engine.scrub }),
       ...(damage === undefined ? {} : { damage: damage.bind(engine) }),
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),
       ...(sync === undefined ? {} : { sync }),

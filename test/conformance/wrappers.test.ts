@@ -1,0 +1,130 @@
+/**
+ * A wrapper of an engine or a shard still compiles if it leaves out an optional member, and the feature behind that member is then silently
+ * off. These tests list what each wrapper leaves out on purpose. The type check fails until a new optional member is listed here.
+ */
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
+import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { ObjectStore } from "@effectmq/storage/ObjectStore"
+import * as RocksEngine from "@effectmq/storage/RocksEngine"
+import type { Shard } from "@effectmq/storage/Shard"
+import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
+import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import * as SharedTierEngine from "@effectmq/storage/SharedTierEngine"
+import * as TieredEngine from "@effectmq/storage/TieredEngine"
+import { start } from "@effectmq/testing/EngineHarness"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Scope } from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { expect, it, onTestFinished } from "vitest"
+import { namespace } from "../../packages/cluster/src/internal/namespace.js"
+import { WriteGate } from "../../packages/cluster/src/internal/WriteGate.js"
+import { JournalShard } from "../../packages/journal/src/internal/JournalShard.js"
+import { EncryptedShard } from "../../packages/storage/src/internal/encryption/EncryptedShard.js"
+import { MovableShard } from "../../packages/storage/src/internal/move/MovableShard.js"
+import { SharedShard } from "../../packages/storage/src/internal/sharedTier/SharedShard.js"
+import { TieredShard } from "../../packages/storage/src/internal/tier/TieredShard.js"
+
+type OptionalKey<A> = { [K in keyof A]-?: undefined extends A[K] ? K : never }[keyof A]
+
+const uncalled = () => {
+  throw new Error("only the presence of this member is tested")
+}
+
+const writers = { current: "0", all: new Set<string>() }
+
+const engineMembers: Record<OptionalKey<ShardEngineService>, unknown> = {
+  backup: Effect.void,
+  batchBytesMax: 4096,
+  damage: uncalled,
+  definitions: {},
+  hasTier: true,
+  isShared: false,
+  keys: {},
+  mergeBacklog: uncalled,
+  prepareBackup: Effect.void,
+  release: uncalled,
+  repair: uncalled,
+  rewrite: uncalled,
+  scrub: Stream.empty,
+  sharedTier: {},
+  space: {},
+  sync: Effect.void,
+  tierFault: uncalled,
+  tierWriters: writers,
+  unsupported: uncalled
+}
+
+const started = async <E>(layer: Layer.Layer<ShardEngine, E>): Promise<ShardEngineService> => {
+  const { close, engine } = await start(layer)
+  onTestFinished(close)
+  return engine
+}
+
+const lostMembers = (inner: object, outer: object): ReadonlyArray<string> =>
+  Object.keys(inner).filter((member) => Reflect.get(outer, member) === undefined)
+
+const overStore = (make: Effect.Effect<ShardEngineService, unknown, ObjectStore | Scope>) =>
+  started(Layer.provide(Layer.scoped(ShardEngine, make), Layer.effect(ObjectStore, MemoryObjectStore.make)))
+
+const engineWrappers: Record<string, (engine: ShardEngineService) => ShardEngineService | Promise<ShardEngineService>> = {
+  ShardEngines: (engine) => ShardEngines.make([engine]).all[0],
+  TieredEngine: (engine) => overStore(TieredEngine.make(engine, { writers })),
+  SharedTierEngine: (engine) => overStore(SharedTierEngine.make(engine)),
+  namespace: (engine) => namespace(engine, 2, 1),
+  WriteGate: (engine) => new WriteGate().guard(engine)
+}
+
+it.each(Object.entries(engineWrappers))("%s keeps every member of an engine", async (_, wrap) => {
+  const engine = Object.assign({ ...(await started(MemoryEngine.layer())) }, engineMembers as object)
+  expect(lostMembers(engine, await wrap(engine))).toEqual([])
+})
+
+it("RocksDB has the same members when it is opened on demand", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "effectmq-wrappers-"))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const onDemand = await started(RocksEngine.layerOnDemand({ directory: join(directory, "unused") }))
+  expect(lostMembers(await started(RocksEngine.layer({ directory })), onDemand)).toEqual([])
+})
+
+const shardMembers: Record<OptionalKey<Shard>, true> = {
+  appendBytesMax: true,
+  appendStored: true,
+  canAdopt: true,
+  cleanings: true,
+  compactedOffset: true,
+  copiesBatches: true,
+  drop: true,
+  forkSlot: true,
+  holdRetention: true,
+  isCongested: true,
+  localStartOffset: true,
+  roomBytes: true,
+  snapshotSlot: true,
+  tieredEndOffset: true,
+  tieredPrefix: true,
+  tieredTimestampMsMax: true
+}
+
+/** Only the journal calls these, on the `SharedShard` itself. */
+const ofSharedTier = ["canAdopt", "tieredPrefix"]
+/** Only an object engine has these. It has neither a tier nor a journal above it. */
+const ofObjectStore = ["forkSlot", "snapshotSlot"]
+
+it.each([
+  // A subclass may change the offsets that `cleanings` stands for.
+  { wrapper: ForwardingShard, omitted: [...ofSharedTier, "cleanings"] },
+  { wrapper: MovableShard, omitted: ofSharedTier },
+  { wrapper: EncryptedShard, omitted: ofSharedTier },
+  // These two move the start by themselves. Only queues call `drop`, and their shards have no tier.
+  { wrapper: TieredShard, omitted: [...ofSharedTier, ...ofObjectStore, "cleanings", "drop"] },
+  { wrapper: SharedShard, omitted: ["cleanings"] },
+  // The journal reads the progress of cleaning from the replica's own shard.
+  { wrapper: JournalShard, omitted: [...ofSharedTier, ...ofObjectStore, "cleanings", "compactedOffset"] }
+])("$wrapper.name omits only $omitted", ({ omitted, wrapper }) => {
+  expect(Object.keys(shardMembers).filter((member) => !(member in wrapper.prototype))).toEqual([...omitted].sort())
+})
