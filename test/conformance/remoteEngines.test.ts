@@ -10,15 +10,15 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { LocalLink } from "../../packages/cluster/src/internal/LocalLink.js"
 import { suite } from "@effectmq/testing/EngineSuite"
-import { batchOf, readAll, start } from "../../packages/storage/test/Support.js"
+import { append, batchOf, idOf, plainOptions, readAll, start } from "../../packages/storage/test/Support.js"
 
 const run = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.runPromise(Effect.either(effect)).then(Either.getOrThrowWith((error) => error))
 
-const lent = (options?: MemoryEngine.MemoryEngineOptions, link = new LocalLink(1)) =>
+const lending = (link: LocalLink) =>
   Layer.scoped(
     ShardEngine,
     Effect.gen(function* () {
@@ -36,7 +36,10 @@ const lent = (options?: MemoryEngine.MemoryEngineOptions, link = new LocalLink(1
       remote.serving()
       return remote.engines[0] as ShardEngineService
     })
-  ).pipe(Layer.provide(MemoryEngine.layer(options)))
+  )
+
+const lent = (options?: MemoryEngine.MemoryEngineOptions, link = new LocalLink(1)) =>
+  Layer.provide(lending(link), MemoryEngine.layer(options))
 
 suite("an engine on another node", () => ({
   layer: lent({ batchBytesMax: 4096, tombstoneRetentionMs: 0 }),
@@ -64,6 +67,27 @@ it("fails what is open when the link ends, and takes nothing more", async () => 
   const open = outcomeOf(shard, "a")
   link.close("the primary is gone")
   expect([await open, await outcomeOf(shard, "b")]).toEqual(["not-owner", "not-owner"])
+})
+
+it("looks at a part of the idle shards each second, and still reports what the primary has removed", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
+  onTestFinished(() => void vi.useRealTimers())
+  const primary = await start(MemoryEngine.layer())
+  onTestFinished(primary.close)
+  const owner = await start(Layer.provide(lending(new LocalLink(1)), Layer.succeed(ShardEngine, primary.engine)))
+  onTestFinished(owner.close)
+  const ids = Array.from({ length: 1024 }, (_, partition) => idOf("a", partition))
+  const shards = await Promise.all(ids.map((id) => run(owner.engine.open(id, plainOptions))))
+  const stored = await Promise.all(ids.map((id) => run(primary.engine.open(id, plainOptions))))
+  await append(shards[1023], [{ key: "k", value: "v" }])
+  await vi.advanceTimersByTimeAsync(4000)
+  const looks = stored.map((shard) => vi.spyOn(shard, "sizeBytes"))
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(looks.filter(({ mock }) => mock.calls.length > 0)).toHaveLength(256)
+  await run(stored[1023].trim(1))
+  await vi.advanceTimersByTimeAsync(4000)
+  vi.useRealTimers()
+  await expect.poll(() => shards[1023].startOffset()).toBe(1)
 })
 
 it("logs the cause when an invalid message of the owner ends the link", async () => {

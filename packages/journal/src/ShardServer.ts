@@ -4,7 +4,7 @@
  * Invariant: the owner gives the offsets, and an append is stored only at the offset that it was given. So after one has failed, all that were sent
  * behind it fail too.
  */
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Steps, Ticker } from "@effectmq/schemas/Ticks"
 import type { NodeLink, NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { encodeEntry, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
@@ -49,8 +49,11 @@ interface Lent {
 }
 
 const tickMs = 125
-/** Retention and tiering are noticed within so many. */
+/** A scan notices retention and tiering. It looks at some shards, and the next one continues behind them. */
 const ticksPerScan = 8
+const looksPerScanMin = 256
+/** So many scans reach every shard, however many there are. */
+const scansPerPassMax = 30
 const outOfTurn = definiteError({ reason: "io", message: "an earlier append to the shard has failed" })
 
 const stateOf = ({ key, shard }: Lent): RemoteShardState => ({
@@ -63,16 +66,11 @@ const stateOf = ({ key, shard }: Lent): RemoteShardState => ({
   sizeBytes: shard.sizeBytes()
 })
 
-const hasChanged = (lent: Lent): boolean => {
-  const { localStart, sizeBytes, start, tieredEnd } = stateOf(lent)
-  const { reported } = lent
-  return (
-    reported?.start !== start ||
-    reported.sizeBytes !== sizeBytes ||
-    reported.localStart !== localStart ||
-    reported.tieredEnd !== tieredEnd
-  )
-}
+const hasChanged = ({ reported, shard }: Lent): boolean =>
+  reported?.start !== shard.startOffset() ||
+  reported.sizeBytes !== shard.sizeBytes() ||
+  reported.localStart !== (shard.localStartOffset?.() ?? reported.start) ||
+  reported.tieredEnd !== (shard.tieredEndOffset?.() ?? 0)
 
 /** Asks once, and ends the link. */
 export const probe =
@@ -102,6 +100,8 @@ export class ShardServer {
   private outcomes: Array<Progress["outcomes"][number]> = []
   private operations = 0
   private ticks = 0
+  /** The shards that the scans of the current pass have not reached yet. */
+  private unscanned: Iterator<Lent> = this.lent.values()
   private standing = ""
   private readonly timer = new Ticker(tickMs, () => this.tick())
 
@@ -141,7 +141,13 @@ export class ShardServer {
   private apply(operation: Operation, number: number): void {
     const lent = this.lent.get(operation.key)
     const done = (error?: unknown) => this.finished(lent, error === undefined ? number : { number, ...toFailure(error) })
-    if (operation.kind !== "append") return void this.change(operation).then(() => done(), done)
+    if (operation.kind !== "append") {
+      const changed = () => {
+        if (lent !== undefined && operation.kind !== "remove") this.look(lent)
+        done()
+      }
+      return void this.change(operation).then(changed, done)
+    }
     const { payload } = operation
     if (lent === undefined || batchBaseOffset(payload) !== lent.shard.endOffset()) return queueMicrotask(() => done(outOfTurn))
     const stored = (error: StorageError | undefined) => {
@@ -181,7 +187,7 @@ export class ShardServer {
     if (call.of === "barrier") return send((await this.options.readBarrier?.()) === true ? 1 : 0)
     if (call.of === "clean") {
       await run(this.engineOf(call.engine).clean)
-      this.scan()
+      await this.scanAll()
       return send(null)
     }
     if (call.of === "open") return send(stateOf(await this.open(call.key, call.options)))
@@ -234,8 +240,30 @@ export class ShardServer {
   }
 
   private scan(): void {
-    for (const lent of this.lent.values()) if (hasChanged(lent)) this.touched.add(lent)
+    const { size } = this.lent
+    for (let left = Math.min(size, Math.max(looksPerScanMin, Math.ceil(size / scansPerPassMax))); left > 0; ) {
+      const next = this.unscanned.next()
+      if (next.done === true) this.unscanned = this.lent.values()
+      else {
+        this.look(next.value)
+        left--
+      }
+    }
     this.report()
+  }
+
+  private async scanAll(): Promise<void> {
+    const steps = new Steps()
+    for (const lent of [...this.lent.values()]) {
+      this.look(lent)
+      if (this.touched.size >= looksPerScanMin) this.report()
+      if (steps.isDue()) await steps.pause()
+    }
+    this.report()
+  }
+
+  private look(lent: Lent): void {
+    if (hasChanged(lent)) this.touched.add(lent)
   }
 
   private readonly report = (): void => {
