@@ -14,7 +14,7 @@ import * as Schedule from "effect/Schedule"
 import { markedDamage } from "./DamagedRocks.js"
 import { DiskReserve } from "./DiskReserve.js"
 import { dueInSteps } from "./internal/cleaningPasses.js"
-import { mayNeedCompaction } from "./internal/compaction/CompactionChecks.js"
+import { needsCompactionCheck } from "./internal/compaction/CompactionChecks.js"
 import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
 import { mayNeedRetention } from "./internal/Retention.js"
@@ -80,7 +80,7 @@ const failed =
 
 const mayNeedCleaning = (shard: RocksShard, nowMs: number): boolean =>
   shard.runs.length > 0 &&
-  (mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.bytes, nowMs) || mayNeedCompaction(shard, nowMs))
+  (mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.bytes, nowMs) || needsCompactionCheck(shard, nowMs))
 
 const isUsed = (directory: string): boolean =>
   existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory) || markedDamage(directory) !== undefined

@@ -25,7 +25,7 @@ const dependsOnTime = ({ compactionLagMaxMs, compactionLagMs = 0 }: ShardOptions
   (compactionLagMaxMs !== undefined && compactionLagMaxMs < Number.MAX_SAFE_INTEGER)
 
 /** Returns false only if `checkCompaction` would find nothing due. It allocates nothing. */
-export const mayNeedCompaction = (shard: CheckedShard, nowMs: number): boolean => {
+export const needsCompactionCheck = (shard: CheckedShard, nowMs: number): boolean => {
   const { cleanEnd, options, tombstonesDueMs } = shard
   if (!compacts(options.cleanup) || shard.sizeBytes() === 0) return false
   if (tombstonesDueMs !== undefined && tombstonesDueMs <= nowMs) return true

@@ -11,7 +11,7 @@ import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { dueInSteps } from "../cleaningPasses.js"
-import { checkCompaction, mayNeedCompaction } from "../compaction/CompactionChecks.js"
+import { checkCompaction, needsCompactionCheck } from "../compaction/CompactionChecks.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
 import { mayNeedRetention, type RetainedRun, retentionCut } from "../Retention.js"
@@ -80,7 +80,7 @@ export class Upkeep {
     const steps = new Steps()
     await this.retain(shards(), steps)
     const mayCompact = (shard: ObjectShard, nowMs: number) =>
-      (which === "all" ? shard.compacts() : mayNeedCompaction(shard, nowMs) && this.mayCompact(shard)) && log.mayChange(shard)
+      (which === "all" ? shard.compacts() : needsCompactionCheck(shard, nowMs) && this.mayCompact(shard)) && log.mayChange(shard)
     let failure: unknown
     for await (const shard of dueInSteps(shards(), mayCompact, this.now, steps)) {
       try {
