@@ -80,6 +80,25 @@ export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
   return Effect.sync(() => clearImmediate(turn))
 })
 
+const burstMsMax = 2000
+const burstBytesMax = 4 * 1024 * 1024
+
+/**
+ * Makes the pause for a job that reads at a limited rate, which runs it after each read. The job reads in short bursts and sleeps between
+ * them, because each wake-up costs an idle process more than a small read.
+ */
+export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Effect.Effect<void>) => {
+  let burstBytes = 0
+  return (bytes, bytesPerSecond) =>
+    Effect.suspend(() => {
+      burstBytes += bytes
+      const burstMs = (1000 * burstBytes) / bytesPerSecond
+      if (burstMs < burstMsMax && burstBytes < burstBytesMax) return nextTurn
+      burstBytes = 0
+      return Effect.sleep(burstMs)
+    })
+}
+
 const stepMsMax = 10
 const stepMsMin = 1
 /** The jobs that continue in one turn share this time. A node that starts runs the same job for each of its shard groups. */

@@ -1,12 +1,27 @@
+import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { sortInSteps } from "../src/sortInSteps.js"
-import { finishAtOnce, finishInSteps, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
+import { finishAtOnce, finishInSteps, makeRatePause, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
 
 it("waits until a multiple of the period, and does not fire twice for one tick", () => {
   expect([0, 1, 200, 201, 249, 250].map((nowMs) => msUntilTick(250, nowMs))).toEqual([250, 249, 50, 299, 251, 250])
+})
+
+it.each([
+  ["4 MiB at a high rate", 2 ** 23, [500, 500]],
+  ["two seconds at a low rate", 2 ** 20, [2000, 2000, 2000, 2000]]
+])("lets a job with a limited rate read %s between two sleeps", async (_, bytesPerSecond, expected) => {
+  const sleptMs: Array<number> = []
+  const clock = Object.assign(Clock.make(), {
+    sleep: (duration: Duration.Duration) => Effect.sync(() => void sleptMs.push(Duration.toMillis(duration)))
+  })
+  const pauseAfter = makeRatePause()
+  await Effect.runPromise(Effect.withClock(Effect.repeatN(pauseAfter(2 ** 18, bytesPerSecond), 31), clock))
+  expect(sleptMs).toEqual(expected)
 })
 
 it("fires tickers that started at different times together, until they are stopped", () => {

@@ -5,6 +5,7 @@
 import { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { makeRatePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { AfterScrub } from "./healStores.js"
@@ -24,10 +25,10 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
       () => damageByPass.size
     )
     const rate = () => live.current["storage.scrub.bytesPerSecond"]
-    const run = (store: string, pass: Pass) =>
+    const run = (store: string, pass: Pass, pauseAfter: ReturnType<typeof makeRatePause>) =>
       pass.pipe(
         Stream.takeWhile(() => rate() > 0),
-        Stream.runForEach((bytes) => Effect.sleep((1000 * Math.max(bytes, stepBytesMin)) / rate())),
+        Stream.runForEach((bytes) => pauseAfter(Math.max(bytes, stepBytesMin), rate())),
         Effect.matchEffect({
           onSuccess: () => {
             if (rate() === 0) return Effect.void
@@ -58,7 +59,7 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
       Effect.race(Effect.as(Effect.sleep(1000 * live.current["storage.scrub.intervalSeconds"]), true), settingsChange)
     )
     for (const [store, pass] of passesByStore) {
-      yield* run(store, pass).pipe(
+      yield* run(store, pass, makeRatePause()).pipe(
         Effect.when(() => rate() > 0),
         Effect.whenEffect(pause),
         Effect.forever,

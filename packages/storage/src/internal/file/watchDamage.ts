@@ -5,6 +5,7 @@
 import type { MetersService } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
+import { makeRatePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { ShardEngineService } from "../../ShardEngine.js"
@@ -50,6 +51,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     log.tables.onDamage = reports.damaged
 
     const rate = () => options.current.scrubBytesPerSecond ?? 2 * 1024 * 1024
+    const pauseAfter = makeRatePause()
     const pass = Effect.gen(function* () {
       const steps = scrub(log, reports)
       // The engine's files must not be closed under a read.
@@ -60,7 +62,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         const step = yield* next
         if (step.done === true) return void passes.value++
         scrubbed.value += step.value
-        if (rate() > 0) yield* Effect.sleep((1000 * Math.max(step.value, stepBytesMinOf(log))) / rate())
+        if (rate() > 0) yield* pauseAfter(Math.max(step.value, stepBytesMinOf(log)), rate())
       }
     })
     const optionsChange = Effect.async<false>((resume) => {
