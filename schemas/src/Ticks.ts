@@ -89,13 +89,17 @@ const burstBytesMax = 4 * 1024 * 1024
  */
 export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Effect.Effect<void>) => {
   let burstBytes = 0
+  let burstMs = 0
   return (bytes, bytesPerSecond) =>
     Effect.suspend(() => {
       burstBytes += bytes
-      const burstMs = (1000 * burstBytes) / bytesPerSecond
+      // The rate may change within a burst.
+      burstMs += (1000 * bytes) / bytesPerSecond
       if (burstMs < burstMsMax && burstBytes < burstBytesMax) return nextTurn
+      const sleep = Effect.sleep(burstMs)
       burstBytes = 0
-      return Effect.sleep(burstMs)
+      burstMs = 0
+      return sleep
     })
 }
 

@@ -11,17 +11,27 @@ it("waits until a multiple of the period, and does not fire twice for one tick",
   expect([0, 1, 200, 201, 249, 250].map((nowMs) => msUntilTick(250, nowMs))).toEqual([250, 249, 50, 299, 251, 250])
 })
 
-it.each([
-  ["4 MiB at a high rate", 2 ** 23, [500, 500]],
-  ["two seconds at a low rate", 2 ** 20, [2000, 2000, 2000, 2000]]
-])("lets a job with a limited rate read %s between two sleeps", async (_, bytesPerSecond, expected) => {
+const sleepsOf = async (job: Effect.Effect<unknown>): Promise<ReadonlyArray<number>> => {
   const sleptMs: Array<number> = []
   const clock = Object.assign(Clock.make(), {
     sleep: (duration: Duration.Duration) => Effect.sync(() => void sleptMs.push(Duration.toMillis(duration)))
   })
+  await Effect.runPromise(Effect.withClock(job, clock))
+  return sleptMs
+}
+
+it.each([
+  ["4 MiB at a high rate", 2 ** 23, [500, 500]],
+  ["two seconds at a low rate", 2 ** 20, [2000, 2000, 2000, 2000]]
+])("lets a job with a limited rate read %s between two sleeps", async (_, bytesPerSecond, expected) => {
   const pauseAfter = makeRatePause()
-  await Effect.runPromise(Effect.withClock(Effect.repeatN(pauseAfter(2 ** 18, bytesPerSecond), 31), clock))
-  expect(sleptMs).toEqual(expected)
+  expect(await sleepsOf(Effect.repeatN(pauseAfter(2 ** 18, bytesPerSecond), 31))).toEqual(expected)
+})
+
+it("does not apply a lowered rate to the earlier reads of a burst", async () => {
+  const pauseAfter = makeRatePause()
+  const job = Effect.zipRight(pauseAfter(2 ** 21, 2 ** 21), pauseAfter(2 ** 14, 2 ** 10))
+  expect(await sleepsOf(job)).toEqual([1000 + 16_000])
 })
 
 it("fires tickers that started at different times together, until they are stopped", () => {
