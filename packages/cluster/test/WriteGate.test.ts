@@ -30,7 +30,11 @@ it("a group stores no snapshot in a shard that it has lost", () =>
     const gate = new WriteGate()
     const memory = yield* ShardEngine
     const written: Array<string> = []
-    const snapshotSlot = () => ({ read: () => undefined, write: (bytes: Uint8Array) => void written.push(String(bytes)) })
+    const snapshotSlot = () => ({
+      read: () => undefined,
+      isEmpty: () => written.length === 0,
+      write: (bytes: Uint8Array) => void written.push(String(bytes))
+    })
     const engine = gate.guard({
       ...memory,
       open: (id, options) => Effect.map(memory.open(id, options), (shard) => Object.assign(shard, { snapshotSlot }))
@@ -39,8 +43,10 @@ it("a group stores no snapshot in a shard that it has lost", () =>
     const slot = shard.snapshotSlot?.()
     gate.departed.add(shardIdToString(shard.id))
     slot?.write(Buffer.from("departed"))
+    expect(slot?.isEmpty?.()).toBe(true)
     gate.departed.clear()
     slot?.write(Buffer.from("returned"))
+    expect(slot?.isEmpty?.()).toBe(false)
     gate.close()
     slot?.write(Buffer.from("closed"))
     expect(written).toEqual(["returned"])

@@ -104,6 +104,19 @@ it("a large copy in an object store is not rewritten in every round, unless rete
   expect(countAfter(5000)).toBe(3)
 })
 
+it("an idle partition gets a new copy when it has moved to another object store", async () => {
+  let stored: Uint8Array | undefined
+  const { store, table } = await partitionWith(1, { read: () => stored, write: (snapshot) => void (stored = snapshot) })
+  table.isKept = true
+  store.maintain()
+  store.maintain()
+  expect(stored).toBeDefined()
+  // A move to another engine copies the batches, but not the slot.
+  stored = undefined
+  store.maintain()
+  expect(stored).toBeDefined()
+})
+
 it("no snapshot has a merged entry while a node of an earlier release may read it", async () => {
   let stored: Uint8Array | undefined
   const { store, table } = await partitionWith(130_000, { read: () => stored, write: (snapshot) => void (stored = snapshot) })

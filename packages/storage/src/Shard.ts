@@ -109,6 +109,8 @@ export interface SnapshotSlot {
   read(): Uint8Array | undefined
   /** Stores it in the background. If that fails, the previous one stays. */
   write(snapshot: Uint8Array): void
+  /** Whether `read` would return undefined. It is cheap, whatever the size of the snapshot. */
+  isEmpty?(): boolean
 }
 
 /** Keeps the forks of a partition in the same store as its batches, so that every owner finds them. */

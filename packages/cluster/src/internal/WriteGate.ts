@@ -44,7 +44,8 @@ class GatedShard extends ForwardingShard {
       read: () => slot.read(),
       write: (snapshot) => {
         if (!this.isRefusing) slot.write(snapshot)
-      }
+      },
+      ...(slot.isEmpty && { isEmpty: slot.isEmpty.bind(slot) })
     }
   }
 

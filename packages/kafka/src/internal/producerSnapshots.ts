@@ -66,8 +66,6 @@ export interface SavedTable {
   savedAtMs: number
   /** The size of that copy. */
   copyBytes?: number
-  /** Set once the shared store is known to have a copy. Reading a large one takes milliseconds. */
-  hasCopy?: boolean
 }
 
 const bytesPerSnapshot = 64 * 1024 * 1024
@@ -78,8 +76,7 @@ const unpacedCopyBytesMax = 1.5 * 1024 * 1024
 const copyBytesPerMs = 128
 
 /** Whether the replay after a crash would be long, would need the tier, or would miss batches. */
-export const isSnapshotDue = (saved: SavedTable, nowMs: number): boolean => {
-  const { copyBytes = 0, offset, savedAtMs, table } = saved
+export const isSnapshotDue = ({ copyBytes = 0, offset, savedAtMs, table }: SavedTable, nowMs: number): boolean => {
   const { shard } = table
   if (isDueBeforeCompaction(table, savedAtMs, nowMs) || table.bytesSinceSnapshot >= bytesPerSnapshot || table.isExpiring)
     return true
@@ -88,10 +85,9 @@ export const isSnapshotDue = (saved: SavedTable, nowMs: number): boolean => {
   if (shard.committedOffset() - offset >= recordsPerSnapshot) return true
   // Other protocols append too, so the table does not know how close a limit of size is.
   if (table.retention.retentionBytes !== undefined && Number.isFinite(table.unsavedTimestampMs)) return true
+  // The slot is also empty after a move to another engine.
   const slot = shard.snapshotSlot?.()
-  if (slot === undefined) return false
-  saved.hasCopy ||= slot.read() !== undefined
-  return !saved.hasCopy
+  return slot !== undefined && (slot.isEmpty?.() ?? slot.read() === undefined)
 }
 
 const entriesKept = 1000

@@ -115,7 +115,8 @@ export class ObjectShard extends BaseShard implements Shard {
   snapshotSlot(): SnapshotSlot {
     return {
       read: () => (this.manifest.snapshot === undefined ? undefined : Buffer.from(this.manifest.snapshot, "base64")),
-      write: (snapshot) => void this.storeSnapshot(snapshot)
+      write: (snapshot) => void this.storeSnapshot(snapshot),
+      isEmpty: () => this.manifest.snapshot === undefined
     }
   }
 
