@@ -45,7 +45,7 @@ export const benchSize = async ({ chosen = Object.keys(cases), flags, list, mach
     !given.includes(undefined)
   if (!isValid || !chosen.every((name) => Object.hasOwn(cases, name))) {
     say(
-      `usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1,1] [--sizes 1,3] [--settle 150] [--set key=value]`
+      `usage: npm run bench -- size [--cases ${Object.keys(cases)}] [--scale 0.1,1] [--sizes 1,3] [--settle 400] [--set key=value]`
     )
     return 2
   }
