@@ -98,7 +98,7 @@ it("looks at compacted shards only when a roll, a pass or the end of a tombstone
     const { batches } = await run(shards[0].read(0, { bytesMax: 100_000 }))
     return batches.reduce((count, batch) => count + batchRecordCount(batch), 0)
   }
-  await append(shards[0], [{ key: "k", timestampMs: 2_000_000 }])
+  await append(shards[0], [{ key: "k", value: undefined, timestampMs: 2_000_000 }])
   expect(await rounds(3)).toEqual([1, 0, 0])
   await rounds(21)
   expect(await recordCount()).toBe(2)
