@@ -74,6 +74,15 @@ export const repeatOnTicks = (periodMs: number, task: () => void): Effect.Effect
   return Effect.asVoid(Effect.forkScoped(Effect.interruptible(sleepUntilDue(periodMs, runTask))))
 }
 
+/**
+ * Runs a task at once, and again after each pause, until it fails. A step of Effect's `Schedule` copies the fiber's context, which in a
+ * broker made a quarter of the garbage of an idle node.
+ */
+export const repeatEvery =
+  (pauseMs: number) =>
+  <E, R>(task: Effect.Effect<unknown, E, R>): Effect.Effect<never, E, R> =>
+    Effect.forever(Effect.zipRight(task, Effect.sleep(pauseMs)))
+
 /** Lets the event loop turn, so that sockets and timers are served between the steps of long work. `Effect.yieldNow` lets only other fibers run. */
 export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
   const turn = setImmediate(() => resume(Effect.void))

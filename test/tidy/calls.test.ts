@@ -64,6 +64,12 @@ describe("calls", () => {
     expect(wrong).toEqual([])
   })
 
+  it("no endless repetition by a schedule in packages, since its garbage loads an idle node", () => {
+    const among = product.filter((source) => source.path.startsWith("packages/"))
+    const pattern = /\bEffect\.(repeat|schedule)\(([^{\n]*, )?Schedule\.(spaced|fixed)\(/g
+    expect(callsOf(among, pattern, "use repeatEvery of @effectmq/schemas/Ticks")).toEqual([])
+  })
+
   it("no timeouts of Effect, which delay an interruption", () => {
     const among = product.filter((source) => source.path !== "schemas/src/limits/Timeouts.ts")
     expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/schemas/limits/Timeouts")).toEqual([])

@@ -6,11 +6,11 @@ import type { History as Answer, HistorySample } from "@effectmq/schemas/admin/H
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { directoryBytes, diskSpace } from "@effectmq/storage/DiskSpace"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Schedule from "effect/Schedule"
 import { NodeState } from "./NodeState.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { ok } from "./AdminRequest.js"
@@ -79,9 +79,9 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
       })
       if (samples.length > samplesMax) samples.shift()
     })
-    yield* take.pipe(Effect.repeat(Schedule.spaced(intervalMs)), Effect.forkScoped)
+    yield* take.pipe(repeatEvery(intervalMs), Effect.forkScoped)
     if (settings["admin.dashboard.enabled"]) {
-      yield* sampleProtocols.pipe(Effect.repeat(Schedule.spaced(intervalMs)), Effect.forkScoped)
+      yield* sampleProtocols.pipe(repeatEvery(intervalMs), Effect.forkScoped)
       // The first process measures the folders of the others too. The delay keeps the walk out of the node's start.
       if (parentNodeOf(settings) === undefined) yield* Effect.forever(measureData).pipe(Effect.delay(1000), Effect.forkScoped)
     }

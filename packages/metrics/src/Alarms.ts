@@ -6,11 +6,11 @@
  *
  * `layer` itself raises `memory-high` while the heap is nearly full, unless a rule of that name is watched.
  */
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import * as Schedule from "effect/Schedule"
 import * as Clock from "effect/Clock"
 import { HeapWatch, heapProblem, memoryHigh } from "./HeapWatch.js"
 import { Meters } from "./Meters.js"
@@ -127,7 +127,7 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
       // The rest of the heap can fill up before the next periodic check.
       const stopWatching = heap.onNearlyFull(() => run(lookAtHeap))
       yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
-      yield* Effect.zipRight(look, lookAtHeap).pipe(Effect.repeat(Schedule.spaced(options.intervalMs)), Effect.forkScoped)
+      yield* Effect.zipRight(look, lookAtHeap).pipe(repeatEvery(options.intervalMs), Effect.forkScoped)
 
       const service: AlarmsService = {
         raise: (name, message) =>

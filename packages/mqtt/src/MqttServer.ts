@@ -5,7 +5,7 @@
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
 import { listenForClients } from "@effectmq/cluster/listenForClients"
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatEvery, repeatOnTicks } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -38,7 +38,6 @@ import * as Effect from "effect/Effect"
 import * as FiberHandle from "effect/FiberHandle"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import * as Schedule from "effect/Schedule"
 import { PacketLimits } from "./codec/PacketLimits.js"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { ConnectionCounters, type ConnectionContext, type RelayedLogin } from "./core/ConnectionContext.js"
@@ -112,8 +111,7 @@ export const layer = (
 const repeater = (task: () => void) =>
   Effect.map(
     FiberHandle.makeRuntime<never>(),
-    (run) => (intervalMs: number) =>
-      void run(intervalMs === 0 ? Effect.void : Effect.repeat(Effect.sync(task), Schedule.spaced(intervalMs)))
+    (run) => (intervalMs: number) => void run(intervalMs === 0 ? Effect.void : Effect.sync(task).pipe(repeatEvery(intervalMs)))
   )
 
 /** What the log tells of a client is remembered for who asks about it. */

@@ -1,8 +1,8 @@
 /**
  * Certificates of a TLS server, read again when their files change. `Listener` uses it for its own; a server of HTTPS takes `follow`.
  */
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import type { SecureContextOptions } from "node:tls"
 import { certificatesVersion, readCertificates, readExpiry, readsFiles } from "./internal/Certificates.js"
@@ -31,7 +31,7 @@ export const whenChanged = (options: TlsOptions, reload: Effect.Effect<void, Fai
       yield* Effect.logInfo("certificates reloaded")
     })
     const look = Effect.catchAll(check, (error) => Effect.logError("certificates not reloaded", error.message))
-    yield* Effect.forkScoped(Effect.repeat(look, Schedule.spaced(intervalMs)))
+    yield* Effect.forkScoped(look.pipe(repeatEvery(intervalMs)))
   })
 }
 

@@ -14,7 +14,6 @@ import { DiskReserve, type Reserve } from "./DiskReserve.js"
 import { captureAlone } from "./EngineBackup.js"
 import { trimFrames } from "./FrameMemory.js"
 import * as Option from "effect/Option"
-import * as Schedule from "effect/Schedule"
 import { join } from "node:path"
 import { Disk, type DiskService } from "./Disk.js"
 import { cleanInRounds } from "./internal/file/cleanInRounds.js"
@@ -190,7 +189,7 @@ export const make = (given: Options<FileEngineOptions>) =>
       return log.candidates.beginRound(cleanIntervalMs)
     }
     yield* Effect.forkScoped(cleanInRounds(log.shardsByNumber.size, cleanIntervalMs, beginRound, clean))
-    yield* Effect.promise(() => log.tick()).pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
+    yield* Effect.promise(() => log.tick()).pipe(Effect.delay(1000), Effect.forever, Effect.forkScoped)
     const stop = live.onChange((changed) =>
       log.configure(withSegmentsFor(reserve, resolveFileLogOptions({ ...options, walFileBytes, ...changed })))
     )

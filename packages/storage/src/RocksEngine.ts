@@ -10,7 +10,6 @@ import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Schedule from "effect/Schedule"
 import { markedDamage } from "./DamagedRocks.js"
 import { DiskReserve } from "./DiskReserve.js"
 import { dueInSteps } from "./internal/cleaningPasses.js"
@@ -140,7 +139,8 @@ export const make = (given: Options<RocksEngineOptions>) =>
       oneClean.withPermits(1)(Effect.tryPromise({ try: () => clean(which), catch: failed("cleaning") }))
     yield* cleaned("due").pipe(
       Effect.catchAll((error) => Effect.logError("retention or compaction failed", error)),
-      Effect.schedule(Schedule.spaced(options.cleanIntervalMs ?? 30_000)),
+      Effect.delay(options.cleanIntervalMs ?? 30_000),
+      Effect.forever,
       Effect.forkScoped
     )
     const rewriting = <A>(run: () => Promise<A>) => Effect.tryPromise({ try: run, catch: failed("rewriting") })

@@ -4,7 +4,7 @@
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { forEachInSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn, repeatEvery } from "@effectmq/schemas/Ticks"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
@@ -99,7 +99,7 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
     )
     yield* Effect.sync(() => {
       for (const { coordinator } of groupsByTenant.values()) coordinator.maintain()
-    }).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
+    }).pipe(repeatEvery(maintainIntervalMs), Effect.forkScoped)
 
     group.onLeave(() => {
       for (const { waiting } of groupsByTenant.values()) for (const refuse of waiting) refuse()

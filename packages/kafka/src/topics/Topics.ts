@@ -16,11 +16,11 @@ import type { EngineName } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import * as Schedule from "effect/Schedule"
 import { trimFrames } from "../codec/FrameMemory.js"
 import { configWarnings } from "./configWarnings.js"
 import { TenantTopics } from "./TenantTopics.js"
@@ -109,10 +109,10 @@ const make = (given: Options<TopicsOptions>) =>
     yield* Effect.gen(function* () {
       for (const store of stores()) yield* runSteps(store.maintainInSteps())
       trimFrames()
-    }).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
+    }).pipe(repeatEvery(maintainIntervalMs), Effect.forkScoped)
     yield* Effect.suspend(() =>
       Effect.forEach(stores(), (store) => Effect.zipRight(store.reportEvictions, store.completeRecovery), { discard: true })
-    ).pipe(Effect.repeat(Schedule.spaced(maintainIntervalMs)), Effect.forkScoped)
+    ).pipe(repeatEvery(maintainIntervalMs), Effect.forkScoped)
 
     return Topics.of({ of: (tenant) => Effect.sync(() => topicsOf(tenant)) })
   })

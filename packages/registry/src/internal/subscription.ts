@@ -18,6 +18,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -189,7 +190,7 @@ export const subscription = <A, E>(
         })
       const save = Effect.forEach(cursors, saveOne, { concurrency: "unbounded", discard: true })
       yield* Effect.addFinalizer(() => save)
-      yield* Effect.forkScoped(Effect.interruptible(Effect.repeat(save, Schedule.spaced("1 second"))))
+      yield* Effect.forkScoped(Effect.interruptible(save.pipe(repeatEvery(1000))))
       return Stream.mergeAll(
         cursors.map((cursor) => Stream.repeatEffectChunk(cursor.pull(deliver))),
         { concurrency: "unbounded", bufferSize: 1 }

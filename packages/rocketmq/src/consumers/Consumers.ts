@@ -11,6 +11,7 @@ import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { cursorsTopic, heldTopic } from "@effectmq/schemas/ReservedTopics"
@@ -98,8 +99,8 @@ const activate = (parts: NodeParts, ownership: Ownership) =>
     const sweep = Effect.suspend(() => Effect.forEach([...homesByTenant.values()], ({ coordinator }) => coordinator.sweep))
     const left = yield* Deferred.make<never, ConsumerRefused>()
     yield* Effect.addFinalizer(() => Effect.zipRight(maintain, Deferred.fail(left, refused("elsewhere", "the group has moved"))))
-    yield* Effect.forkScoped(Effect.repeat(maintain, Schedule.spaced(1000)))
-    yield* Effect.forkScoped(Effect.zipRight(openStored, Effect.repeat(sweep, Schedule.spaced(10_000))))
+    yield* Effect.forkScoped(maintain.pipe(repeatEvery(1000)))
+    yield* Effect.forkScoped(Effect.zipRight(openStored, sweep.pipe(repeatEvery(10_000))))
     const open = (tenant: string) => {
       const home = homesByTenant.get(tenant)
       return home === undefined ? openAnew(tenant) : Effect.succeed(home)

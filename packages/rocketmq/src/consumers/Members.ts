@@ -2,9 +2,9 @@
  * The members of consumer groups that are connected to this node. It reports them to their coordinators, and tells them when their group changes.
  */
 import type { ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import * as Schedule from "effect/Schedule"
 import type { Calls } from "./ConsumerPorts.js"
 
 export interface LocalMember extends Member {
@@ -77,6 +77,6 @@ export const makeMembers = (nodeId: number, calls: Calls<"Report">) =>
   Effect.gen(function* () {
     const members = new Members(nodeId, calls, yield* FiberSet.makeRuntime<never>())
     const report = Effect.sync(() => members.reportAll())
-    yield* Effect.forkScoped(Effect.repeat(report, Schedule.spaced(reportIntervalMs)))
+    yield* Effect.forkScoped(report.pipe(repeatEvery(reportIntervalMs)))
     return members
   })

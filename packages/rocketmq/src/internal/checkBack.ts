@@ -1,8 +1,8 @@
 /**
  * Asks the producers of this node about their open transactions. One whose producer is not connected anywhere waits.
  */
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type { Broker } from "./Broker.js"
 import type { Client } from "./Clients.js"
 import { mayWrite } from "./Topics.js"
@@ -33,5 +33,5 @@ const askAll = ({ clients, consumers, topics }: Broker) =>
 export const checkBack = (broker: Broker) =>
   askAll(broker).pipe(
     Effect.catchAllDefect((defect) => Effect.logError("producers cannot be asked about their transactions", defect)),
-    Effect.repeat(Schedule.spaced(intervalMs))
+    repeatEvery(intervalMs)
   )

@@ -4,7 +4,7 @@
  * Invariant: the position passes a record only after the sink has taken it, or its dead letter is stored. It is kept in the partition's
  * own shard group, so the two fail over together. A crash goes back to the last position that was written.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurn, repeatEvery } from "@effectmq/schemas/Ticks"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
@@ -17,7 +17,6 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import { type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
 import { deliverBatch } from "./deliverBatch.js"
 import type { Job } from "./Job.js"
@@ -125,8 +124,8 @@ export const followPartition = (job: Job, sink: Sink, given: Topic, partition: n
             tally.lags.delete(lag)
           })
       )
-      if (settings.isPaused === true) return yield* Effect.repeat(save, Schedule.spaced(saveEveryMs))
-      yield* Effect.forkScoped(Effect.repeat(Effect.zipRight(save, trim), Schedule.spaced(saveEveryMs)))
+      if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
+      yield* Effect.forkScoped(Effect.zipRight(save, trim).pipe(repeatEvery(saveEveryMs)))
 
       const reader = new TopicReader(given, partition, shard)
       const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position.offset, limits)

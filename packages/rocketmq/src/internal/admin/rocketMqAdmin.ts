@@ -1,6 +1,7 @@
 /**
  * RocketMQ's part in the admin API, and its gauges.
  */
+import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { by } from "@effectmq/admin/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
@@ -11,7 +12,6 @@ import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import * as RocketMq from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Schedule from "effect/Schedule"
 import type { Broker } from "../Broker.js"
 import { storedName } from "../core/names.js"
 import { localViews } from "./Groups.js"
@@ -65,7 +65,7 @@ export const rocketMqAdmin = (broker: Broker) =>
         .map(({ group, lag, tenant }) => ({ labels: { tenant, group }, value: lag }))
         .sort((one, other) => other.value - one.value)
     })
-    yield* Effect.forkScoped(Effect.repeat(measure, Schedule.spaced(lagIntervalMs)))
+    yield* Effect.forkScoped(measure.pipe(repeatEvery(lagIntervalMs)))
 
     const admin: ProtocolAdmin = {
       resources: {

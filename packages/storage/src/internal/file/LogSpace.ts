@@ -3,7 +3,6 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { type DiskUser, inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { EngineSpace } from "../../ShardEngine.js"
@@ -96,6 +95,6 @@ export const watchSpace = (log: FileLog, reserve: Reserve): Effect.Effect<Engine
     const leave = reserve.add(space)
     yield* Effect.addFinalizer(() => Effect.sync(leave))
     const drop = Effect.promise(() => log.inCleaningTurn(() => space.dropTrimmedSegments()))
-    yield* drop.pipe(Effect.schedule(Schedule.spaced(1000)), Effect.forkScoped)
+    yield* drop.pipe(Effect.delay(1000), Effect.forever, Effect.forkScoped)
     return space
   })
