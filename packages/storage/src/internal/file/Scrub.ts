@@ -7,6 +7,7 @@
  */
 import { type DiskFile, DiskError, readFully } from "../../Disk.js"
 import { StorageError } from "../../StorageError.js"
+import { ScratchMemory } from "../ScratchMemory.js"
 import { verifyCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
@@ -107,7 +108,9 @@ async function* scrubSegment(log: FileLog, shard: FileShard, segment: Segment): 
     for (let offset = segment.baseOffset; !segment.dropped; ) {
       offset = Math.max(offset, shard.start)
       if (offset >= segment.endOffset) break
-      const { batches, nextOffset } = await log.reader.read(segment, offset, { bytesMax: stepBytes })
+      const memory = new ScratchMemory()
+      const { batches, nextOffset } = await log.reader.read(segment, offset, { bytesMax: stepBytes }, memory.take)
+      memory.release()
       yield batches.reduce((bytes, batch) => bytes + batch.length, 0)
       if (nextOffset <= offset) break
       offset = nextOffset
