@@ -46,7 +46,11 @@ const loadAccounts = (run, kind, count) =>
 
 /** Kills the leader of the metadata. Service has returned when the metadata take a change again, and `check` passes. */
 const crashLeader = async (run, check) => {
-  const { leaderId } = await run.api("GET", "/cluster")
+  const leaderId = await retried(async () => {
+    const { leaderId } = await run.api("GET", "/cluster")
+    assert(leaderId > 0, "the metadata have no leader")
+    return leaderId
+  }, 30)
   await run.crash(() => run.api("PUT", "/acl/default", { effect: "deny" }).then(check), leaderId)
 }
 
