@@ -39,7 +39,7 @@ export const mergeBatches = (batches: ReadonlyArray<SequencedBatch>, offset: num
 }
 
 /**
- * Finds the earlier copy of a batch. Of the batches in a merged entry, only the last has a known offset and known bounds. That one must match
+ * Finds the earlier copy of a batch. A merged entry keeps the offset and the bounds of its last batch only. A retry must match that batch
  * exactly, because KafkaJS gives the sequences of a failed send to the next records, although that send may have been stored.
  */
 export const findCopy = (

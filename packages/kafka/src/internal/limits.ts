@@ -25,7 +25,7 @@ export const limits = {
   sessionPartitionsMax: 100_000,
   /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
   commitBytesMax: 4 * mebibyte,
-  /** Of the records of a commit that is encoded in steps. They are stored as one batch. */
+  /** The maximum size of the records of a large commit, which is encoded in steps and stored as one batch. */
   encodedCommitBytesMax: 15 * mebibyte,
   /** Of one connection. */
   shareSessionsMax: 64,
