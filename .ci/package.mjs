@@ -4,7 +4,7 @@
  * that for a script to be run where the package is installed, and warns of it.)
  *
  *     dist/effectmq.js   what npm links as `effectmq`
- *     dist/heapFlag.js   chooses the limit of the heap before the broker starts
+ *     dist/heapFlag.js   chooses the sizes of the heap before the broker starts
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
@@ -33,11 +33,11 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
   process.exit(1)
 }
-// Node reads the limit of its heap only as it starts. From 22.15 on, it can start again under the same process id.
+// Node reads the sizes of its heap only as it starts. From 22.15 on, it can start again under the same process id.
 if (process.argv[2] === "start" && process.execve !== undefined && process.platform !== "win32" && process.send === undefined) {
-  const { heapFlag } = await import("./heapFlag.js")
-  const flag = heapFlag([process.env.NODE_OPTIONS, ...process.execArgv].join(" "))
-  if (flag !== "") process.execve(process.execPath, [process.execPath, ...process.execArgv, flag, ...process.argv.slice(1)], process.env)
+  const { startFlags } = await import("./heapFlag.js")
+  const flags = startFlags([process.env.NODE_OPTIONS, ...process.execArgv].join(" "))
+  if (flags.length > 0) process.execve(process.execPath, [process.execPath, ...process.execArgv, ...flags, ...process.argv.slice(1)], process.env)
 }
 // Node 22 and later keep compiled code between runs.
 module.enableCompileCache?.()

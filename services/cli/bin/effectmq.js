@@ -4,7 +4,7 @@
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  *
  * A shell reads only the two lines above. It replaces itself with Node, so the process id, signals and exit code are those of the command.
- * For a broker it first asks for the limit of the heap, which Node 20 cannot change once it runs.
+ * For a broker it first asks for the sizes of the heap, which Node 20 cannot change once it runs.
  * The shell must be bash, because dash drops environment variables whose names contain `-` or `.`.
  */
 import { existsSync, readdirSync, statSync } from "node:fs"
@@ -35,7 +35,7 @@ if (!existsSync(from("../dist/main.js"))) {
 }
 
 if (process.argv[2] === "--internal-heap-flag") {
-  process.stdout.write((await import("../dist/internal/heapFlag.js")).heapFlag(process.argv[3] ?? ""))
+  process.stdout.write((await import("../dist/internal/heapFlag.js")).startFlags(process.argv[3] ?? "").join(" "))
 } else {
   // Node 22 and later keep compiled code between runs.
   module.enableCompileCache?.()

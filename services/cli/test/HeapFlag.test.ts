@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process"
 import process from "node:process"
 import { expect, it } from "vitest"
-import { heapFlag, sharedExecArgv } from "../src/internal/heapFlag.js"
+import { heapFlag, sharedExecArgv, startFlags } from "../src/internal/heapFlag.js"
 import { bin } from "./cliProcess.js"
 
 const gibibytes = (count: number) => count * 1024 ** 3
@@ -11,6 +11,17 @@ it("gives a broker half of the memory where Node would give it less", () => {
   const flags = [1, 4, 7, 64].map((count) => heapFlag("", 1, gibibytes(count)))
   expect(flags).toEqual(["", "", limit(3584), limit(32768)])
   expect(heapFlag("--enable-source-maps --max_old_space_size=100", 1, gibibytes(64))).toBe("")
+})
+
+it("keeps the young generation from shrinking, unless the machine is small or the user has sized it", () => {
+  const young = "--min-semi-space-size=4"
+  expect([1, 4, 64].map((count) => startFlags("", gibibytes(count)))).toEqual([[], [young], [limit(32768), young]])
+  expect(startFlags(limit(6000), gibibytes(64))).toEqual([young])
+  expect(startFlags("--max_semi_space_size=2", gibibytes(64))).toEqual([limit(32768)])
+})
+
+it("asks for nothing more once Node has the flags, so that the installed command restarts only once", () => {
+  expect(startFlags(startFlags("", gibibytes(64)).join(" "), gibibytes(64))).toEqual([])
 })
 
 it("divides that half among the processes, unless the user has set a limit", () => {
@@ -25,7 +36,7 @@ it("the command starts Node in its own process, with the limit and the arguments
   const report = "console.log(JSON.stringify([process.pid,process.execArgv,process.argv.slice(2)]));process.exit(7)"
   const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${report}` }
   for (const [words, flags] of [
-    [["start", "a b", "*", ""], [heapFlag("")].filter(Boolean)],
+    [["start", "a b", "*", ""], startFlags("")],
     [["status"], []]
   ]) {
     const { pid, status, stdout } = spawnSync(bin, words, { env, encoding: "utf8" })

@@ -32,8 +32,9 @@ const leaveRoomForBuffers = Effect.gen(function* () {
 })
 
 export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
-  // The main heap keeps the limit that it was created with. If the flag stayed set, it would override the `resourceLimits` of worker threads.
+  // The main heap keeps the sizes that it was created with. If the flags stayed set, they would override the `resourceLimits` of worker threads.
   setFlagsFromString("--max-old-space-size=0")
+  setFlagsFromString("--min-semi-space-size=0")
   // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
   setFlag("--max-inlined-bytecode-size-cumulative", 2000)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.

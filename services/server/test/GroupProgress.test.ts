@@ -6,7 +6,10 @@ import { GroupOperations } from "@effectmq/kafka/groups/GroupOperations"
 import type { TenantTopics } from "@effectmq/kafka/topics/TenantTopics"
 import type { TopicPartition } from "@effectmq/topics/TopicPartitions"
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import { vi } from "vitest"
 import { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
@@ -77,5 +80,39 @@ it.scopedLive("of many groups looks at each partition once, and lets the event l
     expect(read().map(({ value }) => value)).toEqual(Array.from({ length: 100 }, (_, at) => 50 * (1000 - at)))
     expect(looks).toBe(50)
     expect(groupsInTurnMax).toBeLessThan(300)
+  })
+)
+
+it.scopedLive("of very many partitions is computed less often until a record arrives or a lag changes", () =>
+  Effect.gen(function* () {
+    const own = new GroupOffsets()
+    const commit = (partition: number, offset: number) =>
+      own.set("orders", partition, { offset, leaderEpoch: -1, metadata: "", committedMs: 1 })
+    for (let partition = 0; partition < 20_000; partition++) commit(partition, 0)
+    let firstEndOffset = 10
+    const wide = {
+      get: () => ({ topicId: 1, partitions: 20_000 }),
+      endsOf: (wanted: ReadonlyArray<TopicPartition>) =>
+        Effect.succeed(wanted.map(([, partition]) => ({ startOffset: 0, endOffset: partition === 0 ? firstEndOffset : 10 })))
+    } as unknown as TenantTopics
+    const all = [{ offsets: own, classic: { groupId: "billing" } }]
+    const operations = new GroupOperations({ groups: () => all } as unknown as GroupCoordinator, wide)
+    const nothing = () => undefined
+    const consumeNewRecord = () => {
+      firstEndOffset++
+      commit(0, 2)
+    }
+    const changes = [nothing, () => commit(0, 1), nothing, consumeNewRecord]
+    const sleptMs: Array<number> = []
+    const sleep = (duration: Duration.Duration) =>
+      Effect.suspend(() => {
+        const change = changes[sleptMs.push(Duration.toMillis(duration)) - 1]
+        return change === undefined ? Effect.interrupt : Effect.sync(change)
+      })
+    const clock = Object.assign(Clock.make(), { sleep })
+    yield* Fiber.await(
+      yield* Effect.fork(Effect.withClock(tellLag({} as never, Effect.succeed([["default", operations] as const])), clock))
+    )
+    expect(sleptMs.map((ms) => Math.round((10 * ms) / sleptMs[0]) / 10)).toEqual([1, 2.5, 1, 2.5, 1])
   })
 )

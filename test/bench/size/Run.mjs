@@ -4,6 +4,7 @@
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { keys } from "@effectmq/schemas/config/Keys"
+import { startFlags } from "../../../services/cli/dist/internal/heapFlag.js"
 import { sleep } from "../processes.mjs"
 import { Cluster } from "../scale/Cluster.mjs"
 import { sum } from "../scale/tasks.mjs"
@@ -94,7 +95,9 @@ export class Run {
       "kafka.groups.initialDelayMs": 0,
       ...settings
     }
-    const startCluster = () => Cluster.start({ ...launch, size: nodeCount, settings: all, watchesStalls: true })
+    // The benchmark starts Node itself, so it must size the heap as `effectmq start` does.
+    const nodeFlags = startFlags("")
+    const startCluster = () => Cluster.start({ ...launch, nodeFlags, size: nodeCount, settings: all, watchesStalls: true })
     const run = new Run(await startCluster(), say, { seconds, settleSeconds, startCluster })
     say(`| step | seconds | processor ms | longest turn, ms (goal ${stallMsMax}) | result |\n| --- | --- | --- | --- | --- |`)
     await run.#online()

@@ -2,7 +2,6 @@
  * The cases of the benchmark `size` for a fleet of MQTT devices: their sessions, messages, users and rules.
  */
 import assert from "node:assert/strict"
-import { totalmem } from "node:os"
 import { fileURLToPath } from "node:url"
 import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
@@ -27,11 +26,8 @@ const publishMany = (run, count, topicOf, isRetained) =>
 
 const receive = (client, count, secondsMax) => until(`${count} messages`, () => client.received >= count, secondsMax)
 
-/** A million requests through sockets would take most of the run. The heap's limit is the one that `effectmq start` chooses. */
-const withFleet = {
-  program: fileURLToPath(new URL("firstWithFleet.mjs", import.meta.url)),
-  nodeFlags: [`--max-old-space-size=${Math.floor(totalmem() / 2 ** 21)}`]
-}
+/** A million requests through sockets would take most of the run. */
+const withFleet = { program: fileURLToPath(new URL("firstWithFleet.mjs", import.meta.url)) }
 
 /** Lets the devices `from` to `until` act over the in-memory network. See fleetNode.mjs. */
 const inMemory = async (run, action, from, until) => {

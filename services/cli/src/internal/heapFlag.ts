@@ -1,8 +1,8 @@
 /**
- * Chooses the limit of a broker's heap. Node gives a process half of the memory, but at most 2 GiB, or 4 GiB on a large machine. A broker gets
+ * Chooses the size of a broker's heap. Node gives a process half of the memory, but at most 2 GiB, or 4 GiB on a large machine. A broker gets
  * half of the memory without that cap. The other half is for buffers, sockets and the page cache.
  *
- * Node reads the limit only as it starts, so the entry script asks this module first. It must not import anything but Node's own modules.
+ * Node reads these sizes only as it starts, so the entry script asks this module first. It must not import anything but Node's own modules.
  */
 import { totalmem } from "node:os"
 import process from "node:process"
@@ -21,6 +21,17 @@ export const heapFlag = (userOptions: string, processes = 1, memoryBytes = avail
   const nodesCapBytes = (memoryBytes >= 15 * gibibyte ? 4 : 2) * gibibyte
   return setsHeapLimit(userOptions) || bytes <= nodesCapBytes ? "" : `--max-old-space-size=${Math.floor(bytes / mebibyte)}`
 }
+
+/**
+ * V8 shrinks the young generation of an idle process to 1 MiB, which the broker's timers fill within seconds. Every young collection visits
+ * each page of the old generation, so with a large heap these collections would be most of an idle node's work. A small machine has no such heap.
+ */
+const youngFlag = (userOptions: string, memoryBytes: number): string =>
+  /--(min|max)[-_]semi[-_]space[-_]size/.test(userOptions) || memoryBytes < 2 * gibibyte ? "" : "--min-semi-space-size=4"
+
+/** The arguments that Node needs for `effectmq start`, apart from those that the user's options replace. */
+export const startFlags = (userOptions: string, memoryBytes = availableMemoryBytes()): Array<string> =>
+  [heapFlag(userOptions, 1, memoryBytes), youngFlag(userOptions, memoryBytes)].filter((flag) => flag !== "")
 
 /** Node's arguments for processes that share the machine. They must not inherit the limit that was chosen for a single process. */
 export const sharedExecArgv = (

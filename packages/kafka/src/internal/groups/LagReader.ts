@@ -57,6 +57,8 @@ const offsetsIn = ({ offsets }: Group, names: ReadonlySet<string> | undefined): 
 export class LagReader {
   /** All work so far, counted in committed offsets. */
   units = 0
+  /** The sum of the end offsets that were found. It stays the same from one pass to the next while nobody writes. */
+  endOffsetSum = 0
   private turnEndUnits = unitsPerTurn
   private readonly seenByName = new Map<string, SeenTopic>()
 
@@ -140,7 +142,10 @@ export class LagReader {
       const targets: Array<SeenTopic> = []
       const ask = Effect.suspend(() =>
         Effect.map(this.topics.endsOf(wanted), (found) => {
-          for (const [at, [, partition]] of wanted.entries()) targets[at].ends[partition] = found[at]
+          found.forEach((ends, at) => {
+            targets[at].ends[wanted[at][1]] = ends
+            if (typeof ends !== "string") this.endOffsetSum += ends.endOffset
+          })
           this.units += unitsPerLook * wanted.length
           wanted.length = targets.length = 0
         })
