@@ -13,7 +13,6 @@ import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { dueInSteps, passPauseMs } from "./internal/cleaningPasses.js"
-import { needsCompactionCheck } from "./internal/compaction/CompactionChecks.js"
 import { guard } from "./internal/guard.js"
 import { type MemoryEntry, type MemoryHost, MemoryShard } from "./internal/MemoryShard.js"
 import { hasRetention } from "./internal/Retention.js"
@@ -161,8 +160,9 @@ class MemoryLog implements MemoryHost {
     const mayExpire = (shard: MemoryShard, nowMs: number) => shard.mayNeedRetention(nowMs)
     for await (const shard of dueInSteps(this.#shardsWithRetention, mayExpire, this.now, steps)) shard.retain(this.now())
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options
-    const mayCompact = which === "due" ? needsCompactionCheck : (shard: MemoryShard) => compacts(shard.options.cleanup)
-    for await (const shard of dueInSteps<MemoryShard>(this.shardsByName.values(), mayCompact, this.now, steps))
+    const mayCompact = (shard: MemoryShard, nowMs: number) =>
+      which === "due" ? shard.mayNeedCompaction(nowMs) : compacts(shard.options.cleanup)
+    for await (const shard of dueInSteps(this.shardsByName.values(), mayCompact, this.now, steps))
       await shard.compact(which, shard.options.tombstoneRetentionMs ?? tombstoneRetentionMs, this.now)
   }
 }

@@ -13,10 +13,10 @@ import * as Layer from "effect/Layer"
 import { markedDamage } from "./DamagedRocks.js"
 import { DiskReserve } from "./DiskReserve.js"
 import { dueInSteps } from "./internal/cleaningPasses.js"
-import { needsCompactionCheck } from "./internal/compaction/CompactionChecks.js"
+import { runsMayNeedCompaction } from "./internal/compaction/CompactionPolicy.js"
 import { EngineWitness } from "./internal/EngineWitness.js"
 import { onDemand } from "./internal/onDemand.js"
-import { mayNeedRetention } from "./internal/Retention.js"
+import { mayNeedRetention, type RetainedRun } from "./internal/Retention.js"
 import { compact } from "./internal/rocks/RocksCompaction.js"
 import { isDamageText, missingRocks, openRocks } from "./internal/rocks/RocksDatabase.js"
 import { dump, hasDump, loadDump, prepareDump } from "./internal/rocks/RocksDump.js"
@@ -77,9 +77,12 @@ const failed =
     return definiteError({ reason: isDamageText(message) ? "corrupt" : "io", message: `${action}: ${message}`, cause })
   }
 
+const bytesOf = ({ sizeBytes }: RetainedRun): number => sizeBytes
+
 const mayNeedCleaning = (shard: RocksShard, nowMs: number): boolean =>
   shard.runs.length > 0 &&
-  (mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.bytes, nowMs) || needsCompactionCheck(shard, nowMs))
+  (mayNeedRetention(shard.options, shard.runs[0].maxTimestampMs, shard.bytes, nowMs) ||
+    runsMayNeedCompaction(shard, bytesOf, nowMs))
 
 const isUsed = (directory: string): boolean =>
   existsSync(join(directory, "CURRENT")) || hasDump(directory) || isRebuilding(directory) || markedDamage(directory) !== undefined

@@ -5,6 +5,7 @@ import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { ShardOptions } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { withoutCompaction } from "../src/TopicShard.js"
 import { append, run, seeded, startBare } from "./Support.js"
 
 const intervalMs = 30_000
@@ -119,6 +120,17 @@ it("compacts a shard in the next round after its segment was sealed for another 
   const [first] = fileLog.shardsByNumber.values()
   await fileLog.seal(first.segments[0])
   expect([await round(), first.cleanEnd]).toEqual([1, 2])
+})
+
+it("does not keep looking at a dirty shard while its compaction is paused", async () => {
+  const compacted: ShardOptions = { durability: "fsync", cleanup: "compact" }
+  const { fileLog, open, round, rounds } = await idle({ ...compacted, ...withoutCompaction })
+  await fileLog.checkpoint("segments")
+  const [first] = fileLog.shardsByNumber.values()
+  await fileLog.seal(first.segments[0])
+  expect(await rounds(2)).toEqual([20, 0])
+  await open("t0", compacted)
+  expect([await round(), first.cleanEnd]).toEqual([1, 1])
 })
 
 it("does not keep a removed shard", async () => {

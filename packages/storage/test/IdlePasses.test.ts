@@ -88,21 +88,40 @@ describe.each([
     await until(() => shard.startOffset() === 1)
   })
 
-  it("does not check an unchanged compacted shard again, but does after an append", async () => {
-    const running = await started(layer())
-    let checks = 0
-    const shard = await slightlyDirty(running, {
+  /** Options that count the calls of `dueCompactionEnd`, which goes through all runs of their shard. */
+  const counting = (dirtyRatioMin: number, more: Partial<ShardOptions> = {}) => {
+    const check = vi.fn()
+    const options: ShardOptions = {
       ...compacted,
+      ...more,
       get dirtyRatioMin() {
-        checks++
-        return 0.5
+        if (new Error().stack?.includes("dueCompactionEnd") === true) check()
+        return dirtyRatioMin
       }
-    })
-    checks = 0
-    await threePasses(running)
-    expect(checks).toBe(0)
+    }
+    return { check, options }
+  }
+
+  it("does not check a slightly dirty shard, but does after an append", async () => {
+    const { check, options } = counting(0.5)
+    const shard = await slightlyDirty(await started(layer()), options)
+    expect(check).not.toHaveBeenCalled()
     await write(shard, "large", "v".repeat(3000))
     await isCompacted(shard)
+    expect(check).toHaveBeenCalled()
+  })
+
+  it("does not check a shard that is slightly dirty and has a least lag", async () => {
+    const { check, options } = counting(0.5, { compactionLagMs: hourMs })
+    await slightlyDirty(await started(layer()), options)
+    expect(check).not.toHaveBeenCalled()
+  })
+
+  it("compacts a slightly dirty shard after a trim has removed its clean records", async () => {
+    const shard = await slightlyDirty(await started(layer()), compacted)
+    await run(shard.trim(2))
+    await write(shard)
+    await expect.poll(() => readAll(shard), { timeout: 10_000 }).toHaveLength(1)
   })
 
   it("compacts an idle shard after a change of its options", async () => {
@@ -112,9 +131,11 @@ describe.each([
     await isCompacted(shard)
   })
 
-  it("compacts an idle shard when its primary has", async () => {
+  it("compacts an idle shard when its primary has, and does not check it before", async () => {
     let endMax = 2
-    const shard = await slightlyDirty(await started(layer()), { ...compacted, dirtyRatioMin: 0, compactionEndMax: () => endMax })
+    const { check, options } = counting(0, { compactionEndMax: () => endMax })
+    const shard = await slightlyDirty(await started(layer()), options)
+    expect(check).not.toHaveBeenCalled()
     endMax = 3
     await isCompacted(shard)
   })

@@ -11,8 +11,8 @@ import type { OffsetOutOfRange, StorageError } from "../StorageError.js"
 import { definiteError } from "../WriteOutcome.js"
 import { BaseShard } from "./BaseShard.js"
 import { BatchTail } from "./BatchTail.js"
-import { checkCompaction } from "./compaction/CompactionChecks.js"
 import { CompactionPass } from "./compaction/CompactionPass.js"
+import { dueCompactionEnd, mayNeedCompaction } from "./compaction/CompactionPolicy.js"
 import { mayNeedRetention, retentionCut } from "./Retention.js"
 
 /** What a shard needs of its engine. */
@@ -41,6 +41,8 @@ export class MemoryShard extends BaseShard implements Shard {
   readonly #tail = new BatchTail()
   /** What lies before was left by a compaction. */
   cleanEnd = 0
+  /** The size of the batches before `cleanEnd`. */
+  #cleanBytes = 0
 
   constructor(
     readonly host: MemoryHost,
@@ -100,6 +102,7 @@ export class MemoryShard extends BaseShard implements Shard {
     const before = this.#tail.sizeBytes
     // All that end at the start or before.
     this.#tail.dropFirst(this.#tail.indexOf(this.start))
+    this.#cleanBytes = Math.max(0, this.#cleanBytes - (before - this.#tail.sizeBytes))
     this.host.count(this.id.tenant, this.#tail.sizeBytes - before)
   }
 
@@ -120,9 +123,16 @@ export class MemoryShard extends BaseShard implements Shard {
     if (cut !== undefined) this.trimNow(cut)
   }
 
+  mayNeedCompaction(nowMs: number): boolean {
+    const { sizeBytes } = this.#tail
+    const dirtyBytes = sizeBytes - this.#cleanBytes
+    const waitsForPrimary = dirtyBytes > 0 && (this.options.compactionEndMax?.() ?? Number.POSITIVE_INFINITY) <= this.cleanEnd
+    return mayNeedCompaction(this, sizeBytes, waitsForPrimary ? 0 : dirtyBytes, nowMs)
+  }
+
   /** Leaves only the newest committed record of every key, where that is due. */
   async compact(which: "due" | "all", tombstoneRetentionMs: number, now: () => number): Promise<void> {
-    const limit = await checkCompaction(this, this.#tail.runs(this.committed), which, now())
+    const limit = await dueCompactionEnd(this, this.#tail.runs(this.committed), which, now())
     if (limit === undefined) return
     const sources = Array.from({ length: this.#tail.indexOf(limit) }, (_, index) => this.#tail.at(index))
     const pass = new CompactionPass({ cleanEnd: this.cleanEnd, nowMs: now(), tombstoneRetentionMs, cipher: this.options.cipher })
@@ -142,6 +152,7 @@ export class MemoryShard extends BaseShard implements Shard {
     for (let index = this.#tail.indexOf(limit); index < this.#tail.count; index++) batches.push(this.#tail.at(index))
     this.#tail.replace(batches)
     this.cleanEnd = pass.endOffset
+    this.#cleanBytes = batches.reduce((bytes, batch) => (batchEndOffset(batch) > this.cleanEnd ? bytes : bytes + batch.length), 0)
     this.host.cleanings.count++
     this.tombstonesDueMs = pass.tombstonesDueMs
     this.host.count(this.id.tenant, this.#tail.sizeBytes - before)

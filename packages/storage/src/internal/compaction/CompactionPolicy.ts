@@ -37,14 +37,42 @@ const isOverdue = async (shard: CompactedShard, nowMs: number): Promise<boolean>
   )
 }
 
+/** The greatest lag pauses compaction, and then expired tombstones stay too. */
+const isEnabled = ({ cleanup, compactionLagMs }: ShardOptions): boolean =>
+  compacts(cleanup) && compactionLagMs !== Number.MAX_SAFE_INTEGER
+
 /**
  * Returns false only if `dueCompactionEnd` would find no pass due at `nowMs` or at any earlier time. `bytes` is the size of all runs, and
- * `dirtyBytes` the size of those that end after `cleanEnd`.
+ * `dirtyBytes` the size of those that end after `cleanEnd`. Every engine skips its idle shards with this test.
  */
 export const mayNeedCompaction = (shard: CompactedShard, bytes: number, dirtyBytes: number, nowMs: number): boolean => {
   const { options, tombstonesDueMs = Number.POSITIVE_INFINITY } = shard
+  if (bytes === 0 || !isEnabled(options)) return false
+  if (tombstonesDueMs <= nowMs) return true
   const { compactionLagMaxMs = Number.POSITIVE_INFINITY, dirtyRatioMin = usualDirtyRatio } = options
-  return tombstonesDueMs <= nowMs || (dirtyBytes > 0 && (dirtyBytes > bytes * dirtyRatioMin || compactionLagMaxMs <= nowMs))
+  return dirtyBytes > 0 && (dirtyBytes > bytes * dirtyRatioMin || compactionLagMaxMs <= nowMs)
+}
+
+/**
+ * Calls `mayNeedCompaction` for a shard with a list of runs, and visits only the dirty ones. Runs that reach beyond `compactionEndMax` do not
+ * count, because a follower can keep such a run for as long as the shard is idle.
+ */
+export const runsMayNeedCompaction = <Run extends Pick<RetainedRun, "endOffset">>(
+  shard: CompactedShard & Pick<Shard, "sizeBytes"> & { readonly runs: ReadonlyArray<Run> },
+  bytesOf: (run: Run) => number,
+  nowMs: number
+): boolean => {
+  const { cleanEnd, options, runs } = shard
+  if (!isEnabled(options)) return false
+  let bytes = shard.sizeBytes()
+  let dirtyBytes = 0
+  let endMax: number | undefined
+  for (let at = runs.length - 1; at >= 0 && runs[at].endOffset > cleanEnd; at--) {
+    endMax ??= options.compactionEndMax?.() ?? Number.POSITIVE_INFINITY
+    if (runs[at].endOffset > endMax) bytes -= bytesOf(runs[at])
+    else dirtyBytes += bytesOf(runs[at])
+  }
+  return mayNeedCompaction(shard, bytes, dirtyBytes, nowMs)
 }
 
 /**
@@ -58,9 +86,8 @@ export const dueCompactionEnd = async (
   nowMs: number
 ): Promise<number | undefined> => {
   const { cleanEnd, options, tombstonesDueMs = Number.POSITIVE_INFINITY } = shard
-  const { cleanup, compactionLagMs = 0, dirtyRatioMin = usualDirtyRatio } = options
-  // The greatest lag pauses compaction, and then expired tombstones stay too.
-  if (!compacts(cleanup) || compactionLagMs === Number.MAX_SAFE_INTEGER) return undefined
+  const { compactionLagMs = 0, dirtyRatioMin = usualDirtyRatio } = options
+  if (!isEnabled(options)) return undefined
   let end: number | undefined
   let bytes = 0
   let dirtyBytes = 0

@@ -4,12 +4,11 @@
  * Invariant: a shard that is not a candidate has not changed since it was last looked at, and needs no cleaning until the horizon.
  * A full round looks at all shards and moves the horizon. It would also find a change that was not reported.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { dueInSteps } from "../cleaningPasses.js"
 import { type CleaningHost, mayNeedCleaning } from "./cleanShard.js"
 import type { FileShard } from "./FileShard.js"
 
 const roundsPerFullRound = 10
-const shardsPerLook = 256
 
 export class CleaningCandidates {
   readonly #shards = new Set<FileShard>()
@@ -37,19 +36,14 @@ export class CleaningCandidates {
   }
 
   /** Yields those of the shards that may need cleaning now, with pauses. */
-  async *due(shards: ReadonlyArray<FileShard>, which: "due" | "all"): AsyncGenerator<FileShard> {
+  due(shards: Iterable<FileShard>, which: "due" | "all"): AsyncGenerator<FileShard> {
     const { log } = this
-    const steps = new Steps()
-    let nowMs = log.hooks.now()
-    for (let at = 0; at < shards.length; at++) {
-      const shard = shards[at]
+    const isDue = (shard: FileShard, nowMs: number): boolean => {
       const isCandidate = !shard.removed && mayNeedCleaning(log, shard, which, Math.max(nowMs, this.#horizonMs))
       if (isCandidate) this.#shards.add(shard)
       else this.#shards.delete(shard)
-      if (isCandidate && mayNeedCleaning(log, shard, which, nowMs)) yield shard
-      else if (at % shardsPerLook !== 0) continue
-      if (steps.isDue()) await steps.pause()
-      nowMs = log.hooks.now()
+      return isCandidate && mayNeedCleaning(log, shard, which, nowMs)
     }
+    return dueInSteps(shards, isDue, () => log.hooks.now())
   }
 }

@@ -447,7 +447,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async #clean(which: "due" | "all", shards: Iterable<FileShard> | undefined): Promise<void> {
     if (which === "all") await this.checkpoint("segments")
     let failure: unknown
-    for await (const shard of this.candidates.due([...(shards ?? this.shardsByNumber.values())], which)) {
+    for await (const shard of this.candidates.due(shards ?? this.shardsByNumber.values(), which)) {
       if (!this.#goOn()) break
       try {
         await cleanShard(this, shard, which)

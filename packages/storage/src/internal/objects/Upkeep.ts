@@ -11,9 +11,8 @@ import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { dueInSteps } from "../cleaningPasses.js"
-import { checkCompaction, needsCompactionCheck } from "../compaction/CompactionChecks.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
-import { dueCompactionEnd, rollMsOf } from "../compaction/CompactionPolicy.js"
+import { dueCompactionEnd, rollMsOf, runsMayNeedCompaction } from "../compaction/CompactionPolicy.js"
 import { mayNeedRetention, type RetainedRun, retentionCut } from "../Retention.js"
 import { hasBatch } from "./BlockReader.js"
 import { inParallel } from "./inParallel.js"
@@ -80,7 +79,8 @@ export class Upkeep {
     const steps = new Steps()
     await this.retain(shards(), steps)
     const mayCompact = (shard: ObjectShard, nowMs: number) =>
-      (which === "all" ? shard.compacts() : needsCompactionCheck(shard, nowMs) && this.mayCompact(shard)) && log.mayChange(shard)
+      (which === "all" ? shard.compacts() : runsMayNeedCompaction(shard, runBytes, nowMs) && this.mayCompact(shard)) &&
+      log.mayChange(shard)
     let failure: unknown
     for await (const shard of dueInSteps(shards(), mayCompact, this.now, steps)) {
       try {
@@ -208,7 +208,7 @@ export class Upkeep {
   }
 
   private async compactIfDue(shard: ObjectShard, which: "due" | "all"): Promise<void> {
-    if ((await checkCompaction(shard, sized(shard.runs), which, this.now())) === undefined) return
+    if ((await dueCompactionEnd(shard, sized(shard.runs), which, this.now())) === undefined) return
     await this.log.resolveDoubt(shard)
     const startOffset = shard.startOffset()
     await this.reserve(shard, () => this.compact(shard, which)).catch((error) => {

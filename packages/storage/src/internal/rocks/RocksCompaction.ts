@@ -4,8 +4,8 @@
  * What stays is said by `CompactionPass`. A batch that loses records keeps its key, because its last offset stays what it was.
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { checkCompaction } from "../compaction/CompactionChecks.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
+import { dueCompactionEnd } from "../compaction/CompactionPolicy.js"
 import type { RocksLog } from "./RocksLog.js"
 import type { RocksShard } from "./RocksShard.js"
 
@@ -19,7 +19,7 @@ export const compact = async (
   which: "due" | "all",
   tombstoneRetentionMs: number
 ): Promise<void> => {
-  const limit = await checkCompaction(shard, shard.runs, which, log.now())
+  const limit = await dueCompactionEnd(shard, shard.runs, which, log.now())
   if (limit === undefined) return
   const nowMs = log.now()
   const pass = new CompactionPass({ cleanEnd: shard.cleanEnd, nowMs, tombstoneRetentionMs, cipher: shard.options.cipher })
