@@ -120,9 +120,9 @@ it.each([
   { wrapper: ForwardingShard, omitted: [...ofSharedTier, "cleanings"] },
   { wrapper: MovableShard, omitted: ofSharedTier },
   { wrapper: EncryptedShard, omitted: ofSharedTier },
-  // These two move the start by themselves. Only queues call `drop`, and their shards have no tier.
-  { wrapper: TieredShard, omitted: [...ofSharedTier, ...ofObjectStore, "cleanings", "drop"] },
-  { wrapper: SharedShard, omitted: ["cleanings"] },
+  // Only queues call `drop`, and their shards have no tier.
+  { wrapper: TieredShard, omitted: [...ofSharedTier, ...ofObjectStore, "drop"] },
+  { wrapper: SharedShard, omitted: [] },
   // The journal reads the progress of cleaning from the replica's own shard.
   { wrapper: JournalShard, omitted: [...ofSharedTier, ...ofObjectStore, "cleanings", "compactedOffset"] }
 ])("$wrapper.name omits only $omitted", ({ omitted, wrapper }) => {

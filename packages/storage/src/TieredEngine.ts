@@ -25,6 +25,7 @@ import { sweepOrphans } from "./internal/tier/sweepOrphans.js"
 import { TierJournal } from "./internal/tier/TierJournal.js"
 import { localOptionsOf, tierLimitsOf, usesTier } from "./internal/tier/tierPolicy.js"
 import { TierUpkeep } from "./internal/tier/TierUpkeep.js"
+import { WrapperCleanings } from "./internal/WrapperCleanings.js"
 import { ObjectStore, type ObjectStoreError } from "./ObjectStore.js"
 import { type Shard, type ShardOptions, compacts } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
@@ -82,7 +83,12 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
     const upkeep = new TierUpkeep(store, journal, () => tierLimitsOf(live.current), now, writers)
     const blocks = new BlockReader(calls, () => live.current.cacheBytes ?? 64 * mebibyte, undefined)
     const reader = new ShardReader(blocks, () => readAheadBytes)
-    const host: TierHost = { reader, now, trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo) }
+    const host: TierHost = {
+      reader,
+      now,
+      cleanings: new WrapperCleanings(),
+      trimmed: (shard, gone) => upkeep.forget(shard.id, gone, shard.trimmedTo)
+    }
     const shards = new Map<string, TieredShard>()
 
     const isOn = (options: ShardOptions): boolean => usesTier(options, live.current.isUsual)

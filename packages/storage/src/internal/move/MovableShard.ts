@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
+import { type Cleanings, WrapperCleanings } from "../WrapperCleanings.js"
 
 const heldBytesMax = 64 * 1024 * 1024
 
@@ -32,27 +33,8 @@ interface Held {
 
 type Listener = (committedOffset: number) => void
 
-type Counter = NonNullable<ReturnType<NonNullable<Shard["cleanings"]>>>
-
-/** An engine's `Shard.cleanings`, plus the shards that have moved away. A reader that still has it then asks those shards for their new counter. */
-class MovableCleanings implements Counter {
-  departures = 0
-
-  constructor(private readonly ofEngine: Counter) {}
-
-  get count(): number {
-    return this.ofEngine.count + this.departures
-  }
-}
-
-const cleaningsByCounter = new WeakMap<Counter, MovableCleanings>()
-
-const cleaningsOf = (shard: Shard): MovableCleanings | undefined => {
-  const counter = shard.cleanings?.()
-  if (counter === undefined) return undefined
-  if (!cleaningsByCounter.has(counter)) cleaningsByCounter.set(counter, new MovableCleanings(counter))
-  return cleaningsByCounter.get(counter)
-}
+/** Counts the moves between engines. A reader that still has the former engine's counter then asks the shard for its new one. */
+const moves = new WrapperCleanings()
 
 export class MovableShard extends ForwardingShard {
   private held: Held | undefined
@@ -70,8 +52,8 @@ export class MovableShard extends ForwardingShard {
     return this.held?.endOffset ?? this.shard.endOffset()
   }
 
-  cleanings(): Counter | undefined {
-    return cleaningsOf(this.shard)
+  cleanings(): Cleanings | undefined {
+    return moves.over(this.shard)
   }
 
   override forkSlot(): ForkSlot {
@@ -147,8 +129,7 @@ export class MovableShard extends ForwardingShard {
     if (shard !== this.shard) {
       const before = this.shard
       this.shard = shard
-      const cleanings = cleaningsOf(before)
-      if (cleanings !== undefined) cleanings.departures++
+      moves.count++
       for (const each of this.subscriptions ?? []) {
         each.stop()
         each.stop = shard.onCommitted(each.listener)

@@ -17,6 +17,7 @@ import { definiteError } from "../../WriteOutcome.js"
 import { type Run, runIndexOf, totalBytes } from "../objects/Run.js"
 import { isDamage, toStorageError } from "../objects/StoreCalls.js"
 import { Turns } from "../objects/Turns.js"
+import type { Cleanings } from "../WrapperCleanings.js"
 import { belongsTo, type ObjectRow, type TierCatalog } from "./TierCatalog.js"
 import type { TierDamage } from "./TierDamage.js"
 import { probeOf, type TierObjects } from "./TierObjects.js"
@@ -110,6 +111,12 @@ export class SharedShard extends ForwardingShard {
     return Math.min(Math.max(first, tiered.startOffset), local.committedOffset())
   }
 
+  /** There is no counter while the start can move with an append, or with the end of the replica's copy. */
+  cleanings(): Cleanings | undefined {
+    const isBehind = this.committedOffset() < Math.max(this.trimmedTo, this.tiered.startOffset)
+    return isBehind || this.incarnation() === undefined ? undefined : this.parts.catalog.cleanings.over(this.local)
+  }
+
   override localStartOffset(): number {
     return Math.max(this.diskStart, this.startOffset())
   }
@@ -139,6 +146,7 @@ export class SharedShard extends ForwardingShard {
   override trim(offset: number): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {
       this.trimmedTo = offset > this.committedOffset() && this.incarnation() !== undefined ? offset : 0
+      this.parts.catalog.cleanings.count++
       return this.local.trim(offset)
     })
   }

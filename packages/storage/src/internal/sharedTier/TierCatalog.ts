@@ -14,6 +14,7 @@ import { ForwardingShard } from "../../ForwardingShard.js"
 import type { AppendCallback, Shard, ShardOptions } from "../../Shard.js"
 import type { ShardIncarnation } from "../../SharedTier.js"
 import { type Run, rowOf, runOf } from "../objects/Run.js"
+import { type Cleanings, WrapperCleanings } from "../WrapperCleanings.js"
 
 export const catalogId: ShardId = { tenant: "default", topic: sharedTierTopic, partition: 0 }
 export const catalogOptions: ShardOptions = { durability: "fsync", cleanup: "compact", segmentBytes: 1024 * 1024 }
@@ -67,7 +68,8 @@ export class TierCatalog {
   readonly rowsByShard = new Map<string, ShardRows>()
   /** The objects in the states `going` and `abandoned`, by the keys of their records. */
   readonly givenUpByKey = new Map<string, ObjectRow>()
-  private revision = 0
+  /** Counts the changes of rows, and the trims of the group's shards. Both can move a shard's start. */
+  readonly cleanings = new WrapperCleanings()
 
   constructor(private readonly onBegun: () => void) {}
 
@@ -91,6 +93,7 @@ export class TierCatalog {
     this.keepers = []
     this.rowsByShard.clear()
     this.givenUpByKey.clear()
+    this.cleanings.count++
   }
 
   private decodeRecord(key: string, value: string | undefined): () => void {
@@ -126,7 +129,7 @@ export class TierCatalog {
   private change(shard: string, edit: (rows: ShardRows) => void): void {
     const rows = this.rowsByShard.get(shard) ?? { revision: 0, start: undefined, objects: new Map() }
     edit(rows)
-    rows.revision = ++this.revision
+    rows.revision = ++this.cleanings.count
     if (rows.start === undefined && rows.objects.size === 0) this.rowsByShard.delete(shard)
     else this.rowsByShard.set(shard, rows)
   }
@@ -139,6 +142,10 @@ export class CatalogShard extends ForwardingShard {
     private readonly catalog: TierCatalog
   ) {
     super(stored, stored.id)
+  }
+
+  cleanings(): Cleanings | undefined {
+    return this.shard.cleanings?.()
   }
 
   override append(batch: Uint8Array, done: AppendCallback): number {

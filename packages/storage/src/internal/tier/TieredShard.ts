@@ -15,19 +15,20 @@ import { definiteError } from "../../WriteOutcome.js"
 import { type Run, runBytes } from "../objects/Run.js"
 import type { ShardReader } from "../objects/ShardReader.js"
 import { toReadError, toStorageError } from "../objects/StoreCalls.js"
+import type { Cleanings, WrapperCleanings } from "../WrapperCleanings.js"
 
 /** What a shard needs of its engine. */
 export interface TierHost {
   readonly reader: ShardReader
   readonly now: () => number
+  readonly cleanings: WrapperCleanings
   /** Removes objects, and makes the start durable. */
   trimmed(shard: TieredShard, gone: ReadonlyArray<Run>): Effect.Effect<void, StorageError>
 }
 
 export class TieredShard implements Shard {
-  runs: ReadonlyArray<Run> = []
-  /** Where a trim has moved the start to, in the middle of a run. */
-  trimmedTo = 0
+  #runs: ReadonlyArray<Run> = []
+  #trimmedTo = 0
   removed = false
   /** Appended since the last copy; at first what the local shard has, which may be more. */
   pendingBytes: number
@@ -52,8 +53,32 @@ export class TieredShard implements Shard {
     return this.local.id
   }
 
+  get runs(): ReadonlyArray<Run> {
+    return this.#runs
+  }
+
+  /** The start depends on `runs` and `trimmedTo`, so each change of them counts as a cleaning. */
+  set runs(runs: ReadonlyArray<Run>) {
+    this.#runs = runs
+    this.host.cleanings.count++
+  }
+
+  /** Where a trim has moved the start to, in the middle of a run. */
+  get trimmedTo(): number {
+    return this.#trimmedTo
+  }
+
+  set trimmedTo(offset: number) {
+    this.#trimmedTo = offset
+    this.host.cleanings.count++
+  }
+
   compactedOffset(): number {
     return this.local.compactedOffset?.() ?? this.local.committedOffset()
+  }
+
+  cleanings(): Cleanings | undefined {
+    return this.host.cleanings.over(this.local)
   }
 
   /** One past the last offset that the tier has; 0: it has nothing. */
