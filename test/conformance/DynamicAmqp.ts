@@ -206,6 +206,16 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       expect(await refused).toContain("a transaction may hold 1024 bytes")
     })
 
+    shows("amqp.consumersPerConnectionMax", "a further consumer is refused", async () => {
+      const channel = (await (await connect()).createChannel()).on("error", () => {})
+      const { queue } = await channel.assertQueue("", { exclusive: true })
+      const consume = () => channel.consume(queue, () => {})
+      await set("amqp.consumersPerConnectionMax", 2)
+      await consume()
+      await consume()
+      await expect(consume()).rejects.toThrow("2 consumers on a connection is reached: see amqp.consumersPerConnectionMax")
+    })
+
     shows("amqp.transientQueuesMax", "a further transient queue is refused, and durable ones do not count", async () => {
       const client = await connect()
       const channel = (await client.createChannel()).on("error", () => {})

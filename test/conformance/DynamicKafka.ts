@@ -10,7 +10,7 @@ import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
 import { type Fields, RawKafkaClient } from "./RawKafkaClient.js"
 
-export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => {
+export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): void => {
   describe("Kafka", () => {
     const clients: Array<RawKafkaClient> = []
     afterEach(() => {
@@ -191,7 +191,9 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
         await set("kafka.transactions.idsMax", 1)
         await set("kafka.transactions.openMax", 1)
         expect([await offered(), await first.init(70_001)]).toEqual([1, ErrorCode.invalidTransactionTimeout])
+        await set("log.level", "warn")
         expect(await new Transacting(client, unique()).init()).toBe(ErrorCode.policyViolation)
+        await logs("kafka.transactions.idsMax or kafka.transactions.bytesMax")
         expect([await first.send(topic, "a"), await second.send(topic, "b")]).toEqual([0, ErrorCode.policyViolation])
         await first.end(false)
         await set("kafka.transactions.idRetentionSeconds", 1)
@@ -229,10 +231,13 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
         await set("kafka.groups.initialDelayMs", 0)
         expect(await first.joined(quick)).toBe(ErrorCode.none)
         expect(await stateOf(slow)).toBe("PreparingRebalance")
+        await set("log.level", "warn")
         await set("kafka.groups.membersMax", 1)
         expect(await second.joined(quick)).toBe(ErrorCode.groupMaxSizeReached)
+        await logs('"limit":"kafka.groups.membersMax"')
         await set("kafka.groups.countMax", 1)
         expect(await third.joined(unique())).toBe(ErrorCode.coordinatorNotAvailable)
+        await logs('"limit":"kafka.groups.countMax')
         await unset("kafka.groups.countMax")
         expect(await third.joined(unique())).toBe(ErrorCode.none)
       }
@@ -267,6 +272,72 @@ export const dynamicKafka = ({ shows, api, set, unset }: DynamicWorld): void => 
       expect(await joined()).toBe(ErrorCode.groupMaxSizeReached)
       await unset("kafka.groups.bytesMax")
       expect(await joined()).toBe(ErrorCode.none)
+    })
+
+    shows("kafka.groups.bytesPerGroupMax", "what one group may hold", async () => {
+      const [client, name, groupId] = [await open(), unique(), unique()]
+      await api("PUT", `topics/${name}`, { partitions: 300 })
+      const partitions = Array.from({ length: 300 }, (_, partitionIndex) => ({
+        partitionIndex,
+        committedOffset: 0,
+        committedMetadata: "m".repeat(4000)
+      }))
+      const request = { groupId, generationIdOrMemberEpoch: -1, topics: [{ name, partitions }] }
+      const committed = async () => (await client.call("OffsetCommit", 8, request)).topics[0].partitions[0].errorCode
+      await set("log.level", "warn")
+      await set("kafka.groups.bytesPerGroupMax", 1024 * 1024)
+      expect(await committed()).toBe(ErrorCode.invalidCommitOffsetSize)
+      await logs('"limit":"kafka.groups.bytesPerGroupMax')
+      await set("kafka.groups.bytesPerGroupMax", 2 * 1024 * 1024)
+      expect(await committed()).toBe(ErrorCode.none)
+      await api("DELETE", `topics/${name}`)
+    })
+
+    shows("kafka.groups.partitionsMax", "how many partitions a group may subscribe to", async () => {
+      const [client, name] = [await open(), unique()]
+      await api("PUT", `topics/${name}`, { partitions: 3 })
+      const member = { memberId: "m", rebalanceTimeoutMs: 1000, subscribedTopicNames: [name], topicPartitions: [] }
+      const joined = () => client.call("ConsumerGroupHeartbeat", 1, { ...member, groupId: unique() })
+      await set("kafka.groups.partitionsMax", 2)
+      expect(await joined()).toMatchObject({
+        errorCode: ErrorCode.groupMaxSizeReached,
+        errorMessage: expect.stringContaining("2 partitions: see kafka.groups.partitionsMax")
+      })
+      await set("kafka.groups.partitionsMax", 3)
+      expect(await joined()).toMatchObject({ errorCode: ErrorCode.none })
+    })
+
+    shows("kafka.transactions.bytesMax", "the memory of transactional ids", async () => {
+      const producer = new Transacting(await open(), unique().padEnd(1024, "x"))
+      await set("kafka.transactions.bytesMax", 1024)
+      expect(await producer.init()).toBe(ErrorCode.policyViolation)
+      await unset("kafka.transactions.bytesMax")
+      expect(await producer.init()).toBe(ErrorCode.none)
+    })
+
+    /** Creates a topic. The function sends it a delayed record, and returns the error message, or null. */
+    const delaying = async () => {
+      const [client, name] = [await open(), unique()]
+      await client.topic(name)
+      return async (sizeBytes: number): Promise<string | null> => {
+        const builder = new RecordBatchBuilder()
+        builder.append(Date.now(), undefined, Buffer.alloc(sizeBytes), [{ name: "effectmq-delay-ms", value: "3600000" }])
+        const topicData = [{ name, partitionData: [{ index: 0, records: [builder.finish({})] }] }]
+        const { responses } = await client.call("Produce", 9, { acks: -1, timeoutMs: 10_000, topicData })
+        return responses[0].partitionResponses[0].errorMessage
+      }
+    }
+
+    shows(["kafka.delayed.countMax", "kafka.delayed.bytesMax"], "how many records may wait", async () => {
+      const send = await delaying()
+      expect(await send(1)).toBeNull()
+      await set("kafka.delayed.countMax", 1)
+      expect(await send(1)).toContain("kafka.delayed.countMax")
+      await unset("kafka.delayed.countMax")
+      await set("kafka.delayed.bytesMax", 1024)
+      expect(await send(1024)).toContain("kafka.delayed.bytesMax")
+      await unset("kafka.delayed.bytesMax")
+      expect(await send(1024)).toBeNull()
     })
 
     shows("kafka.groups.offsetRetentionSeconds", "offsets that are older go at once", async () => {

@@ -88,6 +88,10 @@ export class DynamicWorld {
     return Number(found)
   }
 
+  /** Waits for a line of the broker's log that contains this text. */
+  readonly logs = (text: string): Promise<void> =>
+    until(() => this.lines.some((line) => line.includes(text)), `the log has ${text}`)
+
   // --- clients
 
   readonly open = async (version: 3 | 4 | 5 = 5): Promise<RawClient> => {

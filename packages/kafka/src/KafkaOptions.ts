@@ -1,6 +1,7 @@
 /**
  * What a Kafka server does, with its defaults. Names in brackets are those of Kafka's own broker settings.
  */
+import type { DelayedLimits } from "@effectmq/messaging/delayed/Delayed"
 import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
 import type * as Either from "effect/Either"
@@ -53,6 +54,8 @@ export interface KafkaOptions {
   readonly idleMs: number
   /** Idempotent producers that one partition remembers. Default 200,000. */
   readonly producersPerPartitionMax?: number | undefined
+  /** The limits on the delayed records of one tenant in one shard group. The defaults are 1,000,000 records and 256 MiB. */
+  readonly delayed?: Partial<DelayedLimits> | undefined
   readonly groups: GroupCoordinatorLimits
   /** Default: `defaultTransactionOptions`. */
   readonly transactions?: TransactionOptions | undefined

@@ -11,6 +11,8 @@ export interface TransactionOptions {
   /** Transactional ids, and open transactions, of one tenant in one shard group. */
   readonly idsMax: number
   readonly openMax: number
+  /** The memory for those ids, and likewise for their pending offsets. Default 256 MiB. */
+  readonly bytesMax?: number | undefined
 }
 
 export const defaultTransactionOptions: TransactionOptions = {

@@ -3,6 +3,7 @@
  */
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
+import { decodeEvent, encodeEvent } from "../src/internal/groups/core/eventRecords.js"
 import { limits } from "../src/internal/limits.js"
 import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
 
@@ -55,4 +56,12 @@ it("a member that takes its group past the limit of partitions is refused, and t
     errorMessage: expect.stringContaining("200000 partitions")
   })
   expect(await beat({ memberEpoch, topicPartitions: null })).toMatchObject({ errorCode: 0 })
+})
+
+it("the stored assignment of a member is read again, however many partitions it has", () => {
+  const target = Array.from({ length: 500_001 }, (_, at) => at)
+  const assigned = new Map(target.map((key) => [key, 1]))
+  const value = { epoch: 1, previousEpoch: 1, assigned, revoking: new Map<number, number>(), target }
+  const [key, encoded] = encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0)
+  expect(() => decodeEvent(key, encoded)).not.toThrow()
 })

@@ -1,8 +1,10 @@
 /** How much is decoded when a classic group is converted to the protocol of KIP-848. */
 import { expect, it } from "vitest"
 import type { ClassicGroup } from "../src/groups/core/ClassicGroup.js"
-import { upgrade } from "../src/internal/groups/core/classicMembers.js"
+import type { JoinRequest } from "../src/groups/core/GroupMessages.js"
+import { joinClassic, upgrade } from "../src/internal/groups/core/classicMembers.js"
 import { encodeAssignment } from "../src/internal/groups/core/ConsumerProtocol.js"
+import type { ModernGroup } from "../src/internal/groups/core/ModernGroup.js"
 import { type GroupTopics, partitionKey } from "../src/internal/groups/core/PartitionKey.js"
 import { subscriptionBytes } from "./support/subscriptionBytes.js"
 
@@ -30,4 +32,17 @@ it.each([
 
 it("converts a large group", () => {
   expect(upgraded(1000, 100, 100).result).toMatchObject({ size: 1000 })
+})
+
+it("converts a group whose only member owns 200,000 partitions", () => {
+  expect(upgraded(1, 1, 200_000).result).toMatchObject({ size: 1 })
+})
+
+it("names the limit of one member, in a conversion and when a classic member joins", () => {
+  const named = expect.stringContaining("more than 250000 topics and partitions")
+  expect(upgraded(1, 1, 250_000).result).toMatchObject({ error: "groupIdNotFound", message: named })
+  const protocols = [{ name: "range", metadata: subscriptionBytes(Array(250_001).fill("t")) }]
+  const request = { memberId: "", protocolType: "consumer", protocols } as unknown as JoinRequest
+  const joined = joinClassic(upgraded(1, 1, 1).result as ModernGroup, request, 0, Number.POSITIVE_INFINITY)
+  expect(joined).toMatchObject({ error: "groupMaxSizeReached", limit: named })
 })

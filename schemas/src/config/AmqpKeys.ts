@@ -120,6 +120,12 @@ export const amqpKeys = {
     fallback: true,
     doc: "Whether an AMQP 1.0 body in several data sections reaches other protocols as the joined bytes. Otherwise they get the encoded sections, with the type `amqp-1.0`. The value at the time of the publish applies."
   }),
+  "amqp.consumersPerConnectionMax": integer({
+    fallback: 20_000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of consumers on one connection, and likewise of links on one connection of AMQP 1.0."
+  }),
   "amqp.transientQueuesMax": integer({
     fallback: 100_000,
     min: 1,

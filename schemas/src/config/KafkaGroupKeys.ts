@@ -24,6 +24,20 @@ export const kafkaGroupKeys = {
     unit: "bytes",
     doc: "Maximum memory for the members and offsets of one tenant's consumer groups. Above this limit, new ones are refused."
   }),
+  "kafka.groups.bytesPerGroupMax": integer({
+    fallback: 32 * 1024 * 1024,
+    min: 1024 * 1024,
+    max: 1024 * 1024 * 1024,
+    unit: "bytes",
+    doc: "Maximum memory for the members of one group, and likewise for its offsets. An offset takes 128 bytes plus its group id, topic name and metadata."
+  }),
+  "kafka.groups.partitionsMax": integer({
+    fallback: 200_000,
+    min: 1,
+    // One member can get all partitions, and its assignment is stored as one record of 21 bytes for each.
+    max: 500_000,
+    doc: "Maximum number of partitions that a share group, or a group with `group.protocol=consumer`, subscribes to. When a group above this limit rebalances, the member with the most partitions is removed."
+  }),
   "kafka.groups.initialDelayMs": integer({
     fallback: 3000,
     min: 0,

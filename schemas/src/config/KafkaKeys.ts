@@ -93,6 +93,20 @@ export const kafkaKeys = {
     max: 500_000,
     doc: "Number of idempotent producers that one partition remembers, at about 100 bytes each. Above it, the producers that have been silent longest are forgotten with a warning, and a retry of theirs is stored again."
   }),
+  "kafka.delayed.countMax": integer({
+    fallback: 1_000_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Maximum number of waiting records with the header `effectmq-delay-ms`."
+  }),
+  "kafka.delayed.bytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024,
+    max: 2 ** 40,
+    unit: "bytes per tenant and shard group",
+    doc: "Maximum size of waiting records with the header `effectmq-delay-ms`. They are also kept in memory."
+  }),
   "kafka.idleSeconds": integer({
     fallback: 600,
     min: 1,

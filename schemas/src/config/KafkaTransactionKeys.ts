@@ -37,5 +37,12 @@ export const kafkaTransactionKeys = {
     max: 10_000_000,
     unit: "per tenant and shard group",
     doc: "Maximum number of open transactions."
+  }),
+  "kafka.transactions.bytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per tenant and shard group",
+    doc: "Maximum memory for transactional ids, at about 700 bytes each, and likewise for the offsets that open transactions commit."
   })
 }

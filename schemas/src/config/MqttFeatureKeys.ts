@@ -96,7 +96,7 @@ export const mqttFeatureKeys = {
     min: 1,
     max: 86_400,
     unit: "seconds",
-    doc: "Period over which a client's connections are counted."
+    doc: "Period over which a client's connections are counted. A node counts those of 20,000 clients at a time, and forgets the earliest beyond that."
   }),
   "mqtt.flapping.banSeconds": integer({
     fallback: 300,

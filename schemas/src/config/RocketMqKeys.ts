@@ -40,6 +40,27 @@ export const rocketMqKeys = {
     unit: "ms",
     doc: "Age at which a producer is first asked about an open transaction [transactionTimeOut]. It is asked again at five times this interval."
   }),
+  "rocketmq.groups.countMax": integer({
+    fallback: 100_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Maximum number of consumer groups that have members at the same time."
+  }),
+  "rocketmq.groups.offsetsMax": integer({
+    fallback: 200_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Maximum number of consumer offsets. A consumer group has one for each message queue that it reads."
+  }),
+  "rocketmq.held.countMax": integer({
+    fallback: 1_000_000,
+    min: 1,
+    max: 10_000_000,
+    unit: "per tenant and shard group",
+    doc: "Maximum number of delayed messages, retries and open transactions."
+  }),
   "rocketmq.held.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 1024,

@@ -21,6 +21,8 @@ export interface AmqpOptions {
   readonly messageSizeMax: number
   /** Publishes and acknowledgements that one transaction may hold, in bytes. */
   readonly transactionBytesMax: number
+  /** The limit on the consumers of a connection, and on its links in AMQP 1.0. Default 20,000. */
+  readonly consumersPerConnectionMax?: number | undefined
   /** Of a virtual host. It may have as many transient exchanges, and five times as many transient bindings. Default 100,000. */
   readonly transientQueuesMax?: number | undefined
   /** Of the arguments of all objects of a virtual host, after decoding. Default 64 MiB. */

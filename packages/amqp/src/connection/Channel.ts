@@ -16,7 +16,7 @@ import type { Transaction } from "./Transaction.js"
 import { Unacked } from "./Unacked.js"
 import { consumerChanged } from "../internal/events/clientLifecycle.js"
 import { countsClose } from "../internal/returnCounts.js"
-import { checkLimit, limits } from "../internal/limits.js"
+import { checkLimit, consumersMaxOf, limits } from "../internal/limits.js"
 import { SharedPrefetch } from "../internal/SharedPrefetch.js"
 import { work, workUnits } from "../internal/Work.js"
 import type { AmqpMessage } from "../AmqpMessage.js"
@@ -175,8 +175,8 @@ export class Channel {
 
   /** @throws AmqpError where the connection may have no further consumer of this queue */
   checkRoomForConsumer({ kind }: Queue): void {
-    const { consumerCount, streamConsumerCount } = this.connection
-    checkLimit(consumerCount + 1, limits.consumersPerConnectionMax, "consumers on a connection")
+    const { consumerCount, context, streamConsumerCount } = this.connection
+    checkLimit(consumerCount + 1, consumersMaxOf(context.options), "consumers on a connection", "amqp.consumersPerConnectionMax")
     if (kind === "stream")
       checkLimit(streamConsumerCount + 1, limits.streamConsumersPerConnectionMax, "stream consumers on a connection")
   }

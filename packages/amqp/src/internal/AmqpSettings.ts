@@ -18,6 +18,7 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   heartbeatSeconds: settings["amqp.heartbeatSeconds"],
   messageSizeMax: settings["amqp.maxMessageBytes"],
   transactionBytesMax: settings["amqp.transactionBytesMax"],
+  consumersPerConnectionMax: settings["amqp.consumersPerConnectionMax"],
   transientQueuesMax: settings["amqp.transientQueuesMax"],
   argumentBytesMax: settings["amqp.argumentBytesMax"],
   nackCounts: settings["amqp.queues.nackCountsAsFailure"],

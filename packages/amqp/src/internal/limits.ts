@@ -1,6 +1,7 @@
 /**
  * Counts that one client can make grow. docs/reference/protocols/amqp.md lists them.
  */
+import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { AmqpOptions } from "../connection/AmqpOptions.js"
 
@@ -12,7 +13,6 @@ export const limits = {
   copyKeysMax: 1000,
   /** Units of work for matching those against the rules for keys: a million steps of backtracking. */
   copyKeysWorkMax: 250_000,
-  consumersPerConnectionMax: 20_000,
   /** Each holds what it has read ahead. */
   streamConsumersPerConnectionMax: 1000,
   /** The defaults of `HostLimits`. */
@@ -22,7 +22,12 @@ export const limits = {
   delayedBytesMax: 15 * 1024 * 1024
 } as const
 
+/** The limit on the consumers of a connection, and on its links in AMQP 1.0. */
+export const consumersMaxOf = (options: AmqpOptions): number => options.consumersPerConnectionMax ?? 20_000
+
 /** @throws AmqpError 406 where `count` is over the limit */
-export const checkLimit = (count: number, max: number, what: string): void => {
-  if (count > max) throw new AmqpError("preconditionFailed", `the limit of ${max} ${what} is reached`)
+export const checkLimit = (count: number, max: number, what: string, setting?: KeyName): void => {
+  if (count <= max) return
+  const advice = setting === undefined ? "" : `: see ${setting}`
+  throw new AmqpError("preconditionFailed", `the limit of ${max} ${what} is reached${advice}`)
 }

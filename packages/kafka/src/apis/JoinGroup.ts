@@ -8,6 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, nullableSince, optional, since, string } from "../codec/Field.js"
 import type { JoinResult } from "../groups/core/GroupMessages.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { limitNames } from "../internal/groups/core/limitNames.js"
 import { limits } from "../internal/limits.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
@@ -89,7 +90,10 @@ export const joinGroup = plainApi(table, (request, call) => {
       canSkipAssignment: version >= skipSince
     },
     (result) => {
-      if (result.error === "groupMaxSizeReached") call.log("warn", "a consumer group has no room for a member", { groupId })
+      const { error, limit } = result
+      if (error === "groupMaxSizeReached")
+        call.log("warn", "a consumer group has no room for a member", { groupId, limit: limit ?? limitNames.members })
+      else if (limit !== undefined) call.log("warn", "a tenant has no room for another consumer group", { groupId, limit })
       answer.settle(answerOf(result, version))
     }
   )

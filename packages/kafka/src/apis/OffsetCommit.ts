@@ -15,6 +15,7 @@ import { groupProblem } from "../groups/groupRights.js"
 import { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import { isStorable } from "../groups/core/GroupRecords.js"
 import { exceedsCommitLimit } from "../internal/GroupMemory.js"
+import { limitNames } from "../internal/groups/core/limitNames.js"
 import { limits } from "../internal/limits.js"
 import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
@@ -73,8 +74,7 @@ const check = ({ groupId, topics }: Request, { client, version }: Call): Checked
 
 /** Names the limit that has refused a commit, for the log. */
 const exceededLimit = (groupId: string, commits: ReadonlyArray<OffsetCommit>): string => {
-  if (!exceedsCommitLimit(new GroupOffsets(Buffer.byteLength(groupId)), commits))
-    return `${limits.groupBytesMax} bytes of offsets in one group, or kafka.groups.bytesMax`
+  if (!exceedsCommitLimit(new GroupOffsets(Buffer.byteLength(groupId)), commits)) return limitNames.memory
   return `${commits[0].record === undefined ? limits.commitBytesMax : limits.encodedCommitBytesMax} bytes in one commit`
 }
 
@@ -101,6 +101,8 @@ const store = (
   })
   if (problem === "invalidCommitOffsetSize")
     call.log("warn", "a consumer group has no room for offsets", { groupId, limit: exceededLimit(groupId, commits) })
+  if (problem === "coordinatorNotAvailable")
+    call.log("warn", "a tenant has no room for another consumer group", { groupId, limit: limitNames.groups })
   return problem && ErrorCode[problem]
 }
 

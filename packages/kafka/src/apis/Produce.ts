@@ -397,7 +397,7 @@ const closedPartitions = (request: Request, call: Call): ReadonlyArray<readonly 
   return closed
 }
 
-const delaying = Effect.flatMap(Broker, ({ nodeId, options }) => makeHoldDelayed(options.current.engine, nodeId))
+const delaying = Effect.flatMap(Broker, ({ nodeId, options }) => makeHoldDelayed(options, nodeId))
 
 export const produce = api(
   table,

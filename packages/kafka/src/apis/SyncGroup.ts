@@ -7,6 +7,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
 import { groupProblem } from "../groups/groupRights.js"
+import { limitNames } from "../internal/groups/core/limitNames.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({
@@ -32,7 +33,8 @@ const table = new ApiTable({
   }
 })
 
-export const syncGroup = plainApi(table, (request, { client }) => {
+export const syncGroup = plainApi(table, (request, call) => {
+  const { client } = call
   const { assignments, generationId, groupId, groupInstanceId, memberId, protocolName, protocolType } = request
   const problem = groupProblem(client, groupId)
   if (problem !== undefined) return { errorCode: problem, assignment: noBytes }
@@ -48,6 +50,8 @@ export const syncGroup = plainApi(table, (request, { client }) => {
       assignments: new Map(assignments.map(({ assignment, memberId }) => [memberId, Buffer.from(assignment)]))
     },
     ({ assignment, error, protocolName = null, protocolType = null }) => {
+      if (error === "groupMaxSizeReached")
+        call.log("warn", "a consumer group has no room for its assignment", { groupId, limit: limitNames.memory })
       answer.settle({
         errorCode: error === undefined ? ErrorCode.none : ErrorCode[error],
         protocolName,

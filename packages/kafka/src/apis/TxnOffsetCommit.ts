@@ -8,6 +8,8 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { checkOffsets } from "../internal/checkOffsets.js"
+import { limitNames } from "../internal/groups/core/limitNames.js"
+import { limits } from "../internal/limits.js"
 import type { PendingOffset } from "../internal/transactions/core/TransactionRecords.js"
 import { mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
 import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
@@ -81,13 +83,20 @@ const store = Effect.fnUntraced(function* (
     if (transactions.hostOf(tenant, groupId) !== host) return answer(ErrorCode.notCoordinator)
     const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationId }
     const problem = client.groups.commitProblem(groupId, identity, offsets, true)
+    if (problem === "invalidCommitOffsetSize") {
+      const limit = `${limitNames.memory}, or ${limits.commitBytesMax} bytes in one commit`
+      call.log("warn", "a consumer group has no room for offsets", { groupId, limit })
+    }
     if (problem !== undefined) return answer(ErrorCode[problem])
     if (!transactions.fence(tenant).admitsWrite(producerId, serial)) return answer(ErrorCode.invalidTxnState)
     if (offsets.length === 0) return answer(ErrorCode.none)
     const hasRoom = pending.add(groupId, producerId, { serial, offsets }, (error) =>
       answer(error === undefined ? ErrorCode.none : ErrorCode.coordinatorNotAvailable)
     )
-    if (!hasRoom) answer(ErrorCode.invalidCommitOffsetSize)
+    if (hasRoom) return
+    const limit = `kafka.transactions.bytesMax, or ${limits.commitBytesMax} bytes of offsets in one transaction`
+    call.log("warn", "a transaction limit is reached", { transactionalId, limit })
+    answer(ErrorCode.invalidCommitOffsetSize)
   })
 })
 

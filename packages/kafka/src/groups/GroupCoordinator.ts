@@ -28,6 +28,7 @@ import { type GroupTopics, noTopics, partitionKey } from "../internal/groups/cor
 import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
 import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
+import { limitNames } from "../internal/groups/core/limitNames.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
 import { OffsetTombstones, tombstonesPerWrite } from "../internal/groups/OffsetTombstones.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
@@ -77,6 +78,7 @@ interface Kept extends ConvertibleGroup {
 
 type Done = (error: StorageError | undefined) => void
 
+const noRoomForGroup = refusal("coordinatorNotAvailable", `the tenant has no room for another group: see ${limitNames.groups}`)
 const sweepIntervalMs = 60_000
 /** One sweep expires at most this many offsets of a group. */
 const expiredOffsetsMax = 10_000
@@ -161,12 +163,11 @@ export class GroupCoordinator {
       return answer(joinRefused("invalidSessionTimeout", memberId))
     }
     const group = this.groupsById.get(groupId) ?? (request.memberId === "" ? this.beginWithin(groupId) : undefined)
-    if (group === undefined) {
-      return answer(joinRefused(request.memberId === "" ? "coordinatorNotAvailable" : "unknownMemberId", request.memberId))
-    }
+    if (group === undefined && memberId !== "") return answer(joinRefused("unknownMemberId", memberId))
+    if (group === undefined) return answer({ ...joinRefused("coordinatorNotAvailable", memberId), limit: limitNames.groups })
     if (this.modern.join(group, request, answer)) return
     if (this.memory.allowsJoin(group, request)) group.classic.join(request, answer, this.uptimeMs())
-    else answer(joinRefused("groupMaxSizeReached", memberId))
+    else answer({ ...joinRefused("groupMaxSizeReached", memberId), limit: limitNames.memory })
     this.settle(group)
   }
 
@@ -195,7 +196,7 @@ export class GroupCoordinator {
     const known = this.groupsById.get(groupId)
     if (known === undefined && request.epoch !== 0) return answer(refusal("groupIdNotFound", "there is no such group"))
     const group = known ?? this.beginWithin(groupId)
-    if (group === undefined) return answer(refusal("coordinatorNotAvailable", "the tenant has no room for another group"))
+    if (group === undefined) return answer(noRoomForGroup)
     this.modern.heartbeat(group, request, answer)
     if (known === undefined) this.endIfUnused(group)
   }

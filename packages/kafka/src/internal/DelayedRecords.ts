@@ -16,6 +16,7 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
 import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import type { Live } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -37,6 +38,7 @@ import * as Schedule from "effect/Schedule"
 import * as Scope from "effect/Scope"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
+import type { KafkaOptions } from "../KafkaOptions.js"
 import type { BatchProblem } from "../topics/checkBatch.js"
 import { RecordDraft } from "./RecordDraft.js"
 import { delayHeader } from "./RecordCheck.js"
@@ -45,8 +47,7 @@ import { numberedBatch } from "./RefusedBatches.js"
 const delayedTopic = "__effectmq_delayed"
 const delayMsMax = 2 ** 32 - 1
 const delayedPerBatchMax = 50_000
-/** Of one tenant in one shard group. */
-const heldBytesMax = 256 * 1024 * 1024
+const defaultLimits = { countMax: 1_000_000, bytesMax: 256 * 1024 * 1024 }
 const recordUnits = 16
 /** Records that are stored with one sync. */
 const runRecordsMax = 1000
@@ -60,7 +61,6 @@ const invalid = (message: string, index?: number): BatchProblem => ({
   recordIndexes: index === undefined ? [] : [index]
 })
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
-const full = { errorCode: ErrorCode.policyViolation, message: "too many delayed records are waiting" }
 const tooLarge = { errorCode: ErrorCode.messageTooLarge, message: "a delayed record is too large for the storage engine" }
 /** Producers retry. */
 const notStored = { errorCode: ErrorCode.kafkaStorageError, message: "a delayed record was not stored" }
@@ -130,12 +130,19 @@ const without = async (batch: Buffer, records: Buffer, delays: ReadonlyArray<Del
   return changed
 }
 
-export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
+export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
   Effect.gen(function* () {
+    const engineName = options.current.engine
     const metadata = yield* Metadata
     const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
     const recordRules = () => messaging?.recordRules?.() ?? new PublishRules()
-    const rules = { mayWrite: mayWriteHeld(yield* actorPorts, recordRules), heldBytesMax: () => heldBytesMax }
+    const rules: HeldPorts["rules"] = {
+      mayWrite: mayWriteHeld(yield* actorPorts, recordRules),
+      heldSettings: { bytesMax: "kafka.delayed.bytesMax", countMax: "kafka.delayed.countMax" },
+      heldCountMax: () => options.current.delayed?.countMax ?? defaultLimits.countMax,
+      heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax,
+      countsOverhead: () => options.current.delayed?.countsOverhead ?? false
+    }
     const writers = yield* makePartitionWriters
     const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)
     const runPromise = Runtime.runPromise(yield* Effect.runtime<never>())
@@ -182,8 +189,9 @@ export const makeHoldDelayed = (engineName: EngineName, nodeId: number) =>
       }).pipe(
         Effect.catchAll((error): Effect.Effect<BatchProblem> => {
           if ("isOutcomeUnknown" in error && error.isOutcomeUnknown === true) return Effect.succeed(perhapsStored)
-          const isOverLimit = error._tag === "ConsumerRefused" && error.reason === "full"
-          return Effect.succeed(isOverLimit ? (error.isTooLarge === true ? tooLarge : full) : notStored)
+          if (error._tag !== "ConsumerRefused" || error.reason !== "full") return Effect.succeed(notStored)
+          const full = { errorCode: ErrorCode.policyViolation, message: error.message }
+          return Effect.succeed(error.isTooLarge === true ? tooLarge : full)
         })
       )
 

@@ -9,6 +9,7 @@ import type { JoinRequest, SyncRequest } from "../groups/core/GroupMessages.js"
 import type { GroupOffsets, OffsetPlace } from "../groups/core/GroupOffsets.js"
 import type { CommittedOffset } from "../groups/core/GroupRecords.js"
 import type { ModernGroup } from "./groups/core/ModernGroup.js"
+import type { GroupCoordinatorLimits } from "./groups/GroupCoordinatorLimits.js"
 import { limits } from "./limits.js"
 
 export interface CountedGroup {
@@ -32,7 +33,11 @@ const usualBytesMax = 256 * 1024 * 1024
 export class GroupMemory {
   private bytes = 0
 
-  constructor(private readonly options: { readonly bytesMax?: number | undefined }) {}
+  constructor(private readonly options: Pick<GroupCoordinatorLimits, "bytesMax" | "bytesPerGroupMax">) {}
+
+  private get bytesPerGroupMax(): number {
+    return this.options.bytesPerGroupMax ?? limits.groupBytesMax
+  }
 
   get isFull(): boolean {
     return !this.allows(0, 1)
@@ -50,7 +55,7 @@ export class GroupMemory {
 
   /** What the members of a group may still grow by. */
   roomBytesOf({ memberBytes }: CountedGroup): number {
-    return Math.min(limits.groupBytesMax - memberBytes, (this.options.bytesMax ?? usualBytesMax) - this.bytes)
+    return Math.min(this.bytesPerGroupMax - memberBytes, (this.options.bytesMax ?? usualBytesMax) - this.bytes)
   }
 
   allowsJoin(group: CountedGroup, { clientId, instanceId, memberId, newMemberId, protocols }: JoinRequest): boolean {
@@ -80,6 +85,8 @@ export class GroupMemory {
   }
 
   private allows(ownBytes: number, more: number): boolean {
-    return more <= 0 || (ownBytes + more <= limits.groupBytesMax && this.bytes + more <= (this.options.bytesMax ?? usualBytesMax))
+    return (
+      more <= 0 || (ownBytes + more <= this.bytesPerGroupMax && this.bytes + more <= (this.options.bytesMax ?? usualBytesMax))
+    )
   }
 }

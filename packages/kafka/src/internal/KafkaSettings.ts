@@ -30,16 +30,20 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     segmentBytes: settings["storage.segmentBytes"],
     idleMs: settings["kafka.idleSeconds"] * 1000,
     producersPerPartitionMax: settings["kafka.producersPerPartitionMax"],
+    delayed: { countMax: settings["kafka.delayed.countMax"], bytesMax: settings["kafka.delayed.bytesMax"] },
     transactions: {
       version: settings["kafka.transactions.version"] === 1 ? 1 : 2,
       timeoutMsMax: settings["kafka.transactions.timeoutMaxMs"],
       idRetentionMs: settings["kafka.transactions.idRetentionSeconds"] * 1000,
       idsMax: settings["kafka.transactions.idsMax"],
-      openMax: settings["kafka.transactions.openMax"]
+      openMax: settings["kafka.transactions.openMax"],
+      bytesMax: settings["kafka.transactions.bytesMax"]
     },
     groups: {
       groupsMax: settings["kafka.groups.countMax"],
       bytesMax: settings["kafka.groups.bytesMax"],
+      bytesPerGroupMax: settings["kafka.groups.bytesPerGroupMax"],
+      partitionsPerGroupMax: settings["kafka.groups.partitionsMax"],
       membersPerGroupMax: settings["kafka.groups.membersMax"],
       initialRebalanceDelayMs: settings["kafka.groups.initialDelayMs"],
       sessionTimeoutMsMin: settings["kafka.groups.sessionTimeoutMinMs"],

@@ -1,5 +1,5 @@
 /**
- * Fixed limits on what one request may hold or cause. docs/reference/protocols/kafka.md lists them.
+ * Fixed limits on what one request may hold or cause, and the defaults of some options. docs/reference/protocols/kafka.md lists them.
  */
 const mebibyte = 1024 * 1024
 
@@ -16,8 +16,9 @@ export const limits = {
   overlappingMax: 4096,
   recordsPerBatchMax: 1_000_000,
   headersPerRecordMax: 100_000,
-  /** In memory: one transaction, which is about 20,000 partitions; the ids of a tenant in a shard group, and again its pending offsets. */
+  /** In memory: one transaction, which is about 20,000 partitions. */
   transactionBytesMax: 4 * mebibyte,
+  /** The default of `TransactionOptions.bytesMax`. */
   transactionsBytesMax: 256 * mebibyte,
   /** Refused records that one answer names. */
   recordErrorsMax: 10_000,
@@ -35,13 +36,15 @@ export const limits = {
   /** Of a subscription's pattern, as written and as compiled. */
   patternCharactersMax: 16_000,
   patternInstructionsMax: 20_000,
-  /** Of all topics that the members of a consumer or share group subscribe to. */
+  /** The default of `GroupLimits.partitionsPerGroupMax`. */
   groupPartitionsMax: 200_000,
+  /** Topics and partitions in the subscription, or in the assignment, of one classic member in a consumer group. */
+  classicMemberElementsMax: 250_000,
   /** Topics and partitions in all subscriptions and assignments of a classic group that is converted while it has members. */
   upgradeElementsMax: 500_000,
-  /** Of one run of an assignor. More than a group can have subscribed topics in its memory, so each run gets on. */
+  /** Of one run of an assignor, unless its members subscribe to very many topics. */
   assignorStepsMax: 5_000_000,
-  /** Of one group's members, and again of its offsets. */
+  /** The default of `GroupCoordinatorLimits.bytesPerGroupMax`. */
   groupBytesMax: 32 * mebibyte
 } as const
 

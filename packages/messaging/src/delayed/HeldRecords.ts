@@ -13,6 +13,7 @@ import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
@@ -47,6 +48,10 @@ export interface HeldRules {
   /** Whether the user who sent a delayed record may still write it. Absent: yes. */
   mayWrite?(topic: Topic, owner: RecordOwner, record: LogRecord): boolean
   heldBytesMax(): number
+  /** Absent: 1,000,000. */
+  heldCountMax?(): number
+  /** The settings of those two limits. A refusal names the one that is reached. */
+  readonly heldSettings?: { readonly bytesMax: KeyName; readonly countMax: KeyName }
   /** Whether `heldBytesMax` also counts the memory that it takes to keep each record. Absent: no. */
   countsOverhead?(): boolean
   /** When a producer is first asked about a held record, and how often afterwards. */
@@ -75,14 +80,14 @@ export const mayWriteHeld =
     return recordRules().judge(streamTopicOf(mqttFilter, name, streamKeyOf({ key })), { permissions }).refusal === undefined
   }
 
-const countMax = 1_000_000
+const defaultCountMax = 1_000_000
 const committedMin = 10_000
 /** Far fewer than a partition remembers, so that it recognises all those whose removal a crash loses. */
 const appendingMax = 10_000
 const answerBytesMax = 2 * 1024 * 1024
 
 const limitsOf = ({ rules }: HeldPorts) => ({
-  countMax,
+  countMax: rules.heldCountMax?.() ?? defaultCountMax,
   bytesMax: rules.heldBytesMax(),
   countsOverhead: rules.countsOverhead?.() ?? false
 })
@@ -142,7 +147,10 @@ export class HeldRecords {
       }
       this.delayed.limits = limitsOf(this.ports)
       if (this.delayed.schedule(message, dueMs, { acknowledged }, 0, user) === undefined) {
-        resume(Effect.fail(refused("full", "too many delayed messages, retries and open transactions")))
+        const limit = this.delayed.count >= this.delayed.limits.countMax ? "countMax" : "bytesMax"
+        const setting = this.ports.rules.heldSettings?.[limit]
+        const advice = setting === undefined ? "" : `: see ${setting}`
+        resume(Effect.fail(refused("full", `too many messages are waiting${advice}`)))
       }
     })
   }

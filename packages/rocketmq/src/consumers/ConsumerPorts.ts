@@ -25,6 +25,10 @@ export interface GroupPolicy {
 /** The protocol's part. */
 export interface ConsumerRules extends HeldRules {
   policyOf(tenant: string, group: string): GroupPolicy
+  /** The limit on a tenant's groups with members in one shard group. Absent: 100,000. */
+  groupsMax?(): number
+  /** The limit on a tenant's cursors in one shard group. Absent: 200,000. */
+  offsetsMax?(): number
   /** Of a text that the protocol has checked. */
   filterOf(text: string): (record: LogRecord) => boolean
   /** Where a group begins that has no position in a partition. */

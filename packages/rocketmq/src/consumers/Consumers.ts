@@ -79,7 +79,8 @@ const activate = (parts: NodeParts, ownership: Ownership) =>
         if (known !== undefined) return known
         const shardOf = (topic: string) =>
           Effect.flatMap(engine, (one) => one.open({ tenant, topic, partition: 0 }, { durability: "fsync", cleanup: "compact" }))
-        const coordinator = new Coordinator(tenant, yield* Cursors.open(yield* shardOf(cursorsTopic)), ports)
+        const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax?.())
+        const coordinator = new Coordinator(tenant, cursors, ports)
         const held = yield* Scope.extend(HeldRecords.open(tenant, yield* shardOf(heldTopic), ports), scope)
         const home = { tenant, coordinator, held }
         homesByTenant.set(tenant, home)

@@ -8,6 +8,7 @@ import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/Cons
 import * as Effect from "effect/Effect"
 import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
 import { type Cursor, type CursorPlace, type Cursors, moveCursor, stateOf } from "./Cursors.js"
+import { noRoom } from "../internal/noRoom.js"
 import { SharedReader } from "./SharedReader.js"
 
 interface NodeReport {
@@ -19,14 +20,15 @@ export type GroupCall = "Report" | "Commit" | "Position" | "Lock" | "Receive" | 
 
 const reportMsMax = 10_000
 const lockMsMax = 60_000
-const groupsMax = 100_000
+const defaultGroupsMax = 100_000
+/** The pause between two warnings about refused offsets. */
+const quietMs = 60_000
 const uptimeMs = () => performance.now()
-
-const noRoom = Effect.fail(refused("full", "the tenant has too many consumer groups or positions"))
 
 export class Coordinator implements Calls<GroupCall> {
   private readonly reportsByGroup = new Map<string, Map<number, NodeReport>>()
   private readonly readersByGroup = new Map<string, Map<number, SharedReader>>()
+  private quietUntilMs = 0
 
   constructor(
     private readonly tenant: string,
@@ -43,14 +45,15 @@ export class Coordinator implements Calls<GroupCall> {
   }
 
   Report({ group, members, nodeId }: CallOf<"Report">) {
-    if (!this.reportsByGroup.has(group) && this.reportsByGroup.size >= groupsMax) return noRoom
+    const groupsMax = this.ports.rules.groupsMax?.() ?? defaultGroupsMax
+    if (!this.reportsByGroup.has(group) && this.reportsByGroup.size >= groupsMax) return noRoom.forGroup
     this.replaceReport(group, nodeId, members)
     return Effect.succeed(this.clientIdsOf(group))
   }
 
   Commit(call: CallOf<"Commit">): Effect.Effect<void, ConsumerRefused> {
     const cursor = this.moved(call)
-    if (cursor === undefined) return noRoom
+    if (cursor === undefined) return noRoom.forOffset
     return call.isLazy ? Effect.succeed(this.cursors.saveLazily(cursor)) : this.cursors.save([cursor])
   }
 
@@ -97,7 +100,7 @@ export class Coordinator implements Calls<GroupCall> {
     if (this.reportsByGroup.has(group)) return Effect.fail(refused("inUse", `the group ${group} has consumers: stop them first`))
     if (cursors === undefined) return this.remove(this.cursors.of(group))
     const moved = cursors.flatMap((place) => this.moved({ group, ...place }) ?? [])
-    return moved.length < cursors.length ? noRoom : this.cursors.save(moved)
+    return moved.length < cursors.length ? noRoom.forOffset : this.cursors.save(moved)
   }
 
   /** Ends old reports, and stores what was changed lazily. */
@@ -106,6 +109,17 @@ export class Coordinator implements Calls<GroupCall> {
       for (const [nodeId, { atMs }] of reports) if (uptimeMs() - atMs > reportMsMax) this.replaceReport(group, nodeId, [])
     }
     this.cursors.flush()
+    this.logRefusals()
+  }
+
+  /** Most commits get no answer, and a refused lock has no reason, so only the log can tell of the limit. */
+  private logRefusals(): void {
+    const { refusedCount } = this.cursors
+    if (refusedCount === 0 || uptimeMs() < this.quietUntilMs) return
+    this.cursors.refusedCount = 0
+    this.quietUntilMs = uptimeMs() + quietMs
+    const line = Effect.logWarning("RocketMQ consumer offsets were refused: rocketmq.groups.offsetsMax is reached")
+    this.ports.run(Effect.annotateLogs(line, { tenant: this.tenant, count: refusedCount }))
   }
 
   /** Forgets the positions in deleted topics. */
@@ -142,7 +156,7 @@ export class Coordinator implements Calls<GroupCall> {
     const topic = topicWithId(this.ports.metadata.image(), this.tenant, name, topicId)
     if (topic === undefined) return Effect.fail(refused("elsewhere", `topic ${name} is not available`))
     // A reader goes with its cursors, so their limit is its limit too.
-    if (this.cursors.findOrAdd({ group, topic: name, topicId, partition: 0 }) === undefined) return noRoom
+    if (this.cursors.findOrAdd({ group, topic: name, topicId, partition: 0 }) === undefined) return noRoom.forOffset
     const readers = this.readersByGroup.get(group) ?? new Map<number, SharedReader>()
     const reader = readers.get(topicId) ?? new SharedReader(topic, group, this.cursors, this.ports)
     this.readersByGroup.set(group, readers.set(topicId, reader))

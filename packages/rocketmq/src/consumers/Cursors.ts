@@ -37,7 +37,7 @@ export interface Cursor extends CursorPlace {
 
 type Done = (error: StorageError | undefined) => void
 
-const cursorsMax = 200_000
+const defaultCursorsMax = 200_000
 const noPosition: LeasesState = { end: -1, runs: [] }
 
 const keyOf = ({ group, partition, topicId }: CursorPlace) => `${topicId}/${partition}:${group}`
@@ -72,13 +72,18 @@ const codec: StateCodec<Cursor> = {
 }
 
 export class Cursors {
+  /** How often `findOrAdd` has found no room. The reader resets it. */
+  refusedCount = 0
   private readonly byKey = new Map<string, Cursor>()
   private readonly byGroup = new Map<string, Set<Cursor>>()
   private readonly waitingByKey = new Map<string, Array<Done>>()
   private readonly lazyKeys = new Set<string>()
   private readonly table: StateTable<Cursor>
 
-  private constructor(shard: Shard) {
+  private constructor(
+    shard: Shard,
+    private readonly countMax: () => number | undefined
+  ) {
     this.table = new StateTable(shard, systemTime, codec, {
       get: (key) => this.byKey.get(key),
       set: (_key, cursor) => this.add(cursor),
@@ -86,8 +91,8 @@ export class Cursors {
     })
   }
 
-  static open(shard: Shard) {
-    const cursors = new Cursors(shard)
+  static open(shard: Shard, countMax: () => number | undefined = () => undefined) {
+    const cursors = new Cursors(shard, countMax)
     return Effect.as(cursors.table.replay(), cursors)
   }
 
@@ -109,7 +114,11 @@ export class Cursors {
 
   /** undefined: there is no room for another. */
   findOrAdd(place: CursorPlace): Cursor | undefined {
-    return this.find(place) ?? (this.byKey.size < cursorsMax ? this.add(newCursor(place)) : undefined)
+    const known = this.find(place)
+    if (known !== undefined) return known
+    if (this.byKey.size < (this.countMax() ?? defaultCursorsMax)) return this.add(newCursor(place))
+    this.refusedCount++
+    return undefined
   }
 
   /** Takes effect with the next `save`. */

@@ -10,8 +10,9 @@ import { type DeliveredRun, Leases } from "@effectmq/queues/core/Leases"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
+import { noRoom } from "../internal/noRoom.js"
 import { systemTime } from "@effectmq/messaging/Time"
-import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
+import { type ConsumerPorts, endsOnly, placeOf, unavailable } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "../internal/deadLetterIdOf.js"
 import { type Cursor, type Cursors, moveCursor } from "./Cursors.js"
 import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "@effectmq/topics/LogRecord"
@@ -153,7 +154,7 @@ export class SharedReader {
   private open(partition: number): Effect.Effect<readonly [Cursor, Leases], ConsumerRefused> {
     return Effect.gen(this, function* () {
       const cursor = this.cursors.findOrAdd(this.placeOf(partition))
-      if (cursor === undefined) return yield* Effect.fail(refused("full", "the tenant has too many consumer positions"))
+      if (cursor === undefined) return yield* noRoom.forOffset
       if (cursor.leases !== undefined) return [cursor, cursor.leases] as const
       const ends = yield* this.ports.Read({ ...placeOf(this.topic, partition), ...endsOnly })
       if (cursor.state.end < 0) moveCursor(cursor, this.ports.rules.firstOffset(ends))

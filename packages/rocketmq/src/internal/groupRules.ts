@@ -61,6 +61,10 @@ export const groupRules = ({
       deadLetters.value++
     }),
   mayWrite: mayWriteHeld(rights, recordRules),
+  groupsMax: () => settings.current["rocketmq.groups.countMax"],
+  offsetsMax: () => settings.current["rocketmq.groups.offsetsMax"],
+  heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
+  heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
   countsOverhead: () => settings.current["rocketmq.held.countMemoryOverhead"],
   checkTimes: () => {

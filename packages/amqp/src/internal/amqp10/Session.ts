@@ -14,6 +14,7 @@ import { Amqp10Error, asAmqp10Error } from "./codec/Amqp10Error.js"
 import { type Composite, composite, type FieldsOf } from "./codec/Composite.js"
 import { type DispositionFields, type TransferFields, writeAccepted } from "./codec/Transfer.js"
 import type { Value } from "./codec/Value.js"
+import { consumersMaxOf } from "../limits.js"
 import { limits } from "./limits.js"
 import { attachLink, refusalOf } from "./links/attachLink.js"
 import { ConsumerLink } from "./links/ConsumerLink.js"
@@ -55,6 +56,8 @@ export class Session implements LinkSession {
   private acceptedFirst = -1
   private acceptedLast = -1
   private isTellDue = false
+  /** The value that the client was told. It stays when the setting changes. */
+  private readonly handleMax: number
 
   constructor(
     readonly peer: SessionPeer,
@@ -65,8 +68,8 @@ export class Session implements LinkSession {
     this.nextIncomingId = begin.nextOutgoingId
     this.writer = new TransferWriter(peer, channel, begin.incomingWindow)
     this.sent = new SentDeliveries(peer, (performative) => this.send(performative))
-    const { incomingWindow } = this
-    const handleMax = limits.linksPerConnectionMax - 1
+    this.handleMax = consumersMaxOf(peer.context.options) - 1
+    const { handleMax, incomingWindow } = this
     this.send(composite("begin", { remoteChannel: channel, nextOutgoingId: 0, incomingWindow, outgoingWindow, handleMax }))
   }
 
@@ -84,11 +87,16 @@ export class Session implements LinkSession {
     const { handle } = attach
     const { linksByHandle, peer } = this
     if (linksByHandle.has(handle)) throw new Amqp10Error("amqp:session:handle-in-use", `handle ${handle} is in use`, "session")
-    if (handle >= limits.linksPerConnectionMax)
-      throw new Amqp10Error("amqp:connection:framing-error", `handle ${handle} is above handle-max`, "connection")
+    if (handle > this.handleMax)
+      throw new Amqp10Error(
+        "amqp:connection:framing-error",
+        `handle ${handle} is above handle-max: see amqp.consumersPerConnectionMax`,
+        "connection"
+      )
     // Refused links count too: each keeps its handle until the client detaches it.
-    if (peer.linkCount >= limits.linksPerConnectionMax) {
-      const why = `the limit of ${limits.linksPerConnectionMax} links on a connection is reached`
+    const linksMax = consumersMaxOf(peer.context.options)
+    if (peer.linkCount >= linksMax) {
+      const why = `the limit of ${linksMax} links on a connection is reached: see amqp.consumersPerConnectionMax`
       throw new Amqp10Error("amqp:resource-limit-exceeded", why, "session")
     }
     const heldBytes = linkBytes + decodedFactor * Math.max(0, sizeBytes - usualAttachBytes)

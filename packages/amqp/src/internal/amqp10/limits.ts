@@ -4,7 +4,6 @@
 import { Amqp10Error } from "./codec/Amqp10Error.js"
 
 export const limits = {
-  linksPerConnectionMax: 20_000,
   /** Each holds what it has read ahead. */
   streamLinksPerConnectionMax: 1000,
   /** Sent to the client and not settled, of a connection. Further messages wait in their queues. */

@@ -70,6 +70,8 @@ export interface JoinResult {
   readonly skipAssignment: boolean
   /** For the leader, who assigns. */
   readonly members: ReadonlyArray<JoinedMember>
+  /** Names the limit that has refused the member, for the log. */
+  readonly limit?: string | undefined
 }
 
 export interface SyncRequest extends MemberIdentity {
@@ -111,6 +113,8 @@ export type GroupState = "empty" | "preparing" | "completing" | "stable"
 
 export interface GroupLimits {
   readonly membersPerGroupMax: number
+  /** The limit on the partitions of all topics that the members of a consumer group (KIP-848) or share group subscribe to; 200,000. */
+  readonly partitionsPerGroupMax?: number | undefined
   /** How long a group that was empty waits for more members before it assigns. */
   readonly initialRebalanceDelayMs: number
 }

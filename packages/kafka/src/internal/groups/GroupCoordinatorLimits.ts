@@ -10,6 +10,8 @@ export interface GroupCoordinatorLimits extends GroupLimits {
   readonly groupsMax: number
   /** Memory for the members and offsets of all groups; 256 MiB. */
   readonly bytesMax?: number | undefined
+  /** Memory for the members of one group, and likewise for its offsets; 32 MiB. */
+  readonly bytesPerGroupMax?: number | undefined
   /** How long offsets are kept that no member stands for. */
   readonly offsetRetentionMs: number
   /** Of members of consumer groups (KIP-848) and share groups, unless their group says otherwise; 5 s and 45 s. */

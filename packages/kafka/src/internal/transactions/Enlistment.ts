@@ -15,7 +15,7 @@ import { ErrorCode } from "../../codec/ErrorCode.js"
 import type { BatchProblem } from "../../topics/checkBatch.js"
 import type { Partition } from "../../topics/Partition.js"
 import type { Producer } from "./core/Transaction.js"
-import { mayUseTransactionalId } from "./transactionCalls.js"
+import { mayUseTransactionalId, transactionLimitOf } from "./transactionCalls.js"
 import type { TransactionsService } from "./Transactions.js"
 
 /** Versions of Produce from which a client knows `TRANSACTION_ABORTABLE`, and leaves it to the broker to add partitions. */
@@ -48,7 +48,7 @@ const problemOf = (errorCode: number, version: number): BatchProblem => {
     case ErrorCode.invalidProducerIdMapping:
       return problem(errorCode, "the transactional id has another producer id")
     case ErrorCode.policyViolation:
-      return problem(errorCode, "a transaction limit is reached")
+      return problem(errorCode, `a transaction limit is reached: ${transactionLimitOf("add")}`)
     case ErrorCode.concurrentTransactions:
       return version >= addsSince ? problem(errorCode, "the previous transaction has not ended yet") : unreachable
     default:

@@ -6,6 +6,7 @@
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { OffsetPlace } from "../../groups/core/GroupOffsets.js"
+import type { TransactionOptions } from "../../TransactionOptions.js"
 import { afterWrites } from "../afterWrites.js"
 import type { CoordinatorLog, Written } from "../CoordinatorLog.js"
 import { limits } from "../limits.js"
@@ -29,7 +30,10 @@ export class PendingOffsets {
   private readonly byGroup = new Map<string, Map<number, Kept>>()
   private sizeBytes = 0
 
-  constructor(private readonly log: CoordinatorLog) {}
+  constructor(
+    private readonly log: CoordinatorLog,
+    private readonly options: () => Pick<TransactionOptions, "bytesMax">
+  ) {}
 
   /** A record of the log. */
   restore(groupId: string, producerId: number, value: Uint8Array | undefined): void {
@@ -68,7 +72,8 @@ export class PendingOffsets {
     const value = encodePending(commit)
     const kept = keptOf(groupId, commit, value)
     const totalBytes = this.sizeBytes + kept.sizeBytes - (before?.sizeBytes ?? 0)
-    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > limits.transactionsBytesMax) return false
+    const { bytesMax = limits.transactionsBytesMax } = this.options()
+    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > bytesMax) return false
     this.set(groupId, producerId, kept)
     this.log.write([[encodeKey({ kind: "pending", groupId, producerId }), value]], done)
     return true

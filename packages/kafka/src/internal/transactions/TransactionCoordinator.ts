@@ -163,11 +163,11 @@ export class TransactionCoordinator {
 
   /** Only growth is refused: a transaction can always end. */
   private allows({ newest }: Entry, { kind }: Command, next: Stored): boolean {
-    const { idsMax, openMax } = this.host.options()
+    const { bytesMax = limits.transactionsBytesMax, idsMax, openMax } = this.host.options()
     if (newest.state === undefined ? this.entriesById.size >= idsMax : kind !== "add") return newest.state !== undefined
     if (kind === "add" && !isLive(newest.state) && this.live.size >= openMax) return false
     const totalBytes = this.sizeBytes + next.sizeBytes - newest.sizeBytes
-    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= limits.transactionsBytesMax
+    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= bytesMax
   }
 
   private setNewest(entry: Entry, stored: Stored): void {

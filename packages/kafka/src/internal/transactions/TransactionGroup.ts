@@ -57,7 +57,7 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         const engine = yield* engines.engine(host.engine)
         const id = { tenant, topic: transactionsTopic, partition: 0 }
         const log = new CoordinatorLog(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), systemTime)
-        const pending = new PendingOffsets(log)
+        const pending = new PendingOffsets(log, host.options)
         const coordinator = new TransactionCoordinator(log, {
           time: systemTime,
           ownership: group.ownership,

@@ -18,6 +18,12 @@ export const mayUseTransactionalId = ({ permissions }: Client, transactionalId: 
 export const maySeeTransactionalId = (client: Client, transactionalId: string): boolean =>
   describeRuling(client, `$transactions/${transactionalId}`) ?? mayUseTransactionalId(client, transactionalId)
 
+/** Names the limits that can refuse a command. */
+export const transactionLimitOf = (kind: Command["kind"]): string =>
+  kind === "init"
+    ? "kafka.transactions.idsMax or kafka.transactions.bytesMax"
+    : "kafka.transactions.openMax, kafka.transactions.bytesMax, or about 20,000 partitions in one transaction"
+
 /** The state after the command, or an error code. `fencedSince`: the first version of the API that knows `PRODUCER_FENCED`. */
 export const coordinate = (
   transactions: TransactionsService,
@@ -30,7 +36,8 @@ export const coordinate = (
   if (transactionalId === "") return Effect.succeed(ErrorCode.invalidRequest)
   return Effect.map(transactions.submit(client.principal.tenant, transactionalId, command, session.connection.id), (reply) => {
     if (typeof reply !== "string") return reply
-    if (reply === "policyViolation") call.log("warn", "a transaction limit is reached", { transactionalId })
+    if (reply === "policyViolation")
+      call.log("warn", "a transaction limit is reached", { transactionalId, limit: transactionLimitOf(command.kind) })
     else call.log("info", "a transactional request is refused", { transactionalId, request: command.kind, reason: reply })
     return reply === "producerFenced" && version < fencedSince ? ErrorCode.invalidProducerEpoch : ErrorCode[reply]
   })

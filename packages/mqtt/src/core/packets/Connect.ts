@@ -263,7 +263,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   if (isOneMore && registry.persistentCount >= context.options.persistentSessionsMax) {
     refuseLogin(machine, {
       reasonCode: ReasonCode.quotaExceeded,
-      message: "the tenant's persistent session limit is reached"
+      message: "the tenant's persistent session limit is reached: see mqtt.session.persistentMax"
     })
     return
   }

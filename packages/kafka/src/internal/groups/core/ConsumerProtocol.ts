@@ -6,10 +6,11 @@ import { array, bytes, type Fields, int32, nullable, type Received, since, strin
 import { Struct } from "../../../codec/Struct.js"
 import { WireReader } from "../../../codec/WireReader.js"
 import { WireWriter } from "../../../codec/WireWriter.js"
+import { limits } from "../../limits.js"
 import { byTopic, type GroupTopics, isPartitionIndex, type PartitionKey, partitionKey } from "./PartitionKey.js"
 
 const newestVersion = 3
-const elementsMax = 100_000
+const elementsMax = limits.classicMemberElementsMax
 
 const topicPartitions = array({ topic: string, partitions: array(int32) })
 
@@ -25,9 +26,11 @@ const assignmentFields = { assignedPartitions: topicPartitions, userData: nullab
 /** Counts the array elements that several reads have decoded. */
 export interface DecodingWork {
   elements: number
+  /** Whether a read has failed because its bytes list too many elements. */
+  isOverLimit?: boolean
 }
 
-/** The function gives undefined for bytes that are something else. */
+/** The function gives undefined for bytes that are something else, or that list too many elements. */
 const readerOf = <F extends Fields>(fields: F) => {
   const struct = new Struct(fields)
   return (encoded: Buffer, work?: DecodingWork): Received<F> | undefined => {
@@ -37,8 +40,9 @@ const readerOf = <F extends Fields>(fields: F) => {
       const version = reader.int16()
       return version < 0 ? undefined : (struct.read(reader.begin(Math.min(version, newestVersion), false)) as Received<F>)
     } catch (error) {
-      if (error instanceof BytesError) return undefined
-      throw error
+      if (!(error instanceof BytesError)) throw error
+      if (work !== undefined && reader.elements > elementsMax) work.isOverLimit = true
+      return undefined
     } finally {
       if (work !== undefined) work.elements += Math.min(reader.elements, elementsMax)
     }

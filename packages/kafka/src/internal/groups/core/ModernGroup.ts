@@ -6,8 +6,9 @@
  * - In a consumer group no partition is assigned to a member while another may still own it.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
-import type { GroupError, MemberIdentity } from "../../../groups/core/GroupMessages.js"
+import type { GroupError, GroupLimits, MemberIdentity } from "../../../groups/core/GroupMessages.js"
 import { limits as fixedLimits } from "../../limits.js"
+import { limitNames } from "./limitNames.js"
 import { type Assignor, consumerAssignors, simple } from "./assignors.js"
 import {
   type Assignment,
@@ -47,10 +48,15 @@ const stepsPerUnit = 16
 const partitionsIn = (topics: ReadonlyArray<GroupTopic | undefined>): number =>
   topics.reduce((sum, topic) => sum + (topic?.partitions ?? 0), 0)
 
-const tooManyPartitions = refusal(
-  "groupMaxSizeReached",
-  `the topics of the group would have more than ${fixedLimits.groupPartitionsMax} partitions`
-)
+type ModernLimits = Pick<GroupLimits, "membersPerGroupMax" | "partitionsPerGroupMax">
+
+const partitionsMaxOf = (limits: ModernLimits): number => limits.partitionsPerGroupMax ?? fixedLimits.groupPartitionsMax
+
+const tooManyPartitions = (limits: ModernLimits): Refusal =>
+  refusal(
+    "groupMaxSizeReached",
+    `the topics of the group would have more than ${partitionsMaxOf(limits)} partitions: see ${limitNames.partitions}`
+  )
 
 export class ModernGroup {
   wakeMs = Number.POSITIVE_INFINITY
@@ -69,7 +75,7 @@ export class ModernGroup {
   constructor(
     readonly groupId: string,
     readonly state: GroupState,
-    private readonly limits: { readonly membersPerGroupMax: number },
+    private readonly limits: ModernLimits,
     readonly topics: GroupTopics,
     nowMs: number
   ) {
@@ -161,7 +167,7 @@ export class ModernGroup {
     const problem = this.admit(memberId, formerId, subscription, roomBytes)
     if (problem !== undefined) return problem
     const after = this.advance(memberId, owned, nowMs)
-    if (after === undefined) return tooManyPartitions
+    if (after === undefined) return tooManyPartitions(this.limits)
     if (after.revoking.size === 0) this.stepDueById.delete(memberId)
     else if (after.revoking !== before.revoking) this.expectStep(memberId, nowMs + subscription.rebalanceTimeoutMs)
     const isChanged = after.assigned !== before.assigned && !isSameList([...after.assigned.keys()], [...before.assigned.keys()])
@@ -176,10 +182,10 @@ export class ModernGroup {
     const former = state.subscriptionsById.get(formerId)
     if (former !== undefined && formerId === memberId && isSameSubscription(former, subscription)) return undefined
     if (former === undefined && this.size >= this.limits.membersPerGroupMax) {
-      return refusal("groupMaxSizeReached", `the group has ${this.size} members, which is the limit`)
+      return refusal("groupMaxSizeReached", `the group has ${this.size} members, which is the limit: see ${limitNames.members}`)
     }
     if (subscriptionBytes(memberId, subscription) - subscriptionBytes(formerId, former) > Math.max(roomBytes, 0)) {
-      return refusal("groupMaxSizeReached", "the group has no memory left for this subscription")
+      return refusal("groupMaxSizeReached", `the group has no memory left for this subscription: see ${limitNames.memory}`)
     }
     if (formerId !== memberId && state.subscriptionsById.has(memberId)) {
       return refusal("fencedInstanceId", `member ${memberId} is in the group under another instance id`)
@@ -348,9 +354,11 @@ export class ModernGroup {
     const partitions = partitionsIn([...topicsByName.values()])
     const entries = members.reduce((sum, { topics }) => sum + topics.length, topicsByName.size)
     const assignor = this.type === "share" ? simple : (consumerAssignors.get(this.assignorName()) as Assignor)
-    const budget = { stepsLeft: fixedLimits.assignorStepsMax as number }
-    const targets = partitions > fixedLimits.groupPartitionsMax ? undefined : assignor(members, budget)
-    const steps = fixedLimits.assignorStepsMax - budget.stepsLeft
+    // A run makes progress only with more steps than the members have topics.
+    const stepsMax = Math.max(fixedLimits.assignorStepsMax, 4 * entries)
+    const budget = { stepsLeft: stepsMax }
+    const targets = partitions > partitionsMaxOf(this.limits) ? undefined : assignor(members, budget)
+    const steps = stepsMax - budget.stepsLeft
     this.assignedUnits = entryUnits * (entries + (targets === undefined ? 0 : partitions)) + Math.ceil(steps / stepsPerUnit)
     this.untakenUnits += this.assignedUnits
     // What is unfinished counts as changed.

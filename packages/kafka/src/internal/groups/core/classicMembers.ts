@@ -21,10 +21,12 @@ import { limits as fixedLimits } from "../../limits.js"
 import { type DecodingWork, encodeAssignment, keysOf, readAssignment, readSubscription } from "./ConsumerProtocol.js"
 import { noHoldings, type Subscription } from "./GroupState.js"
 import { type Refusal, refusal, sortedNames } from "./Heartbeat.js"
+import { limitNames } from "./limitNames.js"
 import { ModernGroup } from "./ModernGroup.js"
 import { type GroupTopics, sortedKeys } from "./PartitionKey.js"
 
 const protocolType = "consumer"
+const tooManyElements = `more than ${fixedLimits.classicMemberElementsMax} topics and partitions`
 
 type ClassicMember = Pick<
   JoinRequest,
@@ -67,20 +69,22 @@ const assignmentBytesOf = (group: ModernGroup, memberId: string, { protocols, to
 
 export const joinClassic = (group: ModernGroup, request: JoinRequest, nowMs: number, roomBytes: number): JoinResult => {
   const { instanceId, newMemberId, protocols } = request
-  const refuse = (error: GroupError) => joinRefused(error, request.memberId)
+  const refuse = (error: GroupError, limit?: string): JoinResult => ({ ...joinRefused(error, request.memberId), limit })
   const [first] = protocols
   const isCompatible = group.type === "consumer" && request.protocolType === protocolType && commonProtocol(group, protocols)
-  const parsed = isCompatible && first !== undefined ? parse(request, first.metadata) : undefined
+  const work: DecodingWork = { elements: 0 }
+  const parsed = isCompatible && first !== undefined ? parse(request, first.metadata, work) : undefined
+  if (work.isOverLimit === true) return refuse("groupMaxSizeReached", `a classic member lists ${tooManyElements}`)
   if (parsed === undefined) return refuse("inconsistentGroupProtocol")
   if (request.memberId === "" && instanceId === undefined && request.takesMemberId)
     return joinRefused("memberIdRequired", newMemberId)
   const memberId = request.memberId || newMemberId
   const problem = request.memberId !== "" && instanceId !== undefined ? group.identityProblem(request) : undefined
   const formerId = (instanceId === undefined ? undefined : group.state.idsByInstance.get(instanceId)) ?? memberId
-  const error = (problem ?? group.admit(memberId, formerId, parsed.subscription, roomBytes))?.error
-  if (error !== undefined) return refuse(error)
+  const refused = problem ?? group.admit(memberId, formerId, parsed.subscription, roomBytes)
+  if (refused !== undefined) return refuse(refused.error, refused.error === "groupMaxSizeReached" ? refused.message : undefined)
   const epoch = group.advance(memberId, new Set(keysOf(parsed.owned, group.topics)), nowMs)?.epoch
-  if (epoch === undefined) return refuse("groupMaxSizeReached")
+  if (epoch === undefined) return refuse("groupMaxSizeReached", limitNames.partitions)
   group.expectStep(memberId, nowMs + request.rebalanceTimeoutMs)
   const leading = { leaderId: "", skipAssignment: false, members: [] }
   return { error: undefined, memberId, generation: epoch, protocolType, protocolName: first?.name, ...leading }
@@ -160,6 +164,7 @@ export const upgrade = (
       member.assignment.length === 0 ? { assignedPartitions: [], userData: null } : readAssignment(member.assignment, work)
     if (work.elements > fixedLimits.upgradeElementsMax)
       return cannot(`its members list more than ${fixedLimits.upgradeElementsMax} topics and partitions; stop some of them first`)
+    if (work.isOverLimit === true) return cannot(`member ${memberId} lists ${tooManyElements}; add members or stop it first`)
     if (parsed === undefined || assignment === undefined) return cannot(`member ${memberId} does not use the consumer's formats`)
     if ((assignment.userData?.length ?? 0) > 0) return cannot("its assignor sends user data")
     const target = sortedKeys(new Set(keysOf(assignment.assignedPartitions, topics)))

@@ -37,6 +37,8 @@ export const recordCodec = <F extends Fields>(fields: F) => {
     },
     decode: (encoded: Uint8Array): Received<F> => {
       const reader = new WireReader(encoded).begin(0, true)
+      // The broker wrote this record, and the limits of that time may have been higher.
+      reader.elementsMax = Number.POSITIVE_INFINITY
       reader.int16()
       return struct.read(reader) as Received<F>
     }

@@ -1,0 +1,9 @@
+/**
+ * The settings that a refusal names. Most group APIs have no error message, so the broker logs them.
+ */
+export const limitNames = {
+  groups: "kafka.groups.countMax or kafka.groups.bytesMax",
+  members: "kafka.groups.membersMax",
+  memory: "kafka.groups.bytesPerGroupMax or kafka.groups.bytesMax",
+  partitions: "kafka.groups.partitionsMax"
+} as const
