@@ -125,6 +125,19 @@ it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async
   expect(await clients.api("GET", "config/mqtt.delayed.bytesMax")).toMatchObject({ value: 5 })
 })
 
+it("the engine memory holds as many small batches as before until level 7", async () => {
+  const { clients, raise } = await start("0.7.0", { "storage.memory.fairShares": false })
+  expect(await raise(6)).toBe(200)
+  await clients.api("PUT", "topics/small", { engine: "memory", mqttFilter: "small" })
+  const publisher = await clients.mqtt()
+  const publish = (bytes: number) => publisher.publishAsync("small", Buffer.alloc(bytes), { qos: 1 }).then(() => "stored", String)
+  await expect.poll(() => publish(1_000_000)).toBe("stored")
+  // These batches take about 30,000 of the remaining 48,000 bytes, and their overhead would take 36,000 more.
+  for (let count = 0; count < 300; count++) expect(await publish(1)).toBe("stored")
+  expect(await raise(7)).toBe(200)
+  expect(await publish(1)).not.toBe("stored")
+})
+
 it("anonymous clients cannot delete topics until level 3", async () => {
   const { broker, clients, raise } = await start("0.7.0", { "auth.allowAnonymous": true })
   await clients.api("PUT", "topics/orders", {})
@@ -264,6 +277,7 @@ it("a composition on disk keeps the defaults of its directory", async () => {
   expect(await settingsIn(await directoryOf("0.6.0"))).toMatchObject({ "amqp.queues.nackCountsAsFailure": false })
   expect(await settingsIn(emptyDirectory())).toMatchObject({
     "amqp.queues.nackCountsAsFailure": true,
+    "limits.countMemoryOverhead": false,
     "mqtt.countMemoryOverhead": false,
     "mqtt.delayed.bytesMax": 2 ** 28
   })

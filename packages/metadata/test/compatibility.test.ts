@@ -59,6 +59,7 @@ describe("a node that is added or rolled back", () => {
     ["level 2", atLevel(2), "0.6.0", "0.7.0"],
     ["level 3", atLevel(3), "0.7.0", "0.8.0"],
     ["level 6", atLevel(6), "0.6.0", "0.8.0"],
+    ["level 7", atLevel(7), "0.8.1", "0.8.2"],
     ["a mirror", withDefinition("cluster-mirror", {}), "0.7.0", "0.8.0"],
     ["an Iceberg connector", withDefinition("connector", { type: "parquet", iceberg: {} }), "0.7.0", "0.8.0"],
     ["a PostgreSQL connector", withDefinition("connector", { type: "postgres" }), "0.6.0", "0.7.0"]

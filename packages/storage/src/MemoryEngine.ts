@@ -25,6 +25,8 @@ import { definiteError } from "./WriteOutcome.js"
 export interface MemoryEngineOptions {
   /** Bytes that all shards may hold together; 256 MiB. */
   readonly bytesMax?: number | undefined
+  /** Whether `bytesMax` also counts the memory that it takes to keep each batch; false. */
+  readonly countsOverhead?: boolean | undefined
   /** Whether a tenant must leave a part of the free space to the others; true. */
   readonly hasFairShares?: boolean | undefined
   /** Largest batch; 16 MiB. */
@@ -39,6 +41,14 @@ export interface MemoryEngineOptions {
 const heldPerFreeMax = 7
 /** An append that does not fit looks at so many other shards at most. */
 const looksPerAppendMax = 1000
+/** The memory of a batch beyond its bytes: its view and its slot in the shard's list. */
+const batchOverheadBytes = 120
+
+/** The batches are counted apart from their bytes, because `countsOverhead` may change while they are held. */
+interface Usage {
+  sizeBytes: number
+  batchCount: number
+}
 
 class MemoryLog implements MemoryHost {
   readonly shardsByName = new Map<string, MemoryShard>()
@@ -49,8 +59,9 @@ class MemoryLog implements MemoryHost {
   bytesMax = 0
   readonly batchBytesMax: number
   #hasFairShares = true
-  #bytes = 0
-  readonly #bytesByTenant = new Map<string, number>()
+  #overheadBytes = 0
+  readonly #usage: Usage = { sizeBytes: 0, batchCount: 0 }
+  readonly #usageByTenant = new Map<string, Usage>()
   closed = false
   #cleaning = Promise.resolve()
   #pending: Array<{ readonly shard: MemoryShard; readonly entry: MemoryEntry }> = []
@@ -65,24 +76,32 @@ class MemoryLog implements MemoryHost {
   }
 
   /** What is held stays, also where that is more than may be taken now. */
-  configure({ bytesMax, hasFairShares = true }: MemoryEngineOptions): void {
+  configure({ bytesMax, countsOverhead = false, hasFairShares = true }: MemoryEngineOptions): void {
     this.bytesMax = bytesMax ?? 256 * 1024 * 1024
     this.#hasFairShares = hasFairShares
+    this.#overheadBytes = countsOverhead ? batchOverheadBytes : 0
+  }
+
+  #bytesOf(usage: Usage | undefined): number {
+    return usage === undefined ? 0 : usage.sizeBytes + usage.batchCount * this.#overheadBytes
   }
 
   shortage(tenant: string, sizeBytes: number): string | undefined {
-    const freeBytes = this.bytesMax - this.#bytes - sizeBytes
-    if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes`
-    const heldBytes = this.#bytesByTenant.get(tenant) ?? 0
+    const freeBytes = this.bytesMax - this.#bytesOf(this.#usage) - sizeBytes - this.#overheadBytes
+    if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes: see storage.memory.bytesMax`
+    const heldBytes = this.#bytesOf(this.#usageByTenant.get(tenant))
     if (!this.#hasFairShares || heldBytes <= heldPerFreeMax * freeBytes) return undefined
-    return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes`
+    return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes; see storage.memory.bytesMax`
   }
 
-  count(tenant: string, sizeBytes: number): void {
-    this.#bytes += sizeBytes
-    const heldBytes = (this.#bytesByTenant.get(tenant) ?? 0) + sizeBytes
-    if (heldBytes === 0) this.#bytesByTenant.delete(tenant)
-    else this.#bytesByTenant.set(tenant, heldBytes)
+  count(tenant: string, sizeBytes: number, batchCount: number): void {
+    this.#usage.sizeBytes += sizeBytes
+    this.#usage.batchCount += batchCount
+    const usage = this.#usageByTenant.get(tenant) ?? { sizeBytes: 0, batchCount: 0 }
+    usage.sizeBytes += sizeBytes
+    usage.batchCount += batchCount
+    if (usage.batchCount === 0) this.#usageByTenant.delete(tenant)
+    else this.#usageByTenant.set(tenant, usage)
   }
 
   open(id: ShardId, options: ShardOptions): MemoryShard {
@@ -177,7 +196,7 @@ const service = (log: MemoryLog): ShardEngineService => ({
   fenced: () => (log.closed ? definiteError({ reason: "closed", message: "the storage engine was closed" }) : undefined)
 })
 
-/** `bytesMax` and `hasFairShares` may change; the rest stays as it was first. */
+/** `bytesMax`, `countsOverhead` and `hasFairShares` may change; the rest stays as it was first. */
 export const make = (given: Options<MemoryEngineOptions> = {}) =>
   Effect.gen(function* () {
     const live = liveOf(given)

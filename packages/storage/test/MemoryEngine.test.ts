@@ -1,3 +1,4 @@
+import { LiveCell } from "@effectmq/schemas/config/Live"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it } from "vitest"
@@ -44,4 +45,29 @@ it("leaves room for another tenant when one has written until it was refused", a
   for (let index = 0; index < 10; index++) await append(second, records)
   await Effect.runPromise(first.trim(first.committedOffset()))
   await append(first, records)
+})
+
+it("counts the memory of each batch if asked to, and frees it with a trim, a compaction and a removal", async () => {
+  const options = new LiveCell<MemoryEngine.MemoryEngineOptions>({ bytesMax: 20_000, hasFairShares: false })
+  running = await start(MemoryEngine.layer(options))
+  const { engine } = running
+  const shard = await running.open("t", { ...plainOptions, cleanup: "compact" })
+  /** Returns the number of batches that were appended. */
+  const fill = (target = shard, count = 0): Promise<number> =>
+    append(target, [{ key: "k", value: "v" }]).then(
+      () => fill(target, count + 1),
+      () => count
+    )
+  const batchBytes = (await fill().then((count) => shard.sizeBytes() / count)) + 120
+  const fitting = Math.floor(20_000 / batchBytes)
+  expect(shard.sizeBytes()).toBeGreaterThan(19_900)
+  options.set({ ...options.current, countsOverhead: true })
+  await Effect.runPromise(shard.trim(shard.committedOffset() - fitting))
+  expect(await fill()).toBe(0)
+  await Effect.runPromise(shard.trim(shard.committedOffset()))
+  expect(await fill()).toBe(fitting)
+  await Effect.runPromise(engine.clean)
+  expect(await fill()).toBe(fitting - 1)
+  await Effect.runPromise(engine.remove(shard.id))
+  expect(await fill(await running.open("next"))).toBe(fitting)
 })

@@ -15,7 +15,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 3, release: "0.7.1" },
   { level: 4, release: "0.7.1" },
   { level: 5, release: "0.7.1" },
-  { level: 6, release: "0.7.1" }
+  { level: 6, release: "0.7.1" },
+  { level: 7, release: "0.8.2" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -151,6 +152,12 @@ const changesByName = {
     level: 6,
     description:
       "schema_decode and the JSON columns of exports and Parquet connectors give a Protobuf wrapper or Struct as its content, and every date or time other than a timestamp-millis as ISO 8601 text. The argument 'base-types' keeps the earlier output of schema_decode."
+  },
+  "storage-overhead": {
+    level: 7,
+    description:
+      "The limits of the engine memory, of delayed Kafka records and of held RocketMQ messages count all memory of a batch or message, so fewer small ones fit.",
+    defaultsBefore: { "limits.countMemoryOverhead": false }
   }
 } satisfies Readonly<Record<string, Change>>
 

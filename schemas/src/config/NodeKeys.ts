@@ -92,7 +92,7 @@ export const nodeKeys = {
     min: 1024 * 1024,
     max: 1024 * oneGibibyte,
     unit: "bytes",
-    doc: "Maximum total size of all topics with the engine `memory`. It counts the size of their record batches. Each batch takes about 120 bytes more, so batches of 100 bytes need more than twice this much memory."
+    doc: "Maximum total size of all topics with the engine `memory`. Each record batch takes about 120 bytes more than its size, which count only with `limits.countMemoryOverhead`."
   }),
   "storage.memory.fairShares": flag({
     fallback: true,

@@ -70,6 +70,6 @@ export const rocketMqKeys = {
   }),
   "rocketmq.held.countMemoryOverhead": flag({
     fallback: false,
-    doc: "Whether `rocketmq.held.bytesMax` counts all the memory of a message, which is several hundred bytes more than its content. Fewer small messages fit then."
+    doc: "Whether `rocketmq.held.bytesMax` counts all the memory of a message even without `limits.countMemoryOverhead`."
   })
 }

@@ -153,6 +153,7 @@ export const layer = (
       ShardEngines.layer({
         memory: live.map((now) => ({
           bytesMax: now["storage.memory.bytesMax"],
+          countsOverhead: now["limits.countMemoryOverhead"],
           hasFairShares: now["storage.memory.fairShares"]
         })),
         others: [

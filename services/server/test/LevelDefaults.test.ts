@@ -12,6 +12,7 @@ const resolved = (...flags: ReadonlyArray<string>) => Either.getOrThrow(resolve(
 it("a composition that does not follow the metadata keeps the defaults that it had before there were levels", () => {
   expect(ServerSettings.make(resolved()).live.current).toMatchObject({
     "amqp.queues.nackCountsAsFailure": true,
+    "limits.countMemoryOverhead": false,
     "mqtt.countMemoryOverhead": false,
     "mqtt.delayed.bytesMax": 2 ** 28
   })

@@ -30,7 +30,11 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     segmentBytes: settings["storage.segmentBytes"],
     idleMs: settings["kafka.idleSeconds"] * 1000,
     producersPerPartitionMax: settings["kafka.producersPerPartitionMax"],
-    delayed: { countMax: settings["kafka.delayed.countMax"], bytesMax: settings["kafka.delayed.bytesMax"] },
+    delayed: {
+      countMax: settings["kafka.delayed.countMax"],
+      bytesMax: settings["kafka.delayed.bytesMax"],
+      countsOverhead: settings["limits.countMemoryOverhead"]
+    },
     transactions: {
       version: settings["kafka.transactions.version"] === 1 ? 1 : 2,
       timeoutMsMax: settings["kafka.transactions.timeoutMaxMs"],

@@ -66,7 +66,7 @@ export const groupRules = ({
   heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
   heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
-  countsOverhead: () => settings.current["rocketmq.held.countMemoryOverhead"],
+  countsOverhead: () => settings.current["limits.countMemoryOverhead"] || settings.current["rocketmq.held.countMemoryOverhead"],
   checkTimes: () => {
     const afterMs = settings.current["rocketmq.transactions.checkAfterMs"]
     return { afterMs, intervalMs: 5 * afterMs }

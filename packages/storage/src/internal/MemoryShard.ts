@@ -22,8 +22,8 @@ export interface MemoryHost {
   readonly cleanings: { count: number }
   /** Why the tenant may not store so many more bytes now; undefined if it may. */
   shortage(tenant: string, sizeBytes: number): string | undefined
-  /** Adds to the bytes that the tenant holds. */
-  count(tenant: string, sizeBytes: number): void
+  /** Adds to the bytes and batches that the tenant holds. */
+  count(tenant: string, sizeBytes: number, batchCount: number): void
   closed: boolean
   /** Applies retention to this shard and to some others, because an append to it does not fit. */
   makeRoom(shard: MemoryShard): void
@@ -74,7 +74,7 @@ export class MemoryShard extends BaseShard implements Shard {
   protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
     keep([batch])
     this.#tail.push(batch)
-    this.host.count(this.id.tenant, batch.length)
+    this.host.count(this.id.tenant, batch.length, 1)
     this.host.soon(this, { baseOffset, endOffset: this.end, done })
   }
 
@@ -97,10 +97,10 @@ export class MemoryShard extends BaseShard implements Shard {
   trimNow(offset: number): void {
     this.start = Math.max(this.start, Math.min(offset, this.committed))
     this.host.cleanings.count++
-    const before = this.#tail.sizeBytes
+    const { count, sizeBytes } = this.#tail
     // All that end at the start or before.
     this.#tail.dropFirst(this.#tail.indexOf(this.start))
-    this.host.count(this.id.tenant, this.#tail.sizeBytes - before)
+    this.host.count(this.id.tenant, this.#tail.sizeBytes - sizeBytes, this.#tail.count - count)
   }
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number> {
@@ -137,20 +137,20 @@ export class MemoryShard extends BaseShard implements Shard {
       pass.close()
     }
     if (this.removed) return
-    const before = this.#tail.sizeBytes
+    const { count, sizeBytes } = this.#tail
     const batches = kept.filter((batch) => batchEndOffset(batch) > this.start)
     for (let index = this.#tail.indexOf(limit); index < this.#tail.count; index++) batches.push(this.#tail.at(index))
     this.#tail.replace(batches)
     this.cleanEnd = pass.endOffset
     this.host.cleanings.count++
     this.tombstonesDueMs = pass.tombstonesDueMs
-    this.host.count(this.id.tenant, this.#tail.sizeBytes - before)
+    this.host.count(this.id.tenant, this.#tail.sizeBytes - sizeBytes, this.#tail.count - count)
   }
 
   remove(): void {
     this.removed = true
     this.host.cleanings.count++
-    this.host.count(this.id.tenant, -this.#tail.sizeBytes)
+    this.host.count(this.id.tenant, -this.#tail.sizeBytes, -this.#tail.count)
     this.#tail.replace([])
   }
 }

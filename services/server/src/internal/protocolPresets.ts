@@ -92,14 +92,14 @@ type ServerKey = `mqtt.flapping.${string}` | "mqtt.tenantInUsername" | `amqp.${"
 
 type ProtocolKey =
   | Exclude<Extract<keyof Settings, `${"mqtt" | "kafka" | "amqp"}.${string}`>, ServerKey>
-  | `limits.${"connectionsMax" | "connectionsPerAddressMax" | "memoryBytesMax"}`
+  | `limits.${"connectionsMax" | "connectionsPerAddressMax" | "countMemoryOverhead" | "memoryBytesMax"}`
   | `storage.${"memory.bytesMax" | "memory.fairShares" | "segmentBytes" | "sharedTails" | "wal.syncIntervalMs"}`
 
 /** The settings that have an effect with `protocols`. Any other is a compile error. */
 export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
 
 /** These presets have always had these defaults, also in a new directory, and a program must not change with an upgrade of the library. */
-const presetDefaults = changes["memory-overhead"].defaultsBefore
+const presetDefaults = { ...changes["memory-overhead"].defaultsBefore, ...changes["storage-overhead"].defaultsBefore }
 
 const base = (settings: Partial<Settings>) =>
   Layer.mergeAll(
@@ -110,6 +110,7 @@ const base = (settings: Partial<Settings>) =>
 
 const memoryOptions = (settings: Settings) => ({
   bytesMax: settings["storage.memory.bytesMax"],
+  countsOverhead: settings["limits.countMemoryOverhead"],
   hasFairShares: settings["storage.memory.fairShares"]
 })
 
