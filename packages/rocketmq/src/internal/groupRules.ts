@@ -61,8 +61,12 @@ export const groupRules = ({
       deadLetters.value++
     }),
   mayWrite: mayWriteHeld(rights, recordRules),
+  groupsMax: () => settings.current["rocketmq.groups.countMax"],
+  offsetsMax: () => settings.current["rocketmq.groups.offsetsMax"],
+  heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
+  heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
-  countsOverhead: () => settings.current["rocketmq.held.countMemoryOverhead"],
+  countsOverhead: () => settings.current["limits.countMemoryOverhead"] || settings.current["rocketmq.held.countMemoryOverhead"],
   checkTimes: () => {
     const afterMs = settings.current["rocketmq.transactions.checkAfterMs"]
     return { afterMs, intervalMs: 5 * afterMs }
