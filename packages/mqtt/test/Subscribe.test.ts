@@ -111,6 +111,8 @@ describe("SUBSCRIBE", () => {
       [{ granted: [0x97] }],
       [{ granted: [1] }]
     ])
+    const refusals = world.lines.filter(({ message }) => message === "refused a subscription")
+    expect(refusals).toMatchObject([{ fields: { reason: expect.stringContaining("mqtt.subscriptionsPerClientMax") } }])
   })
 
   it("with $exclusive/ belongs to one client at a time", async () => {

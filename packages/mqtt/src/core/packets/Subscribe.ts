@@ -43,6 +43,11 @@ export const handleSubscribe = (machine: ConnectionMachine, packet: SubscribePac
   else space.whenRouted(answer)
 }
 
+const refuseAtLimit = (machine: ConnectionMachine, { clientId, context }: Session, reason: string): number => {
+  machine.context.log("info", "refused a subscription", { clientId, reason }, context.space.tenant)
+  return ReasonCode.quotaExceeded
+}
+
 /** The reason code of one filter. */
 const subscribe = (
   machine: ConnectionMachine,
@@ -60,11 +65,11 @@ const subscribe = (
   reportCheck(machine, "subscribe", target.filter, isAllowed)
   if (!isAllowed) return ReasonCode.notAuthorized
   const isNew = !session.isSubscribed(target.text)
-  if (isNew && session.subscriptionCount >= context.options.subscriptionsPerClientMax) return ReasonCode.quotaExceeded
+  if (isNew && session.subscriptionCount >= context.options.subscriptionsPerClientMax)
+    return refuseAtLimit(machine, session, "the client has too many subscriptions: see mqtt.subscriptionsPerClientMax")
   const { subscriptionsMax } = tenant.quota()
-  if (isNew && subscriptionsMax !== undefined && tenant.space.routes.subscriptionCount >= subscriptionsMax) {
-    return ReasonCode.quotaExceeded
-  }
+  if (isNew && subscriptionsMax !== undefined && tenant.space.routes.subscriptionCount >= subscriptionsMax)
+    return refuseAtLimit(machine, session, "the tenant has too many subscriptions: see its quota subscriptionsMax")
   // Somebody else has it to himself.
   if (session.exclusivelyTaken(target)) return ReasonCode.quotaExceeded
   const qos = Math.min(entry.qos, machine.options.maximumQos) as QoS
