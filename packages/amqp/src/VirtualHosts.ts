@@ -333,7 +333,7 @@ export class VirtualHosts {
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
       keep: (changes, kept, expected) => {
-        if (expected !== undefined && this.backlog.isPrematureDeletion(tenant, expected, definitions))
+        if (expected !== undefined && this.backlog.isPrematureDeletion(host, tenant, expected, definitions))
           return kept(new AmqpError("preconditionFailed", "the exchange is in use"))
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []

@@ -5,9 +5,12 @@ import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
 import type { Queue } from "@effectmq/queues/Queue"
 import { WritePressure } from "@effectmq/queues/WritePressure"
 import * as Effect from "effect/Effect"
-import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/codec/FieldTable.js"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { emptyTable, text, tableOf } from "../src/codec/FieldTable.js"
 import * as Definitions from "../src/Definitions.js"
+import type { Definition } from "../src/exchanges/Definitions.js"
+import type { Routed } from "../src/exchanges/Matcher.js"
+import { findRoute } from "../src/exchanges/Route.js"
 import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
 import type { Done, HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import { bindingsAtOnceMax } from "../src/internal/Removals.js"
@@ -31,13 +34,17 @@ const declareQueue = (host: VirtualHost, name: string, owner?: object) =>
     host.declareQueue({ name, durable: false, autoDelete: false, arguments: emptyTable }, owner, owner ?? {}, done)
   )
 
-const declareExchange = (host: VirtualHost, name: string) =>
-  outcomeOf<void>((done) =>
-    host.declareExchange(
-      { name, type: "direct", durable: false, autoDelete: false, internal: false, arguments: emptyTable },
-      done
-    )
-  )
+const exchangeOf = (name: string, type = "direct", durable = false) => ({
+  name,
+  type,
+  durable,
+  autoDelete: false,
+  internal: false,
+  arguments: emptyTable
+})
+
+const declareExchange = (host: VirtualHost, name: string, type?: string) =>
+  outcomeOf<void>((done) => host.declareExchange(exchangeOf(name, type), done))
 
 /** Resolves when the last binding is confirmed. The keys are `k0`, `k1` and so on. */
 const bind = (host: VirtualHost, source: string, destination: string, count = 1) =>
@@ -67,8 +74,13 @@ const start = async () => {
   const group = { groupId: 1, metadata, server, time } as unknown as GroupQueues
   const shared = { bindingCount: 0 }
   let homePorts: HostPorts | undefined
+  const definitions = await Effect.runPromise(Effect.provide(Definitions.Definitions, Definitions.layerMemory()))
   const hosts = new VirtualHosts({
-    definitions: await Effect.runPromise(Effect.provide(Definitions.Definitions, Definitions.layerMemory())),
+    definitions: {
+      ...definitions,
+      isSource: (tenant, exchange) =>
+        definitions.of(tenant)?.some((one) => one.kind === "binding" && one.binding.source === exchange) === true
+    },
     queues: await Effect.runPromise(Effect.provide(Queues.Queues, Queues.layerMemory)),
     defaultTenant: "default",
     run,
@@ -103,7 +115,14 @@ const start = async () => {
       )
       const wire: ReturnType<MirrorHost["connected"]> = mirror.connected(linkTo(1, () => session.wire))
     })
-  return { connect, home, locator, shared, time }
+  /** Stores definitions as another node would, in one change. */
+  const store = async (...stored: ReadonlyArray<Definition>) => {
+    const changes = stored.map((definition) => ({ change: "put", definition }) as const)
+    const stop = definitions.onChange((...change) => hosts.changed(...change))
+    await Effect.runPromise(definitions.submit("default", changes))
+    stop()
+  }
+  return { connect, home, store, locator, shared, time }
 }
 
 /** A mirror of an older release removes all bindings together with their queue or exchange. */
@@ -234,4 +253,116 @@ it("drops the mirror of an older release when the home falls behind", async () =
   expect(home.mirrorsByGroup.size).toBe(1)
   home.setBehind(true)
   expect(home.mirrorsByGroup.size).toBe(0)
+})
+
+/** Returns a function that tells the highest number of changes in one turn. Every look at the clock takes a millisecond, so that jobs pause. */
+const watchChanges = ({ topology }: VirtualHost): (() => number) => {
+  let nowMs = performance.now()
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+  const { watcher } = topology
+  let [count, countMax] = [0, 0]
+  topology.watcher = (...given) => {
+    if (count === 0) setImmediate(() => (count = 0))
+    countMax = Math.max(countMax, ++count)
+    watcher?.(...given)
+  }
+  return () => countMax
+}
+
+const queuesFor = (host: VirtualHost, exchange: string, routingKey: string) =>
+  findRoute(host.topology, host.exchangeNamed(exchange), { routingKey } as Routed).queues.map(({ name }) => name)
+
+const bindingOf = (source: string, destination: string, routingKey: string, destinationKind: "queue" | "exchange" = "queue") => ({
+  source,
+  destination,
+  destinationKind,
+  routingKey,
+  arguments: emptyTable
+})
+
+const caughtUp = (...hosts: ReadonlyArray<VirtualHost>) =>
+  vi.waitUntil(() => hosts.every(({ router }) => router.gate.isOpen), { interval: 1, timeout: 10_000 })
+
+it.each(["direct", "topic"])("replaces a large transient direct exchange with a stored %s exchange in steps", async (type) => {
+  const { connect, home, store } = await start()
+  await Promise.all([declareExchange(home, "events"), declareQueue(home, "jobs")])
+  await bind(home, "events", "jobs", many)
+  await outcomeOf((done) => home.bind(bindingOf("amq.fanout", "events", "", "exchange"), done))
+  const mirror = await connect()
+  const mostInOneTurn = watchChanges(home)
+  const isKept = type === "direct"
+
+  await store(
+    { kind: "exchange", exchange: exchangeOf("events", type, true) },
+    { kind: "binding", binding: bindingOf("events", "jobs", "stored") }
+  )
+  await vi.waitUntil(() => mirror.router.gate.isBehind, { interval: 1 })
+  const connecting = connect()
+  home.unbind(bindingOf("events", "jobs", "k1"), () => {})
+  while (isKept && home.router.gate.isBehind) {
+    expect(queuesFor(home, "amq.fanout", "k0")).toEqual(["jobs"])
+    await new Promise(setImmediate)
+  }
+  const hosts = [home, mirror, await connecting]
+  await caughtUp(...hosts)
+
+  for (const host of hosts) {
+    const { bindingsByKey, declaration, id } = host.exchangeNamed("events")
+    expect([declaration.durable, id, bindingsByKey.size]).toEqual([true, home.exchangeNamed("events").id, isKept ? many : 1])
+    const routes = ["k0", "k1", "stored"].map((key) => queuesFor(host, "amq.fanout", key))
+    expect(routes).toEqual([isKept ? ["jobs"] : [], [], ["jobs"]])
+  }
+  expect(mostInOneTurn()).toBeLessThan(100)
+})
+
+it("adds the stored exchange if a client deletes the transient one while it is being replaced", async () => {
+  const { connect, home, store } = await start()
+  await Promise.all([declareExchange(home, "events"), declareQueue(home, "jobs")])
+  await bind(home, "events", "jobs", many)
+  const mirror = await connect()
+  watchChanges(home)
+  await store({ kind: "exchange", exchange: exchangeOf("events", "direct", true) })
+  await outcomeOf((done) => home.deleteExchange("events", false, done))
+  await caughtUp(home, mirror)
+  for (const host of [home, mirror])
+    expect([host.exchangeNamed("events").declaration.durable, host.topology.bindingCount]).toEqual([true, 0])
+})
+
+it("routes the kept bindings by the arguments of the stored exchange", async () => {
+  const { home, store } = await start()
+  await Promise.all([declareExchange(home, "shares", "x-consistent-hash"), declareQueue(home, "jobs")])
+  await outcomeOf((done) => home.bind(bindingOf("shares", "jobs", "1"), done))
+  const exchange = {
+    ...exchangeOf("shares", "x-consistent-hash", true),
+    arguments: tableOf({ "hash-property": text("message_id") })
+  }
+  await store({ kind: "exchange", exchange })
+  const property = vi.fn(() => "id")
+  const { queues } = findRoute(home.topology, home.exchangeNamed("shares"), { routingKey: "", property } as unknown as Routed)
+  expect([queues.length, property.mock.calls]).toEqual([1, [["message_id"]]])
+})
+
+it.each(["queue", "exchange"] as const)("lets a stored %s wait for the steps that remove its predecessor", async (kind) => {
+  const { connect, home, store } = await start()
+  const events = { ...exchangeOf("events", "direct", kind === "queue"), autoDelete: true }
+  if (kind === "queue") await store({ kind: "exchange", exchange: events })
+  else await outcomeOf((done) => home.declareExchange(events, done))
+  const hosted = await declareQueue(home, "jobs")
+  await bind(home, "events", "jobs", 3 * many)
+  const mirror = await connect()
+  const mostInOneTurn = watchChanges(home)
+
+  if (kind === "queue") home.deleteQueue(hosted, () => {})
+  else home.deleteExchange("events", false, () => {})
+  await store(
+    kind === "queue"
+      ? { kind, queue: { ...hosted.definition, durable: true } }
+      : { kind, exchange: { ...events, durable: true } },
+    { kind: "binding", binding: bindingOf("events", "jobs", "k7") }
+  )
+  await vi.waitUntil(() => [home, mirror].every(({ topology }) => topology.bindingCount === 1), { interval: 1, timeout: 10_000 })
+  await caughtUp(home, mirror)
+  for (const host of [home, mirror]) expect(["k0", "k7"].map((key) => queuesFor(host, "events", key))).toEqual([[], ["jobs"]])
+  expect(mostInOneTurn()).toBeLessThan(many)
 })

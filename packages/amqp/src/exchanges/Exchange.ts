@@ -91,7 +91,7 @@ export class Exchange {
   /** Set when it leaves the topology. A later exchange of its name is another object. */
   isDeleted = false
   readonly matcher: Matcher
-  readonly bindingsByKey = new LargeMap<string, Binding>()
+  readonly bindingsByKey: LargeMap<string, Binding>
   readonly isDelayed: boolean
   /** From a policy, where the declaration has none. */
   policyAlternate: string | undefined = undefined
@@ -99,9 +99,13 @@ export class Exchange {
 
   constructor(
     readonly declaration: ExchangeDeclaration,
-    random: () => number
+    random: () => number,
+    /** An exchange of the same type, whose bindings this one takes over. */
+    predecessor?: Exchange
   ) {
-    this.matcher = matcherOf(declaration, random)
+    this.matcher =
+      predecessor?.matcher.withArguments?.(declaration.arguments) ?? predecessor?.matcher ?? matcherOf(declaration, random)
+    this.bindingsByKey = predecessor?.bindingsByKey ?? new LargeMap()
     this.isDelayed = declaration.type === delayedType
   }
 

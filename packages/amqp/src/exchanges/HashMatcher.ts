@@ -34,13 +34,19 @@ const hashedBy = (given: FieldTable): ((routed: Routed) => string) | undefined =
 export class HashMatcher implements Matcher {
   readonly byKeyOnly: boolean
   private readonly hashed: (routed: Routed) => string
-  /** One binding of a queue counts: the first. */
-  private readonly bindings = new BindingSet()
 
-  constructor(given: FieldTable) {
+  constructor(
+    given: FieldTable,
+    /** One binding of a queue counts: the first. */
+    private readonly bindings = new BindingSet()
+  ) {
     const hashed = hashedBy(given)
     this.byKeyOnly = hashed === undefined
     this.hashed = hashed ?? ((routed) => routed.routingKey)
+  }
+
+  withArguments(given: FieldTable): Matcher {
+    return new HashMatcher(given, this.bindings)
   }
 
   check({ routingKey }: Binding): void {

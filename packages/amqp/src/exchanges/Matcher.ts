@@ -32,6 +32,8 @@ export interface Matcher {
   match(routed: Routed, found: (binding: Binding) => void, isLive?: (binding: Binding) => boolean): void
   /** What a new binding gets at once, oldest first. */
   recent?(): Iterable<AmqpMessage>
+  /** A successor that takes over the bindings. A matcher that reads the arguments of its exchange must have this. */
+  withArguments?(given: FieldTable): Matcher
 }
 
 /** Lists by key; an empty one goes. */

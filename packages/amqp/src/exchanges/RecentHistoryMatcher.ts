@@ -26,15 +26,21 @@ const lengthOf = (given: FieldTable): number => {
 
 export class RecentHistoryMatcher implements Matcher {
   readonly byKeyOnly = false
-  private readonly bindings = new Set<Binding>()
   private readonly length: number
   private readonly messages: Array<AmqpMessage> = []
   private bytes = 0
   /** Where another shard group keeps the history. */
   passOn: ((message: AmqpMessage) => void) | undefined
 
-  constructor(given: FieldTable) {
+  constructor(
+    given: FieldTable,
+    private readonly bindings = new Set<Binding>()
+  ) {
     this.length = lengthOf(given)
+  }
+
+  withArguments(given: FieldTable): Matcher {
+    return new RecentHistoryMatcher(given, this.bindings)
   }
 
   check(): void {}

@@ -152,7 +152,22 @@ export class Topology implements Routes {
   }
 
   addExchange(declaration: ExchangeDeclaration): Exchange {
-    const exchange = new Exchange(declaration, this.random)
+    return this.enterExchange(new Exchange(declaration, this.random))
+  }
+
+  /**
+   * Gives the name of an exchange to another one. The bindings to it stay, and with `keepsOutgoing`, which requires the same type, so do those
+   * from it. Bindings that stay cost no time and are not announced.
+   */
+  replaceExchange(known: Exchange, declaration: ExchangeDeclaration, keepsOutgoing: boolean): Exchange {
+    if (!keepsOutgoing) for (const binding of known.bindingsByKey.values()) this.unbind(binding)
+    const successor = new Exchange(declaration, this.random, keepsOutgoing ? known : undefined)
+    this.leaveExchange(known)
+    return this.enterExchange(successor)
+  }
+
+  private enterExchange(exchange: Exchange): Exchange {
+    const { declaration } = exchange
     this.exchangesByName.set(declaration.name, exchange)
     if (!declaration.durable) this.transientExchanges.add(exchange)
     this.argumentBytes += argumentBytesOf(declaration.arguments)
@@ -212,14 +227,18 @@ export class Topology implements Routes {
     const gone = this.bindingCountOf("exchange", name) > bindingsMax ? [] : this.bindingsOf("exchange", name)
     for (const binding of gone) this.unbind(binding)
     if (exchange.bindingsByKey.size > 0) this.removedByName.set(name, exchange)
-    this.exchangesByName.delete(name)
-    this.abandonedExchangesByName.delete(name)
+    this.leaveExchange(exchange)
+    return gone
+  }
+
+  private leaveExchange(exchange: Exchange): void {
+    this.exchangesByName.delete(exchange.name)
+    this.abandonedExchangesByName.delete(exchange.name)
     exchange.isDeleted = true
     this.transientExchanges.delete(exchange)
     this.argumentBytes -= argumentBytesOf(exchange.declaration.arguments)
     this.epoch++
     this.announce({ change: "deleted", definition: { kind: "exchange", exchange: exchange.declaration } })
-    return gone
   }
 
   /** Answers the bindings that went with it. If it has more than `bindingsMax`, they all stay, and the caller must unbind them. */

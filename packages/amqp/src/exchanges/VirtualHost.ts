@@ -14,10 +14,11 @@ import { ConditionalDeletions, type DeleteConditions } from "../internal/Conditi
 import { giveRecent } from "../internal/giveRecent.js"
 import { guarded } from "../internal/guarded.js"
 import { OpeningQueues } from "../internal/OpeningQueues.js"
-import { followPolicy, PolicyPass } from "../internal/PolicyPass.js"
+import { followPolicies, PolicyPass } from "../internal/PolicyPass.js"
 import { putExchange } from "../internal/putExchange.js"
 import { queueLocked } from "../internal/queueLocked.js"
 import { Removals } from "../internal/Removals.js"
+import { takeName } from "../internal/takeName.js"
 import { wakeQueues } from "../internal/wakeQueues.js"
 import { boundAgain, Suspensions } from "../internal/Binders.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
@@ -47,7 +48,7 @@ export class VirtualHost implements QueueHost {
   protected readonly deletions: Deletions
   protected readonly removals: Removals
   private readonly conditionalDeletions: ConditionalDeletions
-  private readonly policyPass = new PolicyPass(() => this.followPolicies())
+  private readonly policyPass = new PolicyPass(() => followPolicies(this, this.ports, this.conditionalDeletions))
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
 
@@ -356,6 +357,11 @@ export class VirtualHost implements QueueHost {
     if (!this.removals.abandon(queues)) for (const hosted of queues) this.deleteQueue(hosted, () => {})
   }
 
+  /** The work that has to be done in steps before the change is applied, if there is any. */
+  stepsBefore(change: DefinitionChange): Iterable<void> | undefined {
+    return takeName(this, this.removals, this.ports, change)
+  }
+
   /** Takes a change that is kept already, or need not be: at the start, from another node, or from this one. */
   apply(given: DefinitionChange, done: Done = () => {}): void {
     const { change, definition } = given
@@ -403,7 +409,7 @@ export class VirtualHost implements QueueHost {
     switch (definition.kind) {
       case "exchange":
         this.removals.finish("exchange", definition.exchange.name)
-        putExchange(this.topology, definition.exchange, this.policies, this.ports)
+        putExchange(this, definition.exchange, this.ports)
         break
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
@@ -487,14 +493,5 @@ export class VirtualHost implements QueueHost {
       if (hosted !== undefined) this.topology.addQueue(hosted)
       this.opening.end(name, hosted, definition.durable && owner === undefined)
     })
-  }
-
-  private *followPolicies(): Generator<void> {
-    for (const exchange of this.topology.exchangesByName.values()) yield followPolicy(exchange, this.policies)
-    this.topology.epoch++
-    for (const hosted of this.topology.queuesByName.values()) {
-      const settings = this.ports.settingsOf(hosted.definition, policyFor(this.policies, hosted.definition))
-      yield settings === hosted.queue.settings ? undefined : this.conditionalDeletions.configure(hosted, settings)
-    }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
- * and all later ones, in their order.
+ * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
 import { inSteps, makePause, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
@@ -26,7 +26,11 @@ const track = (latches: Set<Effect.Latch>): (() => void) => {
   }
 }
 
-export class ChangeBacklog<Host> {
+interface ChangedHost {
+  stepsBefore(change: DefinitionChange): Iterable<void> | undefined
+}
+
+export class ChangeBacklog<Host extends ChangedHost> {
   private readonly jobsByHost = new Map<Host, Array<Effect.Effect<void>>>()
   /** Hosts apply their large changes one after the other, so that the length of a turn does not grow with their number. */
   private readonly largeChanges = Effect.unsafeMakeSemaphore(1)
@@ -35,6 +39,8 @@ export class ChangeBacklog<Host> {
   private isStopped = false
   /** True while a change is being applied that new bindings may follow. */
   private mayBindingsFollow = false
+  /** The hosts that are at work in `stepsBefore`. New bindings may follow that too. */
+  private readonly preparing = new Set<Host>()
 
   constructor(
     private readonly apply: (host: Host, change: DefinitionChange, done?: () => void) => void,
@@ -47,13 +53,16 @@ export class ChangeBacklog<Host> {
     return this.jobsByHost.has(host)
   }
 
-  /** Applies the changes at once, unless the host is behind. */
+  /** Applies the changes at once, unless the host is behind or one of them makes it fall behind. */
   add(host: Host, changes: ReadonlyArray<DefinitionChange>): void {
     const jobs = this.jobsByHost.get(host)
     if (jobs !== undefined) jobs.push(this.applyInSteps(host, changes))
     else {
       const hasNewBindings = changes.some(({ change, definition }) => change === "put" && definition.kind === "binding")
-      for (const change of changes) this.applyOne(host, change, hasNewBindings)
+      for (const [at, change] of changes.entries()) {
+        if (host.stepsBefore(change) !== undefined) return this.addJob(host, this.applyInSteps(host, changes.slice(at)))
+        this.applyOne(host, change, hasNewBindings)
+      }
     }
   }
 
@@ -65,6 +74,10 @@ export class ChangeBacklog<Host> {
       yield* this.largeChanges.withPermits(1)(Effect.zipRight(nextTurn, this.applyInSteps(host, changes, openings)))
       for (const opened of openings) yield* opened.await
     })
+    this.addJob(host, job)
+  }
+
+  private addJob(host: Host, job: Effect.Effect<void>): void {
     if (this.jobsByHost.get(host)?.push(job) !== undefined) return
     const jobs = [job]
     this.jobsByHost.set(host, jobs)
@@ -98,9 +111,10 @@ export class ChangeBacklog<Host> {
    * Whether a write for these objects is the automatic deletion of an exchange that only looks unused, because the host has applied the
    * removal of its old bindings and not yet its new ones. This must be called when the host asks for the write.
    */
-  isPrematureDeletion(tenant: string, objects: ReadonlyArray<Definition>, definitions: DefinitionsService): boolean {
+  isPrematureDeletion(host: Host, tenant: string, objects: ReadonlyArray<Definition>, definitions: DefinitionsService): boolean {
     const [object] = objects
-    if (!this.mayBindingsFollow || objects.length > 1 || object?.kind !== "exchange") return false
+    if (!this.mayBindingsFollow && !this.preparing.has(host)) return false
+    if (objects.length > 1 || object?.kind !== "exchange") return false
     return object.exchange.autoDelete && definitions.isSource?.(tenant, object.exchange.name) === true
   }
 
@@ -144,8 +158,22 @@ export class ChangeBacklog<Host> {
 
   private *applyEach(host: Host, changes: Changes, openings: Set<Effect.Latch> | undefined): Generator<void, void> {
     for (const change of changes) {
+      for (let steps = host.stepsBefore(change); steps !== undefined && !this.isStopped; steps = host.stepsBefore(change))
+        yield* this.prepare(host, steps)
       if (this.isStopped) return
       yield this.applyOne(host, change, true, openings && change.definition.kind === "queue" ? track(openings) : undefined)
+    }
+  }
+
+  private *prepare(host: Host, steps: Iterable<void>): Generator<void, void> {
+    this.preparing.add(host)
+    try {
+      for (const _ of steps) {
+        yield
+        if (this.isStopped) return
+      }
+    } finally {
+      this.preparing.delete(host)
     }
   }
 

@@ -4,11 +4,27 @@
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Policy } from "../exchanges/Definitions.js"
 import type { Exchange } from "../exchanges/Exchange.js"
+import type { HostPorts } from "../exchanges/HostPorts.js"
 import { policyFor } from "../exchanges/Policies.js"
+import type { Topology } from "../exchanges/Topology.js"
+import type { ConditionalDeletions } from "./ConditionalDeletions.js"
 
 export const followPolicy = (exchange: Exchange, policies: ReadonlyArray<Policy>): void => {
   const alternate = policyFor(policies, exchange.declaration)?.definition.get("alternate-exchange")
   exchange.policyAlternate = alternate?.type === "S" ? alternate.value : undefined
+}
+
+export function* followPolicies(
+  { policies, topology }: { readonly policies: ReadonlyArray<Policy>; readonly topology: Topology },
+  ports: Pick<HostPorts, "settingsOf">,
+  deletions: Pick<ConditionalDeletions, "configure">
+): Generator<void> {
+  for (const exchange of topology.exchangesByName.values()) yield followPolicy(exchange, policies)
+  topology.epoch++
+  for (const hosted of topology.queuesByName.values()) {
+    const settings = ports.settingsOf(hosted.definition, policyFor(policies, hosted.definition))
+    yield settings === hosted.queue.settings ? undefined : deletions.configure(hosted, settings)
+  }
 }
 
 export class PolicyPass {

@@ -7,6 +7,7 @@
  * - If a deleted tenant has very many transient exchanges or bindings, those exchanges are abandoned at once, and their names are reserved. Until
  *   the steps have ended, no object takes its bindings with it, because thousands of durable objects may be removed in one turn.
  */
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
@@ -27,6 +28,7 @@ const exchangesAtOnceMax = 1000
 const workPerTurn = 2000
 const workPerQueue = 20
 const workPerExchange = 2
+const bindingsPerPortion = 50
 
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
@@ -86,12 +88,16 @@ export class Removals {
     if (hosted?.isAbandoned === true) this.host.endQueue(hosted)
   }
 
-  /** Removes at once all that an earlier object of the name has left. A stored successor needs this, because it cannot wait. */
+  /** Removes at once all that an earlier object of the name has left. A stored successor needs this. */
   finish(kind: Kind, name: string): void {
-    if (!this.isScheduled) return
+    if (this.isScheduled) finishAtOnce(this.finishInSteps(kind, name))
+  }
+
+  /** Does the same, and yields between portions of bindings. */
+  *finishInSteps(kind: Kind, name: string): Generator<void> {
     if (kind === "queue") this.endIfAbandoned(name)
     else if (this.isAbandoned(kind, name)) this.remove(kind, name)
-    this.unbind(keyOf(kind, name), Number.POSITIVE_INFINITY)
+    while (this.unbind(keyOf(kind, name), bindingsPerPortion) > 0) yield
   }
 
   /** Whether the name is reserved. If it is, `again` is called when it is free, and `failed` gets what that throws. */
@@ -107,7 +113,7 @@ export class Removals {
     else callback()
   }
 
-  private isReserved(kind: Kind, name: string): boolean {
+  isReserved(kind: Kind, name: string): boolean {
     if (!this.isScheduled) return false
     return this.bindingsByKey.has(keyOf(kind, name)) || this.isAbandoned(kind, name)
   }
