@@ -35,6 +35,7 @@ import type { MergedList } from "./ListOrder.js"
 import type { OpenBeyondLoopback } from "./ProtocolListeners.js"
 import type { Routes } from "./Routes.js"
 import type { ServerSettings } from "./ServerSettings.js"
+import type { ClusterLook } from "./Watches.js"
 
 /** It provides `A`, may fail to start with `E`, and needs `R`. */
 export interface Protocol<A, E, R, Listen extends AnyFurtherListenOptions = AnyFurtherListenOptions> {
@@ -140,7 +141,7 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
   }>
 }
 
-export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings
+export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings | ClusterLook
 
 export interface Resources {
   /** Role and schemas of each route of `router`. */

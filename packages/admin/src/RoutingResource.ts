@@ -13,7 +13,6 @@ import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
@@ -25,10 +24,9 @@ import { SubscribersQuery, TenantQuery } from "./Queries.js"
 import { type Routes, viewer } from "./Routes.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { connectionOf } from "./TrialRights.js"
-import type { Look } from "./Watches.js"
+import { ClusterLook } from "./Watches.js"
 
-/** Asks the admin API of the whole cluster from within a request. */
-export class ClusterLook extends Context.Tag("@effectmq/admin/ClusterLook")<ClusterLook, Look>() {}
+export { ClusterLook }
 
 export const routes: Routes = {
   "POST /routing/try": viewer("Where a message would go, and what would stop it; changes nothing", {

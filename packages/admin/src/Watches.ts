@@ -24,6 +24,9 @@ export interface Answer {
 /** What the path answers whoever has the role, or that one caller. */
 export type Look = (path: string, role: AdminRole, caller?: AdminCallerService) => Effect.Effect<Answer>
 
+/** Asks the admin API of the whole cluster from within a request. */
+export class ClusterLook extends Context.Tag("@effectmq/admin/ClusterLook")<ClusterLook, Look>() {}
+
 type Listener = (answer: Answer) => void
 
 interface Watch {

@@ -161,6 +161,32 @@ describe("AMQP in a cluster", () => {
       expect(body).toEqual({ imported: { queues: 1 }, skipped: [] })
     })
 
+    it("refuses to import durable objects under the names of transient ones, as the home does", async () => {
+      const channel = await (await come(places.home)).createChannel()
+      await channel.assertQueue("held", { durable: false })
+      await channel.assertQueue("locked", { durable: true, exclusive: true })
+      await channel.assertExchange("held", "direct", { durable: false })
+      const queues = ["held", "locked", "free"].map((name) => ({ vhost: "/", name, durable: true }))
+      const file = { queues, exchanges: [{ vhost: "/", name: "held", type: "direct", durable: true }] }
+      // The tenant in the query decides which node imports.
+      const names = ["e", "f", "g", "h", "i", "j"]
+      await cluster.call(1, "POST", "amqp/definitions", { vhosts: names.map((name) => ({ name })) })
+      for (const name of names)
+        await cluster.call(1, "PUT", `amqp/exchanges/first?tenant=${name}`, { type: "direct", durable: true })
+      const nodes = (await cluster.status(1))?.nodes ?? []
+      const others = nodes.flatMap(({ holds, nodeId }) => (nodeId === places.home ? [] : (holds?.virtualHosts ?? [])))
+      const reportOf = async (tenant: string | undefined) => {
+        const { body } = await cluster.call(places.other, "POST", `amqp/definitions?tenant=${tenant}`, file)
+        const { failed = [], imported } = body as { readonly failed?: Array<string>; readonly imported: object }
+        return { failed: failed.sort(), imported }
+      }
+      const report = await reportOf(others[0])
+      expect([report.imported, report.failed.length]).toEqual([{ queues: 1 }, 3])
+      expect(await reportOf("default")).toEqual(report)
+      for (const name of ["held", "locked", "free"]) await channel.deleteQueue(name)
+      await channel.deleteExchange("held")
+    })
+
     it("gets a list that is larger than a frame between nodes", async () => {
       const channel = await (await come(places.home)).createChannel()
       const { queue } = await channel.assertQueue("", { exclusive: true })

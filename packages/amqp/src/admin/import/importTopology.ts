@@ -12,7 +12,8 @@ import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { badRequest, knownTenant } from "@effectmq/admin/AdminRequest"
+import { type AdminError, badRequest, knownTenant } from "@effectmq/admin/AdminRequest"
+import { makeExchangeNameCheck, makeQueueNameCheck } from "../../internal/admin/transientNames.js"
 import { bind, bindAll, declareExchange, declareQueue, policyProblem } from "../AmqpDeclarations.js"
 import { asked, hostOf } from "../AmqpHost.js"
 import { expressionOf } from "./permissionRules.js"
@@ -96,8 +97,13 @@ const knownBinders = (known: Binding | undefined) => known?.binders
 export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
     const hostOfTenant = yield* Effect.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
-    const make = (kind: string, name: string, vhost: string | undefined, act: (host: VirtualHost) => ReturnType<typeof bind>) =>
-      report.try(kind, nameIn(name, vhost), Effect.flatMap(hostOfTenant(tenantOf(vhost)), act))
+    const make = <R>(
+      kind: string,
+      name: string,
+      vhost: string | undefined,
+      act: (host: VirtualHost) => Effect.Effect<unknown, AdminError, R>
+    ) => report.try(kind, nameIn(name, vhost), Effect.flatMap(hostOfTenant(tenantOf(vhost)), act))
+    const [checkExchangeName, checkQueueName] = yield* Effect.all([makeExchangeNameCheck, makeQueueNameCheck])
 
     for (const [kind, policies] of Object.entries({
       operator_policies: operatorPoliciesOf(given, report),
@@ -115,11 +121,15 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
     yield* forEachNamed(
       given.exchanges.filter(({ name }) => name !== ""),
       ({ auto_delete: autoDelete, vhost, ...exchange }) =>
-        make("exchanges", exchange.name, vhost, (host) => declareExchange(host, { ...exchange, autoDelete }))
+        make("exchanges", exchange.name, vhost, (host) =>
+          Effect.zipRight(checkExchangeName(host, tenantOf(vhost), exchange), declareExchange(host, { ...exchange, autoDelete }))
+        )
     )
     yield* forEachNamed(given.queues, ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
       make("queues", queue.name, vhost, (host) =>
-        queue.name === "" ? Effect.fail(badRequest("a queue needs a name")) : declareQueue(host, { ...queue, autoDelete })
+        queue.name === ""
+          ? Effect.fail(badRequest("a queue needs a name"))
+          : Effect.zipRight(checkQueueName(host, tenantOf(vhost), queue), declareQueue(host, { ...queue, autoDelete }))
       )
     )
     const bindSome = (some: RabbitDefinitions["bindings"]) =>
