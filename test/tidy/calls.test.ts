@@ -139,6 +139,11 @@ describe("calls", () => {
     expect(callsOf(product, pattern, "name isOutcomeUnknown, or use definiteError of storage/WriteOutcome")).toEqual([])
   })
 
+  it("the admin API makes no Request, whose first use stalls the node to load an HTTP client", () => {
+    const among = product.filter(({ path }) => path.startsWith("packages/admin/"))
+    expect(callsOf(among, /\bnew Request\(/g, "use requestOf of internal/forwardedHttp")).toEqual([])
+  })
+
   it("only TopicShard derives the options of a topic's shards", () => {
     const among = product.filter(({ path }) => path !== "packages/storage/src/TopicShard.ts")
     expect(callsOf(among, /\bshardOptionsOf\(/g, "use openPartition of storage/TopicShard")).toEqual([])

@@ -13,9 +13,29 @@ interface Sample {
   readonly totals: Totals
 }
 
-const samplesByOwner = new WeakMap<object, { older: Sample; newer: Sample }>()
+/** The earlier totals of one owner. */
+export class Samples {
+  private older: Sample | undefined = undefined
+  private newer: Sample | undefined = undefined
 
-/** `owner`: the queue or connection that has these totals. A counter that has started again has the rate 0. */
+  /** Records the totals, and returns how much each has changed per second. */
+  changesOf<A extends Totals>(totals: A, nowMs: number): A {
+    if (this.newer === undefined || nowMs - this.newer.atMs >= sampleMs) {
+      this.older = this.newer
+      this.newer = { atMs: nowMs, totals }
+    }
+    const older = this.older ?? this.newer
+    const spanMs = Math.max(spanMsMin, nowMs - older.atMs)
+    const changes: Record<string, number> = {}
+    for (const key in totals) changes[key] = Math.round((10_000 * (totals[key] - older.totals[key])) / spanMs) / 10
+    return changes as A
+  }
+}
+
+/** V8 rehashes a weak map at once, which takes 50 ms at 170,000 entries. Owners that are listed in such numbers keep their own `Samples`. */
+const samplesByOwner = new WeakMap<object, Samples>()
+
+/** `owner`: the object that has these totals. A counter that has started again has the rate 0. */
 export const ratesOf = <A extends Totals>(owner: object, totals: A, nowMs: number): A => {
   const rates: Record<string, number> = changesOf(owner, totals, nowMs)
   for (const key in rates) rates[key] = Math.max(0, rates[key])
@@ -24,13 +44,7 @@ export const ratesOf = <A extends Totals>(owner: object, totals: A, nowMs: numbe
 
 /** The same for figures that may also fall. */
 export const changesOf = <A extends Totals>(owner: object, totals: A, nowMs: number): A => {
-  const now = { atMs: nowMs, totals }
-  const samples = samplesByOwner.get(owner) ?? { older: now, newer: now }
+  const samples = samplesByOwner.get(owner) ?? new Samples()
   samplesByOwner.set(owner, samples)
-  if (nowMs - samples.newer.atMs >= sampleMs) [samples.older, samples.newer] = [samples.newer, now]
-  const { older } = samples
-  const spanMs = Math.max(spanMsMin, nowMs - older.atMs)
-  const changes: Record<string, number> = {}
-  for (const key in totals) changes[key] = Math.round((10_000 * (totals[key] - older.totals[key])) / spanMs) / 10
-  return changes as A
+  return samples.changesOf(totals, nowMs)
 }

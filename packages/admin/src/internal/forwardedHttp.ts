@@ -1,17 +1,29 @@
 /**
- * Requests and responses of other nodes and of watches, without Node's `Request` and `Response`: their first use loads an HTTP client, which stalls the node.
+ * Requests and responses of other nodes, watches and views, without Node's `Request` and `Response`: their first use loads an HTTP client, which stalls the node.
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 
+/** For a request that passes the guard, which looks at the socket for TLS. */
+interface ClientParts {
+  readonly headers: Readonly<Record<string, string>>
+  readonly socket: object
+}
+
 /** Its body can be read as text or JSON. */
-export const requestOf = (method: string, url: string, body: string | undefined): HttpServerRequest.HttpServerRequest => {
+export const requestOf = (
+  method: string,
+  url: string,
+  body: string | undefined,
+  client?: ClientParts
+): HttpServerRequest.HttpServerRequest => {
   const hasBody = method !== "GET" && method !== "HEAD"
   const source = {
     method,
     url: new URL(`http://localhost${url}`).href,
     headers: hasBody ? { "content-type": "application/json" } : {},
-    text: async () => (hasBody ? (body ?? "") : "")
+    text: async () => (hasBody ? (body ?? "") : ""),
+    ...client
   }
   return HttpServerRequest.fromWeb(source as unknown as Request)
 }

@@ -22,6 +22,7 @@ import { addressOf, banned, noRole, sameText, tooManyGuesses } from "../AdminGua
 import { AdminError } from "../AdminRequest.js"
 import { AdminServer, type ApiApp, withErrors } from "../AdminServer.js"
 import type { AdminCall, AdminList, AdminView } from "../AdminView.js"
+import { requestOf } from "./forwardedHttp.js"
 import { IsViewCall } from "./IsViewCall.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "./principalCallers.js"
 import { longBodyOf, wholeResponseOf } from "./Portion.js"
@@ -42,14 +43,13 @@ const askAs =
   (api: ApiApp, client: Client, authorization: string | undefined) =>
   (method: string, path: string, body?: unknown): Effect.Effect<HttpServerResponse, AdminError> =>
     Effect.gen(function* () {
-      const text = body === undefined ? null : yield* stringifyInSlices(body)
+      const text = body === undefined ? undefined : yield* stringifyInSlices(body)
       const { host, origin, traceparent } = client.headers
       const given = { host, origin, traceparent, authorization, "content-length": String(Buffer.byteLength(text ?? "")) }
       const headers = Object.entries(given).filter((header): header is [string, string] => header[1] !== undefined)
-      // The guard looks at the socket for TLS.
-      const source = Object.assign(new Request("http://localhost", { method, headers, body: text }), { socket: socketOf(client) })
-      // The URL is set apart: `Request` would resolve a name such as `..` in it.
-      const request = HttpServerRequest.fromWeb(source).modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
+      const source = requestOf(method, "/", text, { headers: Object.fromEntries(headers), socket: socketOf(client) })
+      // The URL is set apart: `requestOf` would resolve a name such as `..` in it.
+      const request = source.modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
       const response = yield* withErrors(api).pipe(
         Effect.provideService(HttpServerRequest.HttpServerRequest, request),
         Effect.provideService(IsViewCall, true),

@@ -77,7 +77,8 @@ export type Items<A, E = never> = Iterable<A> | Stream.Stream<A, E>
 
 export const isStream = (value: unknown): value is Stream.Stream<unknown, unknown> => hasProperty(value, Stream.StreamTypeId)
 
-const itemsPerLine = 500
+/** A line is converted, written or parsed at once, and the details of a queue take about 30 µs. */
+const itemsPerLine = 200
 
 const slicesOf = <A, E>(items: Items<A, E>): Stream.Stream<ReadonlyArray<A>, E> => {
   if (isStream(items)) return Stream.map(Stream.grouped(items as Stream.Stream<A, E>, itemsPerLine), Chunk.toReadonlyArray)

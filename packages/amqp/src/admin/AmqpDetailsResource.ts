@@ -7,8 +7,9 @@ import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { knownTenant, notFound, ok, okList, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
 import { lookThrough, pageOf } from "@effectmq/admin/NamePages"
 import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
-import { changesOf, ratesOf } from "@effectmq/admin/Rates"
+import { changesOf, ratesOf, Samples } from "@effectmq/admin/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type {
   AmqpConnectionSummary,
   AmqpExchangeDetails,
@@ -16,7 +17,7 @@ import type {
   AmqpQueueDetails,
   AmqpQueueSums
 } from "@effectmq/schemas/admin/AmqpDetails"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AmqpServer } from "../AmqpServer.js"
@@ -75,19 +76,35 @@ const appliedIn = ({ policies }: VirtualHost) => {
   }
 }
 
+/** A counter that has started again has the rate 0. */
+const trendsOf = (hosted: HostedQueue, totals: AmqpFlow, { ready, unacknowledged }: AmqpQueueSummary) => {
+  const { acknowledged, delivered, published, redelivered } = totals
+  const figures = { published, delivered, acknowledged, redelivered, ready, unacknowledged }
+  const changes = (hosted.samples ??= new Samples()).changesOf(figures, performance.now())
+  return {
+    rates: {
+      published: Math.max(0, changes.published),
+      delivered: Math.max(0, changes.delivered),
+      acknowledged: Math.max(0, changes.acknowledged),
+      redelivered: Math.max(0, changes.redelivered)
+    },
+    growth: { ready: changes.ready, unacknowledged: changes.unacknowledged }
+  }
+}
+
 const queueDetailsIn = (host: VirtualHost) =>
   Effect.zipWith(settings, Metadata, ({ "amqp.tenant": root, "node.name": node }, metadata) => {
     const tenantId = tenantOfHost(host.name, root)
     const image = metadata.image()
     const applied = appliedIn(host)
     return (hosted: HostedQueue): AmqpQueueDetails => {
-      const nowMs = performance.now()
       const { definition, queue } = hosted
       const replicas = groupOf(image, definition.placement?.group ?? hostGroupOf(image, tenantId))?.replicas ?? []
       const stores = replicas.flatMap((nodeId) => image.nodesById.get(String(nodeId)) ?? [])
       const namesOf = (some: typeof stores) => (stores.length === 0 ? [node] : some.map(({ name }) => name))
       const totals: AmqpFlow = queue.totals?.() ?? noFlow
       const summary = queueSummary(hosted)
+      const { growth, rates } = trendsOf(hosted, totals, summary)
       return Object.assign(summary, applied(definition), {
         node: (definition.placement && ownerNodeOf(image, definition.placement.group)?.name) ?? node,
         available: queue.fault === undefined,
@@ -97,8 +114,8 @@ const queueDetailsIn = (host: VirtualHost) =>
         online: namesOf(stores.filter(({ fencedAtMs }) => fencedAtMs === undefined)),
         topic: queue.foreignTopic ?? queue.ownTopic,
         totals,
-        rates: ratesOf(queue, totals, nowMs),
-        growth: changesOf(hosted, { ready: summary.ready, unacknowledged: summary.unacknowledged }, nowMs)
+        rates,
+        growth
       })
     }
   })
@@ -156,7 +173,11 @@ const queueRange = Effect.gen(function* () {
   const found = yield* withName(all, (one) => one, name, regex)
   const [from, to] = reverse ? [Math.max(0, found.length - skip - limit), found.length - skip] : [skip, skip + limit]
   const names = from >= Math.min(to, found.length) ? [] : (yield* pageOf(found, (one) => one, { limit: to })).items.slice(from)
-  const queues = names.flatMap((one) => queuesByName.get(one) ?? []).map(yield* queueDetailsIn(host))
+  const [shown, detailsOf] = [names.flatMap((one) => queuesByName.get(one) ?? []), yield* queueDetailsIn(host)]
+  const queues: Array<AmqpQueueDetails> = []
+  yield* inSteps(function* () {
+    for (const hosted of shown) yield queues.push(detailsOf(hosted))
+  })
   const range = { total: all.length, matching: found.length, queues: reverse ? queues.reverse() : queues }
   return ok(sums === true ? { ...range, sums: yield* sumsOf(host) } : range)
 })
@@ -169,7 +190,7 @@ const showQueue = Effect.gen(function* () {
 const listExchanges = Effect.gen(function* () {
   const { host, wished } = yield* wishedPage
   const { items } = yield* pageOf(host.topology.exchangesByName.values(), ({ name }) => name, wished)
-  return ok(items.map(exchangeDetailsIn(host)))
+  return yield* okList(items, exchangeDetailsIn(host))
 })
 
 const showExchange = Effect.gen(function* () {

@@ -23,6 +23,8 @@ export interface HostedQueue {
   isDeleted: boolean
   /** Set when it has ended for clients and waits for its turn to leave the topology. */
   isAbandoned?: boolean
+  /** Set when the admin API first asks for its rates. */
+  samples?: { changesOf<A extends Readonly<Record<string, number>>>(totals: A, nowMs: number): A }
   readonly definition: QueueDefinition
   readonly queue: Queue
   /** The connection that has an exclusive queue; undefined: it is for all. */

@@ -1,7 +1,7 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/AdminRequest"
@@ -178,7 +178,9 @@ export class ViewRequest {
     return Effect.gen(this, function* () {
       const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call, this.list))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
-      const ofHost = (host: Host) => Effect.map(unlessMissing(list(host)), (items) => items ?? [])
+      // A short list of this node is read without a turn of the event loop, and there may be thousands of them.
+      const pause = makePause()
+      const ofHost = (host: Host) => Effect.map(Effect.zipRight(pause, unlessMissing(list(host))), (items) => items ?? [])
       return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })
   }

@@ -44,7 +44,7 @@ const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): Effect.E
       const byKey = yield* inSteps(() =>
         sortInSteps(keyed, (left, right) => (left.key < right.key ? -1 : left.key > right.key ? 1 : 0))
       )
-      inOrder = byKey.map(({ item }) => item)
+      inOrder = yield* converted(byKey, ({ item }) => item)
     }
     return query.get("sort_reverse") === "true" ? inOrder.toReversed() : inOrder
   })

@@ -1,6 +1,7 @@
 /** `/api/queues`. */
 import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpQueueDetails, AmqpQueueRange, AmqpQueueSums } from "@effectmq/schemas/admin/AmqpDetails"
+import { makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -49,18 +50,38 @@ export const queueTotals = (queues: ReadonlyArray<AmqpQueueSums>) => {
   ])
 }
 
+const addedUp = (queues: ReadonlyArray<AmqpQueueSums>): AmqpQueueSums => {
+  const flowOf = (field: "totals" | "rates") => ({
+    published: sumOf(queues, (one) => one[field].published),
+    delivered: sumOf(queues, (one) => one[field].delivered),
+    acknowledged: sumOf(queues, (one) => one[field].acknowledged),
+    redelivered: sumOf(queues, (one) => one[field].redelivered)
+  })
+  return {
+    ready: sumOf(queues, (one) => one.ready),
+    unacknowledged: sumOf(queues, (one) => one.unacknowledged),
+    consumers: sumOf(queues, (one) => one.consumers),
+    totals: flowOf("totals"),
+    rates: flowOf("rates"),
+    growth: {
+      ready: sumOf(queues, (one) => one.growth?.ready ?? 0),
+      unacknowledged: sumOf(queues, (one) => one.growth?.unacknowledged ?? 0)
+    }
+  }
+}
+
 /** Up to so many queues, the rates of a virtual host are the sums of those of its queues. */
 const summedQueuesMax = 1000
 
-/** The number of queues of a virtual host, and figures that add up to theirs. */
+/** The number of queues of a virtual host, and the sums of their figures as one part, if there are any. */
 export const queueSums = (host: Host): Answer<{ readonly count: number; readonly parts: ReadonlyArray<AmqpQueueSums> }> =>
   Effect.gen(function* () {
     // A node of an earlier release refuses the parameter, or does not know the route.
     const range = yield* Effect.option(host.get<AmqpQueueRange>("/amqp/details/queue-range?limit=0&sums=true"))
     if (range._tag === "Some" && range.value.sums !== undefined && range.value.total > summedQueuesMax)
       return { count: range.value.total, parts: [range.value.sums] }
-    const parts = yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)
-    return { count: parts.length, parts }
+    const queues = yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)
+    return { count: queues.length, parts: queues.length === 0 ? [] : [addedUp(queues)] }
   })
 
 /** RabbitMQ names the type among the arguments of every queue. */
@@ -101,7 +122,9 @@ const pageOf = (request: ViewRequest, hosts: ReadonlyArray<Host>) =>
       const reverse = request.isSet("sort_reverse")
       const filter = `name=${escaped(request.query.get("name") ?? "")}&regex=${request.isSet("use_regex")}&reverse=${reverse}`
       const page = { total: 0, matching: 0, shown: [] as Array<unknown> }
+      const pause = makePause()
       for (const host of reverse ? [...hosts].reverse() : hosts) {
+        yield* pause
         const range = `skip=${Math.max(0, skip - page.matching)}&limit=${size - page.shown.length}`
         const { matching, queues, total } = yield* host.get<AmqpQueueRange>(`/amqp/details/queue-range?${filter}&${range}`)
         page.total += total
