@@ -27,6 +27,11 @@ export class DueQueue<V> {
     }
   }
 
+  /** In no order. The heap must not change meanwhile. */
+  *entries(): Generator<readonly [dueMs: number, value: V]> {
+    for (const [index, value] of this.values.entries()) yield [this.times[index] as number, value]
+  }
+
   /** Takes out all that the owner would ignore. */
   retain(isWanted: (value: V) => boolean): void {
     const times = this.times.splice(0)

@@ -6,6 +6,7 @@
  * - A delayed message is removed from the shard only after its publish was taken over. A crash between the two is found at the
  *   next start by its origin in the log. Where it is not there, nothing durable matched: then it may be published again, and at
  *   QoS 2 those who are connected get it only once its removal is durable.
+ * - No message leaves the heap while one of the `jobs` is unfinished, so none overtakes a message that a job has yet to reach.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -27,6 +28,8 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../core/DueQueue.js"
 import { LargeMap } from "../core/LargeMap.js"
+import { LargeSet } from "../core/LargeSet.js"
+import { JobQueue } from "../internal/JobQueue.js"
 import { WaitingMessage } from "../internal/WaitingMessage.js"
 import type { Message } from "../Message.js"
 import { appendMessage, messageAt } from "../MessageRecord.js"
@@ -83,7 +86,7 @@ const retriedShare = 0.1
 const cancelledMax = 1024
 const prunedCount = 4
 
-/** Due messages that are published in one turn of the event loop. */
+/** Due messages that are published in one turn of the event loop, and messages that the jobs visit in one. */
 const firedPerTurnMax = 1000
 
 export class Delayed {
@@ -93,7 +96,9 @@ export class Delayed {
   /** By id, the messages whose publish has failed. A retry publishes the same object, by which exchanges skip the queues that have it. */
   private readonly retried = new Map<string, Message>()
   private retriedBytes = 0
-  private readonly queue = new DueQueue<string>()
+  private queue = new DueQueue<string>()
+  /** Passes over what may be all messages. */
+  private readonly jobs = new JobQueue()
   /** Messages that are due only by a clock that is in doubt. */
   private readonly postponed = new DueQueue<string>()
   /** The latest time at which a message was received, by the clock of that moment. */
@@ -106,7 +111,7 @@ export class Delayed {
   private publish: ((message: Message, acknowledger: Acknowledger) => void) | undefined
   private publishToExchange: typeof this.publish
   /** Fell due before their protocol had started. */
-  private readonly early: Array<DelayedEntry> = []
+  private early: Array<DelayedEntry> = []
   /** Whether its publisher may publish it still, asked as it is due; what may not be goes. */
   mayPublish: ((message: Message, scheduling: Scheduling) => boolean) | undefined
   /** Brings this node's metadata up to date. Old metadata would make a new user or a new right look revoked. */
@@ -114,7 +119,8 @@ export class Delayed {
   /** Tells this store from those of other shard groups, which give the same ids. Without it, due messages get no source ids here. */
   groupId: number | undefined
   /** Due messages that wait for `catchUp`: each publisher's first refused one, and its later ones, which must not overtake it. */
-  private readonly doubtedByPublisher = new Map<string, Array<DelayedEntry>>()
+  private doubted: Array<DelayedEntry> = []
+  private doubtedPublishers = new LargeSet<string>()
   private isCatchingUp = false
   /** While this is true, protocols refuse delayed messages from clients. `schedule` ignores it, because dead letters and retries must wait. */
   isHeapFull: () => boolean = () => false
@@ -129,7 +135,10 @@ export class Delayed {
     this.life = shard.endOffset()
     this.table = new StateTable(shard, time, codecOf(check), {
       get: (id) => this.entriesById.get(id),
-      set: (_id, entry) => this.remember(entry),
+      set: (_id, entry) => {
+        this.remember(entry)
+        this.latestReceivedMs = Math.max(this.latestReceivedMs, entry.receivedAtMs ?? 0)
+      },
       delete: (id) => this.forget(id)
     })
   }
@@ -162,7 +171,18 @@ export class Delayed {
   }
 
   private resume(): void {
-    for (const { dueMs, id } of this.early.splice(0)) this.queue.push(dueMs, id)
+    this.startJob(this.requeueEarly())
+  }
+
+  private *requeueEarly(): Generator<void> {
+    const { early } = this
+    this.early = []
+    for (const { dueMs, id } of early) yield this.queue.push(dueMs, id)
+  }
+
+  private startJob(job: Iterator<void>): void {
+    this.jobs.add(job)
+    this.jobs.run(firedPerTurnMax)
     this.arm()
   }
 
@@ -259,7 +279,6 @@ export class Delayed {
     this.entriesById.set(entry.id, entry)
     this.sizeBytes += entry.sizeBytes
     this.overheadBytes += entry.overheadBytes
-    this.latestReceivedMs = Math.max(this.latestReceivedMs, entry.receivedAtMs ?? 0)
   }
 
   private forget(id: string): boolean {
@@ -274,7 +293,7 @@ export class Delayed {
   private arm(): void {
     this.stopTimer?.()
     this.stopTimer = undefined
-    const dueMs = this.queue.nextMs()
+    const dueMs = this.jobs.isEmpty ? this.queue.nextMs() : this.time.nowMs()
     const mayChange = this.postponed.size > 0 || (dueMs !== undefined && (postponedMs() > 0 || this.hasFutureStamps()))
     const recheckMs = !mayChange ? undefined : this.time.nowMs() + recheckPostponedMs
     const nextMs = recheckMs === undefined ? dueMs : Math.min(recheckMs, dueMs ?? recheckMs)
@@ -287,26 +306,24 @@ export class Delayed {
   }
 
   /** A message that was received while the clock was far ahead would wait until that time comes. Its delay is counted again from now. */
-  private restartFutureDelays(nowMs: number): void {
-    const delaysById = new Map<string, number>()
-    const isWaiting = (id: string): boolean => {
-      const { dueMs = 0, scheduling } = this.entriesById.get(id) ?? {}
-      const receivedAtMs = scheduling?.receivedAtMs ?? 0
-      // A due time before the time of receipt was named by the publisher, and does not depend on the wrong clock.
-      if (receivedAtMs <= nowMs + toleranceMs || dueMs < receivedAtMs) return true
-      delaysById.set(id, dueMs - receivedAtMs)
-      return false
-    }
-    this.queue.retain(isWaiting)
-    for (const [id, delayMs] of delaysById) this.queue.push(nowMs + delayMs, id)
+  private *restartFutureDelays(nowMs: number): Generator<void> {
+    const before = this.queue
+    this.queue = new DueQueue()
     this.latestReceivedMs = nowMs
+    for (const [queuedMs, id] of before.entries()) {
+      const { dueMs = 0, receivedAtMs = 0 } = this.entriesById.get(id) ?? {}
+      // A due time before the time of receipt was named by the publisher, and does not depend on the wrong clock.
+      const isRight = receivedAtMs <= nowMs + toleranceMs || dueMs < receivedAtMs
+      yield this.queue.push(isRight ? queuedMs : nowMs + (dueMs - receivedAtMs), id)
+    }
   }
 
   private fire(): void {
     const nowMs = this.time.nowMs()
-    if (this.hasFutureStamps()) this.restartFutureDelays(nowMs)
+    if (this.jobs.isEmpty && this.hasFutureStamps()) this.jobs.add(this.restartFutureDelays(nowMs))
+    this.jobs.run(firedPerTurnMax)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let count = 0; count < firedPerTurnMax; count++) {
+    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty; count++) {
       const id = pop()
       if (id === undefined) break
       const entry = this.entriesById.get(id)
@@ -325,13 +342,12 @@ export class Delayed {
     const message = this.retried.get(id) ?? entry.message
     const publish = message.topic === exchangeTopic ? this.publishToExchange : this.publish
     if (publish === undefined) return void this.early.push(entry)
-    const doubted = this.doubtedByPublisher.get(message.publisher)
-    if (doubted !== undefined) return void doubted.push(entry)
+    if (this.doubtedPublishers.has(message.publisher)) return void this.doubted.push(entry)
     // An exchange checks the rights of its publishers by itself.
     if (message.publisher !== exchangePublisher && scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
-      if (isCurrent) this.cancel(id)
-      else this.doubtedByPublisher.set(message.publisher, [entry])
-      return
+      if (isCurrent) return void this.cancel(id)
+      this.doubtedPublishers.add(message.publisher)
+      return void this.doubted.push(entry)
     }
     if (this.groupId !== undefined && isNumberedId(id)) {
       // A restore brings numbers back, but not the times.
@@ -344,25 +360,30 @@ export class Delayed {
   }
 
   private resolveDoubts(): void {
-    const { doubtedByPublisher } = this
-    if (this.isCatchingUp || doubtedByPublisher.size === 0 || this.publish === undefined) return
-    this.isCatchingUp = true
     // Messages that fall due during the call need another one.
-    const countsByPublisher = Array.from(doubtedByPublisher, ([publisher, { length }]) => [publisher, length] as const)
-    const next = () => {
-      this.isCatchingUp = false
-      this.resolveDoubts()
-    }
+    const coveredCount = this.doubted.length
+    if (this.isCatchingUp || coveredCount === 0 || this.publish === undefined) return
+    this.isCatchingUp = true
     this.catchUp?.((isCurrent) => {
-      if (!isCurrent) return void this.time.after(retryMs, next)
-      for (const [publisher, count] of countsByPublisher) {
-        const doubted = doubtedByPublisher.get(publisher) ?? []
-        doubtedByPublisher.delete(publisher)
-        for (const [at, entry] of doubted.entries())
-          if (this.entriesById.get(entry.id) === entry) this.publishDue(entry, at < count)
-      }
-      next()
+      if (isCurrent) this.startJob(this.publishDoubted(coveredCount))
+      else this.time.after(retryMs, () => this.endCatchUp())
     })
+  }
+
+  private *publishDoubted(coveredCount: number): Generator<void> {
+    const { doubted } = this
+    this.doubted = []
+    this.doubtedPublishers = new LargeSet()
+    for (const [at, entry] of doubted.entries()) {
+      if (this.entriesById.get(entry.id) === entry) this.publishDue(entry, at < coveredCount)
+      yield
+    }
+    this.endCatchUp()
+  }
+
+  private endCatchUp(): void {
+    this.isCatchingUp = false
+    this.resolveDoubts()
   }
 
   /** Whether a message that is due may stay for another try without crowding out those that are not due yet. */
