@@ -109,6 +109,21 @@ it.each([
   expect([[...offlineFilters.unknown], offlineFilters.table.size]).toEqual([unknown, filterCount])
 })
 
+it("after a restart, has the routes of an offline group before it joins, and drops them when the group returns", () => {
+  const first = starting(["a", "b/#"])
+  for (const group of [online, offline]) {
+    first.offlineFilters.follow(group)
+    first.commitAll()
+  }
+  const { commitAll, offlineFilters } = starting([], first.shard.afterCrash(0))
+  const added = vi.spyOn(offlineFilters.table, "set")
+  offlineFilters.follow(groupThatIs(true, false))
+  expect([offlineFilters.table.size, added.mock.calls.length]).toEqual([2, 0])
+  offlineFilters.follow(groupThatIs(false, false))
+  commitAll()
+  expect([offlineFilters.table.size, [...offlineFilters.unknown]]).toEqual([0, [groupId]])
+})
+
 it("removes all filters of a group that has left the cluster", () => {
   const { commitAll, offlineFilters } = starting(["a"])
   offlineFilters.follow(online)

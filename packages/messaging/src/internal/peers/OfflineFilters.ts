@@ -6,24 +6,23 @@
  *
  * Invariant: the filters in the store cover the group's stored subscriptions. Release 0.6.0 relies on that too, and reads the same records.
  */
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import type { Barrier } from "../../core/Barrier.js"
-import { LargeSet } from "../../core/LargeSet.js"
-import { storedKind } from "../../core/OwnRoutes.js"
-import { PeerTable, RouteSource } from "../../core/PeerTable.js"
+import type { LargeSet } from "../../core/LargeSet.js"
+import type { PeerTable } from "../../core/PeerTable.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerStore } from "./PeerStore.js"
+import { everything, type StoredFilters } from "./StoredFilters.js"
 
-const everything = "#"
 const stepsPerRound = 2000
 
 export class OfflineFilters {
   /** The stored filters of the groups whose routes are missing. */
-  readonly table = new PeerTable()
+  readonly table: PeerTable
   /** Those of these groups that get every message. */
   readonly unknown = new Set<number>()
-  private readonly filtersByGroup = new Map<number, LargeSet<string>>()
-  private readonly sourcesByGroup = new Map<number, RouteSource>()
+  private readonly stored: StoredFilters
   private readonly tasksByGroup = new Map<number, Iterator<void>>()
 
   constructor(
@@ -32,7 +31,8 @@ export class OfflineFilters {
     private readonly routes: PeerTable,
     private readonly barrier: Barrier
   ) {
-    for (const [groupId, filter] of store.filters()) this.filtersOf(groupId).add(filter)
+    this.stored = store.storedFilters
+    this.table = this.stored.table
   }
 
   /** To be called when the group appears, goes offline, returns, or its `isSynced` changes. */
@@ -47,9 +47,12 @@ export class OfflineFilters {
       this.add(groupId, everything)
       this.store.whenWritten(() => this.barrier.end(operation))
     }
-    this.forget(groupId)
-    if (!isSynced && filters.has(everything)) this.unknown.add(groupId)
-    else if (!isSynced) this.load(groupId, filters)
+    const needsRoutes = !isSynced && !filters.has(everything)
+    if (!needsRoutes || !this.stored.sourcesByGroup.has(groupId)) {
+      this.forget(groupId)
+      if (needsRoutes) finishAtOnce(this.stored.route(groupId))
+      else if (!isSynced) this.unknown.add(groupId)
+    }
     if (!isOffline) this.run(groupId, this.removeAllBut(groupId, everything))
     else if (isSynced) this.run(groupId, this.save(groupId, outage))
     this.space.routes.invalidate()
@@ -62,17 +65,11 @@ export class OfflineFilters {
     this.run(groupId, this.removeAllBut(groupId, undefined))
   }
 
-  private load(groupId: number, filters: Iterable<string>): void {
-    const source = new RouteSource(groupId)
-    this.sourcesByGroup.set(groupId, source)
-    for (const filter of filters) this.table.set(source, filter, storedKind)
-  }
-
   private forget(groupId: number): void {
-    const source = this.sourcesByGroup.get(groupId)
+    const source = this.stored.sourcesByGroup.get(groupId)
     this.tasksByGroup.delete(groupId)
     this.unknown.delete(groupId)
-    this.sourcesByGroup.delete(groupId)
+    this.stored.sourcesByGroup.delete(groupId)
     if (source === undefined) return
     source.isRetired = true
     this.run(-groupId, this.table.sweep())
@@ -122,8 +119,6 @@ export class OfflineFilters {
   }
 
   private filtersOf(groupId: number): LargeSet<string> {
-    let filters = this.filtersByGroup.get(groupId)
-    if (filters === undefined) this.filtersByGroup.set(groupId, (filters = new LargeSet()))
-    return filters
+    return this.stored.of(groupId)
   }
 }

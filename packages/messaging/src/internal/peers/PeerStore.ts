@@ -12,6 +12,7 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import * as Effect from "effect/Effect"
 import { LargeMap } from "../../core/LargeMap.js"
 import type { Time } from "../../Time.js"
+import { StoredFilters } from "./StoredFilters.js"
 import { WillRecords } from "./WillRecords.js"
 
 export type { Copied, Heard }
@@ -20,6 +21,8 @@ export type Place = readonly [source: number, offset: number]
 
 export class PeerStore {
   readonly wills: WillRecords
+  /** Filled when the store opens. `OfflineFilters` keeps it up to date. */
+  readonly storedFilters = new StoredFilters()
   private readonly table: StateTable<unknown>
   private readonly found = new LargeMap<string, unknown>()
 
@@ -46,6 +49,7 @@ export class PeerStore {
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
       yield* inSteps(() => store.wills.open(isRestored))
+      yield* inSteps(() => store.storedFilters.open(store.filters()))
       store.replace("history", history)
       if (store.log === undefined || isRestored) store.table.set("log", newName())
       return store
