@@ -20,6 +20,7 @@ import type { SessionContext, SessionOutput, SessionPublisher } from "./core/Ses
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
+import { changeInSteps } from "./internal/changeInSteps.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
@@ -232,7 +233,7 @@ export class SessionRegistry {
       if (!this.isExpiring) this.published()
       return this.isExpiring
     }
-    this.context.slices.run({ step })
+    changeInSteps(this.context, step)
   }
 
   /** Visits all sessions: some at once, and the others in later turns of the event loop. */
@@ -332,8 +333,13 @@ export class SessionRegistry {
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
     this.clockShiftMs += byMs
-    const finish = () => void (this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs()))
-    this.visitAll((session) => this.followClock(session), finish)
+    const sessions = this.values()
+    changeInSteps(this.context, () => {
+      const { done, value } = sessions.next()
+      if (done === true) this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
+      else this.followClock(value)
+      return done !== true
+    })
   }
 
   private followClock(session: Session): void {

@@ -149,6 +149,11 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     this.writerOf(clientId).whenWritten(() => done())
   }
 
+  whenCaughtUp(done: () => void): void {
+    if (this.writers.reduce((sum, { markedCount }) => sum + markedCount, 0) < sessionsPerRoundMax) done()
+    else this.whenAllWritten(() => done())
+  }
+
   lowestHeld(source: number): number {
     return this.checkpoint[source] ?? 0
   }

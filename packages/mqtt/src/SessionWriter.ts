@@ -79,6 +79,11 @@ export class SessionWriter implements ChangedState<Write> {
     this.writer = new StateWriter(shard, time, this)
   }
 
+  /** The sessions that wait for the next round. */
+  get markedCount(): number {
+    return this.marked.size
+  }
+
   marks(session: Session): Marks {
     let marks = this.marked.get(session)
     if (marks === undefined) {

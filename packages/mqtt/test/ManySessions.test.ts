@@ -1,19 +1,22 @@
 /** Work that must not visit all sessions in one turn, or at all. */
+import { Message } from "@effectmq/messaging/Message"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Session } from "../src/core/Session.js"
+import { droppingMax } from "../src/core/SessionPorts.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const
 const count = 2500
 
-const withOfflineSessions = async () => {
+const withOfflineSessions = async (total = count) => {
   const world = await MqttWorld.make()
   const { registry } = world.tenant
   const client = { accepted: false, saturated: false, publish: () => true, pubrel() {}, followRate() {}, end() {} }
   const request = { version: 5, cleanStart: false, expirySeconds: 1000, will: undefined, user: undefined, address: "" } as const
   const open = (at: number) => registry.open({ ...request, clientId: `device-${at}` }, client)
-  for (let at = 0; at < count; at++) registry.closed(open(at).session, client, "kicked", false)
+  for (let at = 0; at < total; at++) registry.closed(open(at).session, client, "kicked", false)
   world.settle()
   return { open, registry, world }
 }
@@ -47,6 +50,64 @@ it("a session follows a correction of the clock before its turn has come", async
   world.advance(2000)
   world.settle()
   expect(registry.size).toBe(1)
+})
+
+it.each([
+  ["expiry", (world: MqttWorld) => world.advance(1_001_000)],
+  ["a correction of the clock", (world: MqttWorld) => world.time.setClock(5_000_000)]
+])("%s waits for a slow write, so that the next write is small too", async (_, begin) => {
+  const total = 12_000
+  const { world } = await withOfflineSessions(total)
+  const written = vi.spyOn(Session.prototype, "takeGates")
+  onTestFinished(() => written.mockRestore())
+  begin(world)
+  world.advance(0)
+  const counts: Array<number> = []
+  do {
+    written.mockClear()
+    for (const shard of world.shards) shard.commit()
+    world.time.endTick()
+    counts.push(written.mock.calls.length)
+  } while (counts.at(-1) !== 0)
+  expect(Math.max(...counts)).toBeLessThanOrEqual(6000)
+  expect(counts.reduce((sum, one) => sum + one)).toBe(total)
+})
+
+it("sessions go on expiring while their writes are refused", async () => {
+  const { registry, world } = await withOfflineSessions(12_000)
+  for (const shard of world.shards) shard.broken = true
+  world.advance(1_001_000)
+  for (let seconds = 0; seconds < 10; seconds++) {
+    world.settle()
+    world.advance(1000)
+  }
+  expect(registry.size).toBe(0)
+})
+
+it("only a limited number of sessions wait for the log line about their dropped messages", async () => {
+  const { registry, world } = await withOfflineSessions(droppingMax + 100)
+  for (const session of registry.values()) session.lost(1, "retention")
+  const lines = new ClientLines(() => 0)
+  const asked = vi.spyOn(lines, "take")
+  world.tenants.tellDropped(lines, () => {})
+  expect(asked.mock.calls.length).toBe(droppingMax)
+  expect(world.tenant.counters.droppedLost).toBe(droppingMax + 100)
+})
+
+it("a member of a shared subscription can leave with a very long queue", async () => {
+  const total = 150_000
+  const world = await MqttWorld.make({ mqtt: { queueMax: total, queueBytesMax: 2 ** 30, waitingBytesMax: 2 ** 30 } })
+  const join = (clientId: string) => {
+    const client = world.connect(clientId, { properties: { receiveMaximum: 1 } })
+    client.subscribe("$share/workers/jobs", { qos: 1 })
+    return client
+  }
+  const first = join("first")
+  const message = new Message("jobs", Buffer.from("x"), 0, 1, 1, false, undefined, world.time.nowMs(), 0, "sender", undefined)
+  for (let at = 0; at < total; at++) world.tenant.space.publish(message)
+  join("second")
+  first.cut()
+  expect(world.tenant.counters.totals).toEqual({ inflight: 1, queued: total - 1 })
 })
 
 it("the totals are the sums over the sessions", async () => {

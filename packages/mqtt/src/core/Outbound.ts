@@ -426,8 +426,8 @@ export class Outbound implements SlicedWork {
         delivery.compact()
       }
     }
-    released.push(...this.takeFromQueue(({ group }) => group !== undefined))
-    for (const delivery of released) release(delivery)
+    const queued = this.takeFromQueue(({ group }) => group !== undefined)
+    for (const delivery of released.concat(queued)) release(delivery)
   }
 
   /** The session has ended: nothing is kept. What a group gave at QoS 2 and was sent goes to nobody else [MQTT-4.8.2-5]. */

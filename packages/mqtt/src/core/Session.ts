@@ -22,7 +22,7 @@ import { InboundQos2 } from "./InboundQos2.js"
 import { type Kept, requestOf, storedOf } from "./KeptSubscription.js"
 import { Outbound, type Receiver } from "./Outbound.js"
 import { Replay, type ReplayStart } from "./Replay.js"
-import type { SessionContext, SessionCounters, SessionOutput } from "./SessionPorts.js"
+import { droppingMax, type SessionContext, type SessionCounters, type SessionOutput } from "./SessionPorts.js"
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
 import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./SubscribeTarget.js"
@@ -144,7 +144,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">, count = 1): void {
     this.context.counters[counter] += count
     this.droppedCount += count
-    this.context.dropping?.add(this)
+    const { dropping } = this.context
+    if (dropping !== undefined && dropping.size < droppingMax) dropping.add(this)
   }
 
   lowestHeld(source: number): number {

@@ -54,9 +54,17 @@ export interface SessionJournal<S> {
   willChanged(clientId: string, origin: string, will: StoredWill | undefined, done?: () => void): void
   /** Calls back when all that was marked of the client is durable, or could not be written. */
   whenWritten?(clientId: string, done: () => void): void
+  /** Calls back at once if few changes wait to be written. Otherwise it calls back when they are durable, or could not be written. */
+  whenCaughtUp?(done: () => void): void
   /** The session has ended: everything of it is removed. `filters`: those of its subscriptions. */
   ended(session: S, filters: ReadonlyArray<string>): void
 }
+
+/**
+ * The limit of `SessionContext.dropping`. The log takes ten lines a second, so a whole fleet would stay there for a day, including the sessions
+ * that have ended. A session that finds no room is reported after its next drop.
+ */
+export const droppingMax = 10_000
 
 /** Counted in plain numbers, read at scrape time. */
 export class SessionCounters {
