@@ -175,6 +175,10 @@ export const forEachInSteps = <A, E, R>(
     }
   })
 
+/** Cuts the items into the steps of a job. Effect's `chunksOf` copies the rest of the array for each chunk, which takes quadratic time. */
+export const slicesOf = <A>(items: ReadonlyArray<A>, length: number): Array<Array<A>> =>
+  Array.from({ length: Math.ceil(items.length / length) }, (_, at) => items.slice(at * length, (at + 1) * length))
+
 /** Paces one long job that is written with promises or callbacks: `if (steps.isDue()) await steps.pause()` between its items. */
 export class Steps {
   private count = 0

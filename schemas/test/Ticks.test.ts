@@ -3,7 +3,16 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { sortInSteps } from "../src/sortInSteps.js"
-import { finishAtOnce, finishInSteps, makeRatePause, msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/Ticks.js"
+import {
+  finishAtOnce,
+  finishInSteps,
+  makeRatePause,
+  msUntilTick,
+  repeatOnTicks,
+  sleepUntilDue,
+  slicesOf,
+  Ticker
+} from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
 
@@ -96,4 +105,8 @@ it("shares the time of a turn among the jobs that continue in it", async () => {
   await jobs
   clock.mockRestore()
   expect(Math.max(...turnsMs)).toBe(20)
+})
+
+it("cuts items into slices, of which only the last may be shorter", () => {
+  expect([[], [1, 2], [1, 2, 3]].map((items) => slicesOf(items, 2))).toEqual([[], [[1, 2]], [[1, 2], [3]]])
 })

@@ -9,8 +9,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { forEachInSteps } from "@effectmq/schemas/Ticks"
-import * as Arr from "effect/Array"
+import { forEachInSteps, slicesOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
@@ -47,7 +46,7 @@ const follow = (groupId: number, owners: NameOwners) =>
         fork(retriedLater(recordTenants((isNewCluster ? after.tenantsById : tenants.added).keys())))
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    yield* forEachInSteps(Arr.chunksOf(metadata.image().topicsByName.keys(), namesPerStep), (keys) =>
+    yield* forEachInSteps(slicesOf([...metadata.image().topicsByName.keys()], namesPerStep), (keys) =>
       Effect.sync(() => guard.record(keys))
     )
     fork(retriedLater(recordTenants(metadata.image().tenantsById.keys())))

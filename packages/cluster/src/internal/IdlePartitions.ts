@@ -4,7 +4,7 @@
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
  * The pass at the start runs slowly in the background. Clients open the partitions that they use themselves, and never wait for it.
  */
-import { forEachInSteps, makePause, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -15,7 +15,6 @@ import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardE
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { isCompactionPaused, openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
 import { partitionsIn } from "@effectmq/storage/TopicShards"
-import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Iter from "effect/Iterable"
 import * as Layer from "effect/Layer"
@@ -95,7 +94,7 @@ class IdlePartitions {
         ),
         ([first]) => first
       )
-    return Effect.forEach(Arr.chunksOf(ids, partitionsAtOnce), openSome, { discard: true })
+    return Effect.forEach(slicesOf(ids, partitionsAtOnce), openSome, { discard: true })
   }
 
   /** Waits for a store that is down. A retention may have been raised while this node was down, so the metadata are synced first. */
