@@ -197,7 +197,7 @@ export class Replica {
       await this.openStore()
       // The owner repeats this call for as long as the disk is full, so the ballast is used only if that frees space.
       const hasEntries = this.isWhole || !this.store.isTrimmedTo(this.state.offset)
-      if (hasEntries || this.shards.hasRecordsOutside(shards)) await this.options.logEngine.space?.makeRoomForRemoval?.()
+      if (hasEntries || (await this.shards.hasRecordsOutside(shards))) await this.options.logEngine.space?.makeRoomForRemoval?.()
       if (hasEntries) await this.giveUpWhole()
       else this.resetToCheckpoint()
       if (this.state.lineage !== lineage) {

@@ -1,11 +1,13 @@
 /**
- * A group with very many shards changes its role without opening all of them before its next entry.
+ * A group with very many shards changes its role without opening all of them before its next entry, and is copied and cleared in steps.
  */
+import { entryOperations } from "@effectmq/schemas/journal/JournalEntry"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { run, start } from "@effectmq/testing/EngineHarness"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { copyPieces } from "../src/internal/copyPieces.js"
 import { ShardSet } from "../src/internal/ShardSet.js"
 
 const count = 1000
@@ -55,4 +57,46 @@ it("stops all retention at once when the primary steps down, also if it has not 
   await set.startRetention()
   await set.allow("none")
   expect([retainedCount(), set.startRetention()]).toEqual([0, undefined])
+})
+
+const withTrimmedShards = (shardCount: number) => {
+  const set = new ShardSet([], "", run)
+  const shard = { startOffset: () => 5, committedOffset: () => 9, sizeBytes: () => 100_000 } as never
+  const options: ShardOptions = { durability: "fsync", cleanup: "delete" }
+  for (let at = 0; at < shardCount; at++) set.held.set(`file/default/t/${at}`, { born: 1, options, shard })
+  return { set, states: [...set.held].map(([key, { born }]) => ({ key, born, options, end: 9 })) }
+}
+
+/** Whether the event loop has turned before the work has ended. */
+const pauses = async (work: () => Promise<unknown>): Promise<boolean> => {
+  let hasTurned = false
+  setImmediate(() => (hasTurned = true))
+  await work()
+  return hasTurned
+}
+
+it("sends the trims for a replica that lacks no record in several pieces", async () => {
+  const { set, states } = withTrimmedShards(10_000)
+  const ends = states.map(({ end }) => end)
+  const keysByPiece: Array<Array<string>> = []
+  for await (const piece of copyPieces(set, states, ends, run, () => {}))
+    keysByPiece.push(entryOperations(piece).map(({ key }) => key))
+  expect(keysByPiece.map(({ length }) => length)).toEqual([4096, 4096, 1808])
+  expect(keysByPiece.flat()).toEqual([...set.held.keys()])
+})
+
+it("finds out in steps whether a copy would remove records", async () => {
+  const { set, states } = withTrimmedShards(100)
+  const reborn = [{ ...states[0], born: 2 }, ...states.slice(1)]
+  const answers = await Promise.all([states, states.slice(1), reborn].map((wanted) => set.hasRecordsOutside(wanted)))
+  expect(answers).toEqual([false, true, true])
+  let nowMs = 0
+  const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => slowMachine.mockRestore())
+  expect(await pauses(() => set.hasRecordsOutside(states))).toBe(true)
+})
+
+it("lets the event loop turn while it removes shards that need no I/O", async () => {
+  const { set } = await loaded()
+  expect([await pauses(() => set.clear()), set.held.size]).toEqual([true, 0])
 })

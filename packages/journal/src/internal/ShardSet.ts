@@ -10,7 +10,7 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { forEachInSteps, nextTurn, Steps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn, Steps, slicesOf } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
@@ -19,7 +19,6 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
-import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, Writes } from "./calls.js"
@@ -216,9 +215,19 @@ export class ShardSet {
   }
 
   /** Whether a copy of these shards would begin by removing a shard of some size. */
-  hasRecordsOutside(wanted: ReadonlyArray<ShardState>): boolean {
-    const bornByKey = new Map(wanted.map(({ born, key }) => [key, born]))
-    return [...this.held].some(([key, { born, shard }]) => bornByKey.get(key) !== born && shard.sizeBytes() > smallBatchBytes)
+  async hasRecordsOutside(wanted: ReadonlyArray<ShardState>): Promise<boolean> {
+    const steps = new Steps()
+    const outside = new Set<HeldShard>()
+    for (const held of this.held.values()) {
+      if (held.shard.sizeBytes() > smallBatchBytes) outside.add(held)
+      if (steps.isDue()) await steps.pause()
+    }
+    for (const { born, key } of outside.size > 0 ? wanted : []) {
+      const held = this.held.get(key)
+      if (held?.born === born) outside.delete(held)
+      if (steps.isDue()) await steps.pause()
+    }
+    return outside.size > 0
   }
 
   /**
@@ -347,16 +356,18 @@ export class ShardSet {
         writes.add(this.run(this.engineOf(key).remove(placeOf(key).id)))
       }
       await writes.settled()
+      // Shards in memory are removed without any I/O.
+      if (keys.length > removalsMax) await this.run(nextTurn)
     }
   }
 
   /** A full disk may never have room to record all removals at once. It removes a few shards at a time, and the largest first. */
   private removalSteps(keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> {
     if (keys.length <= fullDiskRemovalsMax) return [keys]
-    if (!this.engines.some(({ space }) => space?.isExhausted() === true)) return Arr.chunksOf(keys, removalsMax)
+    if (!this.engines.some(({ space }) => space?.isExhausted() === true)) return slicesOf(keys, removalsMax)
     const sized = keys.map((key) => ({ key, sizeBytes: this.held.get(key)?.shard.sizeBytes() ?? 0 }))
     const largestFirst = sized.sort((left, right) => right.sizeBytes - left.sizeBytes).map(({ key }) => key)
-    return Arr.chunksOf(largestFirst, fullDiskRemovalsMax)
+    return slicesOf(largestFirst, fullDiskRemovalsMax)
   }
 
   private open(key: string, options: ShardOptions): Promise<Shard> {

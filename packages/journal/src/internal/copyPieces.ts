@@ -12,6 +12,8 @@ import { asStorageError, type Run, toJson } from "./calls.js"
 import { ShardDamaged, type ShardSet } from "./ShardSet.js"
 
 const pieceBytes = 2 * 1024 * 1024
+/** A piece is encoded and parsed in one turn, and even a shard that lacks no record adds its trim. */
+const pieceOperations = 4096
 
 /** Empty if the shard was trimmed during the read. */
 const readFrom = async (shard: Shard, offset: number, end: number, run: Run): Promise<ReadonlyArray<Buffer>> => {
@@ -62,6 +64,9 @@ export async function* copyPieces(
     }
     if (shard === undefined) operations.push({ kind: "remove", key, payload: toJson(null) })
     else if (shard.startOffset() > 0) operations.push({ kind: "trim", key, payload: toJson(shard.startOffset()) })
+    if (operations.length < pieceOperations) continue
+    yield encodeEntry(0, 0, operations.splice(0))
+    bytes = 0
   }
   yield encodeEntry(0, 0, operations)
 }
