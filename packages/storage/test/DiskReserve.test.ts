@@ -217,7 +217,7 @@ describe("on a disk that another program keeps full", () => {
     await fileLog.seal(shard.segments[0])
     // The process dies before it has saved a catalog without the segment.
     shard.drop(0, 1)
-    endBackup()
+    await endBackup()
     const recovered = await startBare(disk.restarted("kept"))
     expect(await readAll(await recovered.open("logs"))).toHaveLength(1)
     await recovered.close()

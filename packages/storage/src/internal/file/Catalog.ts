@@ -130,6 +130,10 @@ function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: 
 
 export const encodeCatalog = (catalog: AnyCatalog): Buffer => Buffer.concat(finishAtOnce(encode(catalog)))
 
+/** The catalog is read in steps, so it must not change. */
+export const encodeCatalogInSteps = async (catalog: AnyCatalog): Promise<Buffer> =>
+  Buffer.concat(await finishInSteps(encode(catalog)))
+
 const toHex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
 
 const checksumOf = (bytes: Buffer): string => toHex(crc32c(bytes, checksumBytes))
@@ -198,7 +202,7 @@ export const saveCatalog = async (
   before: () => Promise<void> = () => Promise.resolve()
 ): Promise<void> => {
   const temporary = join(directory, "catalog.new")
-  const bytes = Buffer.concat(await finishInSteps(encode(catalog)))
+  const bytes = await encodeCatalogInSteps(catalog)
   await before()
   try {
     disk.unlink(temporary)

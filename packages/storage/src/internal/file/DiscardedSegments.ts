@@ -13,6 +13,21 @@ const turnBytesMax = 32 * 1024 * 1024
 /** The two files of an empty segment take as long as this many bytes. */
 const fileCostBytes = 512 * 1024
 
+class RemovalPacing {
+  readonly #steps = new Steps()
+  #turnBytes = 0
+
+  isDueAfter({ sizeBytes }: Segment): boolean {
+    this.#turnBytes += fileCostBytes + sizeBytes
+    return this.#turnBytes >= turnBytesMax
+  }
+
+  pause(): Promise<void> {
+    this.#turnBytes = 0
+    return this.#steps.pause()
+  }
+}
+
 export interface DiscardingLog {
   readonly disk: DiskService
   readonly handles: FileHandles
@@ -47,34 +62,42 @@ export class DiscardedSegments {
     this.#waiting = segments.concat(this.#waiting)
   }
 
-  /** No files are removed until the returned function is called. It removes them then, if its argument is true. */
-  hold(): (mayRemove: boolean) => void {
+  /**
+   * No files are removed until the returned function is called. It removes them in steps, for as long as `mayRemove` returns true. The hold
+   * lasts until it resolves, so that `add` can still withdraw a name.
+   */
+  hold(): (mayRemove: () => boolean) => Promise<void> {
     const held = new Map<string, Segment>()
     this.#held = held
-    return (mayRemove) => {
+    return async (mayRemove) => {
+      const pacing = new RemovalPacing()
+      for (const [name, segment] of held) {
+        if (!mayRemove()) break
+        held.delete(name)
+        this.#unlink(segment)
+        if (pacing.isDueAfter(segment)) await pacing.pause()
+      }
       if (this.#held === held) this.#held = undefined
-      if (mayRemove) for (const segment of held.values()) this.removeFiles(segment)
       held.clear()
     }
   }
 
   /** No other catalog may be saved meanwhile. */
   async removeAll(segments: ReadonlyArray<Segment>): Promise<void> {
-    const steps = new Steps()
-    let turnBytes = 0
-    for (const segment of segments) {
-      if (turnBytes >= turnBytesMax) {
-        await steps.pause()
-        turnBytes = 0
-      }
+    const pacing = new RemovalPacing()
+    for (const [at, segment] of segments.entries()) {
       this.removeFiles(segment)
-      turnBytes += fileCostBytes + segment.sizeBytes
+      if (pacing.isDueAfter(segment) && at + 1 < segments.length) await pacing.pause()
     }
   }
 
   removeFiles(segment: Segment): void {
+    if (this.#held === undefined) this.#unlink(segment)
+    else this.#held.set(segment.name, segment)
+  }
+
+  #unlink(segment: Segment): void {
     const { disk, handles, large, segmentsDirectory, shardsByNumber } = this.log
-    if (this.#held !== undefined) return void this.#held.set(segment.name, segment)
     // It is discarded again when the log needs it no more.
     if (large.referencesInto(segment) !== undefined) return
     // A file whose large batches were never committed may have become a segment since it was discarded.

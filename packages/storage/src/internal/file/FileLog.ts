@@ -276,10 +276,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   /** Files of segments stay until the answer is called, whatever becomes of the segments. */
-  holdSegments(): () => void {
+  holdSegments(): () => Promise<void> {
     const release = this.#discarded.hold()
     // The directory may be another process's by now, which removes what it does not need.
-    return () => release(this.wal.error?.reason !== "closed")
+    return () => release(() => this.wal.error?.reason !== "closed")
   }
 
   /** What there is now. */

@@ -9,9 +9,10 @@
  * A damaged segment is copied as it is, with zeros for what cannot be read, and the copy says so. Its other records may be the last that exist.
  */
 import { join } from "node:path"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
 import { definiteError } from "../../WriteOutcome.js"
-import { encodeCatalog } from "./Catalog.js"
+import { encodeCatalogInSteps } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { NeededFile } from "./LargeBatches.js"
 import { type ScrubReports, scrubTails } from "./Scrub.js"
@@ -60,8 +61,8 @@ const ofWal: Inspection = {
 }
 
 /** The engine is told of the damage too, so that it raises its alarm and repairs the segment. */
-const ofSegment = ({ tables }: FileLog, segment: Segment, startOffset: number): Inspection => {
-  const check = new SegmentCheck(segment.sizeBytes, startOffset)
+const ofSegment = ({ tables }: FileLog, segment: Segment, startOffset: number, sizeBytes = segment.sizeBytes): Inspection => {
+  const check = new SegmentCheck(sizeBytes, startOffset)
   return {
     unreadable: (problem) => tables.noteDamage(segment, corrupt(problem)).message,
     passed: (bytes) => {
@@ -136,48 +137,59 @@ const copyFile = async (disk: DiskService, from: DiskFile, path: string, sizeByt
   }
 }
 
-/** Adds the files that it opens to `onDisk`, so that the caller can close them even after a failure. */
-const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<ReadonlyArray<CopiedFile>> => {
+/** Copies what has been written to the write-ahead log at the time of the call. */
+const copyWal = async (log: FileLog, walSequence: number): Promise<ReadonlyArray<OnDisk>> => {
   const { disk, files, options } = log
   const directory = join(options.directory, folder)
+  const copies: Array<OnDisk> = []
   files.isHeld = true
   try {
-    // The catalog and the sizes of all files are noted before the first `await`.
-    const catalog = log.catalog()
-    const copied = [inMemory("catalog", encodeCatalog(catalog))]
-    const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
-    const overlaysByName = new Map<string, NeededFile["unadopted"]>()
-    const source = (name: string, bytes: number, inspection: Inspection) => {
-      const from = join(log.segmentsDirectory, name)
-      onDisk.push(new OnDisk(disk, from, `segments/${name}`, bytes, inspection, overlaysByName.get(name)))
-    }
-    for (const { segment, sizeBytes, unadopted } of log.large.files()) {
-      logsByName.set(segment.name, { bytes: sizeBytes, inspection: ofSegment(log, segment, 0) })
-      overlaysByName.set(`${segment.name}.log`, unadopted)
-    }
-    const { file: tails } = log.carried
-    if (tails !== undefined) source(`${tails.name}.log`, tails.sizeBytes, ofWal)
-    for (const { segments, start: startOffset } of log.shardsByNumber.values()) {
-      for (const segment of segments) {
-        const { indexBytes, name, sizeBytes } = segment
-        const bytes = Math.max(sizeBytes, logsByName.get(name)?.bytes ?? 0)
-        logsByName.set(name, { bytes, inspection: ofSegment(log, segment, startOffset) })
-        source(`${name}.index`, indexBytes, ofIndex)
-      }
-    }
-    for (const [name, { bytes, inspection }] of logsByName) source(`${name}.log`, bytes, inspection)
-    const parts = files.written(catalog.walSequence)
-    for (const [index, { file, sizeBytes }] of parts.entries()) {
+    for (const [index, { file, sizeBytes }] of files.written(walSequence).entries()) {
       const name = `${String(index + 1).padStart(8, "0")}.wal`
       await copyFile(disk, file, join(directory, name), sizeBytes)
-      onDisk.push(new OnDisk(disk, join(directory, name), `wal/${name}`, sizeBytes, ofWal))
+      copies.push(new OnDisk(disk, join(directory, name), `wal/${name}`, sizeBytes, ofWal))
     }
-    return [...copied, ...onDisk]
+    return copies
   } finally {
     files.isHeld = false
     // Only a checkpoint may release the held files, because the catalog on disk may still need them.
     void log.checkpoint()
   }
+}
+
+/** Adds the files to `onDisk`, so that the caller can close them. */
+const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<ReadonlyArray<CopiedFile>> => {
+  // The catalog and the sizes of all files are noted before the first `await`. The rest reads only these notes.
+  const catalog = log.catalog()
+  const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
+  const overlaysByName = new Map<string, NeededFile["unadopted"]>()
+  const source = (name: string, bytes: number, inspection: Inspection) => {
+    const from = join(log.segmentsDirectory, name)
+    onDisk.push(new OnDisk(log.disk, from, `segments/${name}`, bytes, inspection, overlaysByName.get(name)))
+  }
+  for (const { segment, sizeBytes, unadopted } of log.large.files()) {
+    logsByName.set(segment.name, { bytes: sizeBytes, inspection: ofSegment(log, segment, 0) })
+    overlaysByName.set(`${segment.name}.log`, unadopted)
+  }
+  const { file: tails } = log.carried
+  if (tails !== undefined) source(`${tails.name}.log`, tails.sizeBytes, ofWal)
+  const walCopies = await copyWal(log, catalog.walSequence)
+
+  const encoded = await encodeCatalogInSteps(catalog)
+  const steps = new Steps()
+  for (const { indexBytes, segment, sizeBytes, startOffset } of catalog.shards.segments()) {
+    const { name } = segment
+    const bytes = Math.max(sizeBytes, logsByName.get(name)?.bytes ?? 0)
+    logsByName.set(name, { bytes, inspection: ofSegment(log, segment, startOffset, sizeBytes) })
+    source(`${name}.index`, indexBytes, ofIndex)
+    if (steps.isDue()) await steps.pause()
+  }
+  for (const [name, { bytes, inspection }] of logsByName) {
+    source(`${name}.log`, bytes, inspection)
+    if (steps.isDue()) await steps.pause()
+  }
+  for (const copy of walCopies) onDisk.push(copy)
+  return [inMemory("catalog", encoded), ...onDisk]
 }
 
 export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
@@ -191,7 +203,7 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
     await captured.catch(() => undefined)
     for (const file of onDisk) file.close()
     removeLeftCopy(disk, options.directory)
-    releaseSegments()
+    await releaseSegments()
   }
   try {
     // A damaged write-ahead log or file of carried tails would keep the whole copy from opening. They can be repaired from memory now.

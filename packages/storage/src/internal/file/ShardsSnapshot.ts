@@ -46,6 +46,19 @@ export class ShardsSnapshot implements Iterable<CatalogShard> {
     return storedByShard
   }
 
+  /** The segments themselves rather than copies, with their sizes and their shard's start as they were. */
+  *segments(): Generator<{ segment: Segment; sizeBytes: number; indexBytes: number; startOffset: number }> {
+    const numbers = this.#numbers
+    for (let at = 0, position = 0; at < numbers.length; at += numbersPerShard) {
+      for (let left = numbers[at + countAt]; left > 0; left--) {
+        const segment = this.#segments[position++]
+        const sizeBytes = left === 1 ? numbers[at + bytesAt] : segment.sizeBytes
+        const indexBytes = left === 1 ? numbers[at + indexBytesAt] : segment.indexBytes
+        yield { segment, sizeBytes, indexBytes, startOffset: numbers[at + startAt] }
+      }
+    }
+  }
+
   *[Symbol.iterator](): Iterator<CatalogShard> {
     const numbers = this.#numbers
     for (let index = 0, at = 0, first = 0; index < this.#shards.length; index++, at += numbersPerShard) {
