@@ -5,7 +5,7 @@ import type { Confirmed } from "@effectmq/cluster/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
 import type { Command } from "../src/internal/transactions/core/decide.js"
 import { TransactionFence } from "../src/internal/transactions/core/TransactionFence.js"
@@ -112,4 +112,53 @@ it("delivers a stored outcome while refusals keep rewriting the state", () => {
   coordinator.submit("a", fenced, -1, () => {})
   store()
   expect([seen, deliveries.length]).toEqual([[1], 1])
+})
+
+/** Each of so many ids has been initialised. Every look at the clock of the steps takes a millisecond. */
+const withManyIds = (count: number) => {
+  const world = coordinating()
+  const ids = Array.from({ length: count }, (_, at) => `id${at}`)
+  const submit = (id: string, command: Command) => world.coordinator.submit(id, command, -1, () => {})
+  for (const id of ids) submit(id, { kind: "init", timeoutMs: 60_000, producer: undefined })
+  world.store()
+  let nowMs = 0
+  const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => slowMachine.mockRestore())
+  const stored = () => {
+    world.store()
+    return [...world.coordinator.all()]
+  }
+  return { ...world, ids, stored, submit }
+}
+
+it("expires many ids in steps, and keeps one that is used between two steps", async () => {
+  const { stored, submit, time } = withManyIds(3000)
+  time.setClock(defaultTransactionOptions.idRetentionMs)
+  time.advance(1000)
+  expect(stored().length).toBeGreaterThan(1000)
+  submit("id2999", { kind: "init", timeoutMs: 60_000, producer: undefined })
+  await expect.poll(() => stored().map(([id]) => id)).toEqual(["id2999"])
+})
+
+it("times many transactions out in steps, and spares one that is committed between two steps", async () => {
+  const { ids, stored, submit, time } = withManyIds(200)
+  const countOf = (wanted: string) => stored().filter(([, { phase }]) => phase === wanted).length
+  for (const id of ids) submit(id, adding(1))
+  expect(countOf("Ongoing")).toBe(200)
+  time.setClock(60_000)
+  time.advance(1000)
+  expect(countOf("Ongoing")).toBeGreaterThan(100)
+  submit("id199", { kind: "end", producer, isCommit: true, protocol: 2 })
+  await expect.poll(() => [countOf("PrepareAbort"), countOf("PrepareCommit")]).toEqual([199, 1])
+})
+
+it("writes nothing more once it is closed in the middle of a sweep", async () => {
+  const { coordinator, stored, time } = withManyIds(3000)
+  time.setClock(defaultTransactionOptions.idRetentionMs)
+  time.advance(1000)
+  stored()
+  coordinator.close()
+  await new Promise(setImmediate)
+  time.advance(120_000)
+  expect(time.pending).toBe(0)
 })

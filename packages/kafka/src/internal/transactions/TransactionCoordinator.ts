@@ -9,6 +9,7 @@
  */
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { Time } from "@effectmq/messaging/Time"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { TransactionOptions } from "../../TransactionOptions.js"
 import type { CoordinatorLog } from "../CoordinatorLog.js"
@@ -61,6 +62,7 @@ class Entry {
 const absent: Stored = { state: undefined, sizeBytes: 0 }
 const sweepMs = 1000
 const expiryMs = 60_000
+const idsPerStep = 32
 const blockedMsMax = 1000
 
 /** What it takes in memory, about. */
@@ -100,7 +102,7 @@ export class TransactionCoordinator {
 
   /** Goes on with what the log left unfinished. */
   start(): void {
-    this.sweep()
+    runInSteps(this.sweep())
   }
 
   /** Those who wait are sent to the next coordinator. */
@@ -223,26 +225,39 @@ export class TransactionCoordinator {
     for (const retry of [...blocked]) retry()
   }
 
-  private sweep(): void {
+  /** All ids can be due at once, as after an outage. Each is judged by its state and the clock at the time of its own step. */
+  private *sweep(): Generator<void> {
     const { time } = this.host
-    const nowMs = time.nowMs()
     for (const entry of [...this.live]) {
+      if (this.isClosed) return
       this.deliver(entry)
-      const { state } = entry.newest
-      if (state === undefined || !isOverdue(state, nowMs - postponedMs(state.startedMs))) continue
-      this.submit(entry.id, { kind: "timeOut" }, -1, (reply) => {
-        if (typeof reply !== "string") this.host.timedOut(entry.id)
-      })
+      yield this.timeOutIfOverdue(entry)
     }
-    const { idRetentionMs } = this.host.options()
-    if (Math.abs(nowMs - this.expiredMs) >= Math.min(expiryMs, idRetentionMs)) {
-      this.expiredMs = nowMs
-      for (const entry of this.entriesById.values()) {
-        const { state } = entry.newest
-        if (state !== undefined && !isLive(state) && nowMs - postponedMs() - state.updatedMs >= idRetentionMs)
-          this.write(entry, absent, undefined)
+    if (Math.abs(time.nowMs() - this.expiredMs) >= Math.min(expiryMs, this.host.options().idRetentionMs)) {
+      this.expiredMs = time.nowMs()
+      yield* this.expireIds()
+    }
+    if (!this.isClosed) this.stopSweeping = time.after(sweepMs, () => runInSteps(this.sweep()))
+  }
+
+  private timeOutIfOverdue({ id, newest: { state } }: Entry): void {
+    if (state === undefined || !isOverdue(state, this.host.time.nowMs() - postponedMs(state.startedMs))) return
+    this.submit(id, { kind: "timeOut" }, -1, (reply) => {
+      if (typeof reply !== "string") this.host.timedOut(id)
+    })
+  }
+
+  private *expireIds(): Generator<void> {
+    const entries = this.entriesById.values()
+    while (!this.isClosed) {
+      const oldestMs = this.host.time.nowMs() - postponedMs() - this.host.options().idRetentionMs
+      for (let count = 0; count < idsPerStep; count++) {
+        const next = entries.next()
+        if (next.done === true) return
+        const { state } = next.value.newest
+        if (state !== undefined && !isLive(state) && state.updatedMs <= oldestMs) this.write(next.value, absent, undefined)
       }
+      yield
     }
-    this.stopSweeping = time.after(sweepMs, () => this.sweep())
   }
 }
