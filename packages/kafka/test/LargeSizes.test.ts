@@ -270,3 +270,38 @@ it("a listing of producers has each once, although others write and arrive durin
   }
   expect(listed).toEqual(range(1100))
 })
+
+it("the deletion of a topic does not go through the other topics of a group", async () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time))
+  const committed = { offset: 1, leaderEpoch: -1, metadata: "", committedMs: time.nowMs() }
+  const commits = range(1000).map((at) => ({ topic: `t${at}`, partition: 0, committed }))
+  coordinator.storeOffsets("g", commits, () => {})
+  time.endTick()
+  shard.commit()
+  const names = new Set(["t7", "unread"])
+  const lookups = vi.spyOn(names, "has")
+  coordinator.forgetTopicsNamed(names)
+  expect(lookups.mock.calls.length).toBeLessThanOrEqual(2)
+  expect(coordinator.group("g")?.offsets.topics().size).toBe(999)
+})
+
+it("the snapshots of a deleted topic's producers are removed although its partitions were never opened", async () => {
+  const [before, time] = [new ManualShard(), new ManualTime()]
+  const writing = await Effect.runPromise(ProducerStore.open(before, time))
+  for (const [topicId, topic] of ["deleted", "succeeded"].entries()) {
+    const table = await Effect.runPromise(writing.table(topicId, new ManualShard({ tenant: "default", topic, partition: 1 })))
+    table.append(batchOf(["v"], { producerId: 1, producerEpoch: 0, baseSequence: 0 }), () => {})
+  }
+  before.commit()
+  const snapshots = before.afterCrash(0)
+  const store = await Effect.runPromise(ProducerStore.open(snapshots, time))
+  const groups = { all: () => [{ producersByTenant: new Map([["default", store]]) }] }
+  // The snapshot under the second name belongs to a later topic.
+  const removed = new Map(["deleted", "succeeded"].map((name) => [name, { tenant: "default", name, topicId: 0, partitions: 2 }]))
+  const delta = { before: { topicsByName: {} }, topics: { added: new Map(), changed: new Map(), removed } }
+  new TenantTopics("default", 1, {} as never, groups as never).follow(delta as never)
+  snapshots.commit()
+  for (const one of [store, await Effect.runPromise(ProducerStore.open(snapshots, time))])
+    expect([one.snapshotOf("deleted", 1), one.snapshotOf("succeeded", 1)]).toEqual([undefined, expect.anything()])
+})

@@ -337,10 +337,12 @@ export class GroupCoordinator {
   /** The same for all offsets of these topics, however many groups have some. */
   forgetTopicsNamed(names: ReadonlySet<string>): void {
     for (const group of this.groupsById.values()) {
-      for (const topic of group.offsets.topics().keys()) {
-        if (names.has(topic)) this.tombstones.add(group.classic.groupId, [topic, group.offsets.deleteTopic(topic)])
+      const read = group.offsets.topics()
+      for (const topic of read.size < names.size ? read.keys() : names) {
+        if (!read.has(topic) || !names.has(topic)) continue
+        this.tombstones.add(group.classic.groupId, [topic, group.offsets.deleteTopic(topic)])
+        this.memory.countOffsets(group)
       }
-      this.memory.countOffsets(group)
     }
     this.tombstones.start()
   }

@@ -81,6 +81,12 @@ const readTransactions = (reader: ByteReader): StoredTransactions => ({
   ...(reader.remaining > 0 && reader.varlong() === 1 ? { isComplete: true } : {})
 })
 
+/** Reads only the id of a snapshot's topic. undefined where the version is not known. */
+export const topicIdOfSnapshot = (value: Uint8Array): number | undefined => {
+  const reader = new ByteReader(value)
+  return reader.varlong() === version ? reader.varlong() : undefined
+}
+
 /** As `decodeProducerSnapshot`, but the producers stay encoded, in the given bytes. */
 export const readProducerSnapshot = (value: Uint8Array): ProducerSnapshot<EncodedProducers> | undefined => {
   const reader = new ByteReader(value)

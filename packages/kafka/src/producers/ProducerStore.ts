@@ -18,6 +18,7 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
 import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -49,7 +50,8 @@ import {
   encodeNextProducerId,
   encodeProducerSnapshot,
   producerIdsKey,
-  readProducerSnapshot
+  readProducerSnapshot,
+  topicIdOfSnapshot
 } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
@@ -288,6 +290,18 @@ export class ProducerStore implements ProducerTableHost {
       if (wasStored) this.builder.append(this.time.nowMs(), key, undefined)
     }
     // A refused removal only leaves a few bytes behind. A later topic of this name has another id, so `rebuild` ignores the old snapshot.
+    if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
+  }
+
+  /** Removes the snapshots of a deleted topic's partitions that are not open here. */
+  forgetUnopened({ name, partitions, topicId }: Pick<Topic, "name" | "partitions" | "topicId">): void {
+    for (let partition = 0; partition < partitions && this.snapshotsByKey.size > 0; partition++) {
+      const key = keyOf(name, partition)
+      const snapshot = this.snapshotsByKey.get(key)
+      if (snapshot === undefined || topicIdOfSnapshot(snapshot) !== topicId) continue
+      this.snapshotsByKey.delete(key)
+      this.builder.append(this.time.nowMs(), key, undefined)
+    }
     if (this.builder.count > 0) this.shard.append(this.builder.finish(), () => {})
   }
 

@@ -149,9 +149,13 @@ export class TenantTopics {
     }
   }
 
-  /** Keeps the list of topics up to date without sorting it again, and drops the producer tables of partitions that have changed their group. */
+  /** Keeps the list of topics up to date without sorting it again, and drops the producers of partitions that were deleted or have changed their group. */
   follow(delta: Delta): void {
     this.listed.follow(delta)
+    for (const topic of delta.topics.removed.values()) {
+      if (topic.tenant !== this.tenant) continue
+      for (const { producersByTenant } of this.groups.all()) producersByTenant.get(this.tenant)?.forgetUnopened(topic)
+    }
     for (const { after, before } of delta.topics.changed.values()) {
       if (after.tenant !== this.tenant || after.owners === before.owners) continue
       for (let index = 0; index < before.partitions; index++) {

@@ -61,7 +61,7 @@ export const activateSources = (group: ActiveGroup) =>
     const mayLoseEnd = ({ durability, engine }: Topic) => durability !== "fsync" || engine !== engineNameOf(engines)
 
     /** Removes the ids of deleted topics, and decides unknown outcomes and lost batches before retention or compaction removes the evidence. */
-    const review = (sources: SourceTable, image: Image, recovers: boolean) =>
+    const review = (sources: SourceTable, image: Image) =>
       Effect.gen(function* () {
         const destinations = sources.destinations()
         if (destinations.length === 0) return
@@ -72,18 +72,19 @@ export const activateSources = (group: ActiveGroup) =>
           // A topic's id is the version of the metadata that created it, so an older image proves no deletion.
           if (topic === undefined || nameOf(topic, partition) !== destination.name) {
             if (topicId <= image.version) sources.remove(destination.name)
-          } else if (recovers && (destination.hasDoubts || mayLoseEnd(topic)) && has(image, group.groupId, topic, partition)) {
+          } else if ((destination.hasDoubts || mayLoseEnd(topic)) && has(image, group.groupId, topic, partition)) {
             const recover = (shard: Shard) => destination.recover(shard, true)
             yield* Effect.ignore(Effect.flatMap(openPartition(engines, topic, partition), recover))
           }
         }
       })
 
-    run(Effect.ignoreLogged(Effect.flatMap(table, (sources) => review(sources, metadata.image(), true))))
+    run(Effect.ignoreLogged(Effect.flatMap(table, (sources) => review(sources, metadata.image()))))
     yield* Effect.acquireRelease(
       Effect.sync(() =>
         metadata.onChange(({ topics }) => {
-          if (topics.removed.size > 0 && opened !== undefined) run(review(opened, metadata.image(), false))
+          for (const topic of topics.removed.values())
+            for (let partition = 0; partition < topic.partitions; partition++) opened?.remove(nameOf(topic, partition))
         })
       ),
       (stop) => Effect.sync(stop)
