@@ -10,6 +10,7 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpRouting, RouteTrial, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
@@ -43,18 +44,27 @@ const listSubscribers = Effect.gen(function* () {
   const problem = topicNameError(topic, { lengthMax: 65_535, levelsMax: 65_535 })
   if (problem !== undefined) return yield* badRequest(`invalid topic name: ${problem}`)
   const spaces = (yield* Messaging).spaces().filter((space) => space.tenant === tenantId)
-  const parts = spaces.map((space): Subscribers => {
-    const { direct, groups } = space.routes.route(topic)
-    return {
-      clientCount: direct.length,
-      clients: direct
-        .slice(0, subscribersListedMax)
-        .map(({ noLocal, qos, subscriber }) => ({ clientId: subscriber.clientId, qos, connected: subscriber.online, noLocal })),
+  const parts: Array<Subscribers> = []
+  for (const space of spaces) {
+    const { crowd, direct, groups } = space.routes.routeWithCrowd(topic)
+    const listed = direct.slice(0, subscribersListedMax)
+    let clientCount = direct.length
+    yield* visitInSteps(crowd?.matches() ?? [], (match) => {
+      if (clientCount++ < subscribersListedMax) listed.push(match)
+    })
+    parts.push({
+      clientCount,
+      clients: listed.map(({ noLocal, qos, subscriber: { clientId, online } }) => ({
+        clientId,
+        qos,
+        connected: online,
+        noLocal
+      })),
       groups: groups
         .slice(0, 1000)
         .map(({ filter, name, onlineCount, size }) => ({ name, filter, members: size, connected: onlineCount }))
-    }
-  })
+    })
+  }
   return ok(sumSubscribers(parts))
 })
 

@@ -127,7 +127,7 @@ class Joined implements SharedTopics {
       return 1
     }
     this.load.givenCount++
-    const { streams } = this.space.routes.route(shared.topic)
+    const { streams } = this.space.routes.routeWithCrowd(shared.topic)
     const own = streams.filter(({ taker }) => taker === this).length
     return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
   }
@@ -217,7 +217,7 @@ class Joined implements SharedTopics {
 
   /** A message that only `catchAll` has attracted must not meet the rules of `amq.topic`. */
   private routeIfBound(host: VirtualHost, message: Message, given: Pending): void {
-    const { streams } = this.space.routes.route(message.topic)
+    const { streams } = this.space.routes.routeWithCrowd(message.topic)
     if (streams.some((binding) => binding.taker === this && binding !== this.catchAll)) this.route(host, message, given)
     else given?.done(undefined)
   }

@@ -74,7 +74,12 @@ export interface Subscriber {
   readonly capacity: number
   /** False where its feed takes no part in what is being read from the log again; the log is not searched for it then. */
   readonly readsAgain?: boolean
-  /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Called inside `publish`. */
+  /**
+   * True if it may get a message some turns after `publish`, in steps with very many others. Such a subscriber must be the reader of its own
+   * feed, and neither this member nor `durable` may change.
+   */
+  readonly joinsCrowds?: boolean
+  /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without `joinsCrowds`, it is called inside `publish`. */
   deliver(message: Message, match: Match): void
   /**
    * A message for a durable subscriber, committed in the log; called in offset order per source, online or not. Called again where the

@@ -10,13 +10,16 @@ import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./log/BacklogCount.js"
 import { noDestinations } from "./core/Destinations.js"
-import { ChosenRoutes, groupsFor } from "./core/ChosenRoutes.js"
+import { ChosenRoutes } from "./core/ChosenRoutes.js"
 import { receivedRoute, type Route, type RouteTable } from "./core/RouteTable.js"
 import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import type { Delayed } from "./delayed/Delayed.js"
 import type { GroupStore } from "./shared/GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
 import { DurableGroups } from "./shared/DurableGroups.js"
+import { isForPublisherItself } from "./core/Match.js"
+import { LiveDeliveries } from "./internal/LiveDeliveries.js"
+import { readersOf } from "./internal/logReaders.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
 import { PublishWrites } from "./internal/PublishWrites.js"
 import { type FeedLimits, type FeedQueues, type FeedReader, LogFeed } from "./log/LogFeed.js"
@@ -50,9 +53,9 @@ export interface TenantSpaceOptions extends PublishRuleOptions {
   readonly offlineMax: number
 }
 
-/** Whether QoS 1 and 2 have more to do than to be handed to live subscribers. */
-const needsMore = ({ groups, logged, peers, streams }: Route): boolean =>
-  logged.length > 0 || groups.length > 0 || streams.length > 0 || peers !== undefined
+/** Whether QoS 1 and 2 have other receivers than live subscribers and stored topics. */
+const hasOtherReceivers = ({ crowd, groups, logged, peers }: Route): boolean =>
+  logged.length > 0 || groups.length > 0 || peers !== undefined || (crowd !== undefined && crowd.loggedCount > 0)
 
 /** Holds what a group has given out without the log. */
 const nobody: Holder = { clientId: "", incarnation: 0, handOut: 0 }
@@ -77,6 +80,7 @@ export class TenantSpace implements StreamReaders {
   /** Of all feeds. */
   private readonly feedLimits: FeedLimits
   private readonly writes: PublishWrites
+  private readonly live: LiveDeliveries
   private readonly chosenRoutes = new ChosenRoutes()
 
   constructor(
@@ -95,11 +99,8 @@ export class TenantSpace implements StreamReaders {
     this.rules = new PublishRules(options)
     this.recordRules = PublishRules.ofRecords(options)
     this.groups = new DurableGroups(this)
-    log.readers = {
-      appendedElsewhere: (entry) => this.appendedElsewhere(entry),
-      wantsAgain: (topic) => this.wantsAgain(topic),
-      readAgain: (entry) => this.readAgain(entry)
-    }
+    this.live = new LiveDeliveries(log.crowdSlices, this.counters, (publisher, queue) => streams.noteCongested(publisher, queue))
+    log.readers = readersOf(this, this.live, (group, message) => this.dispatchToGroup(group, message))
     this.writes = new PublishWrites(log, retained, streams, this)
   }
 
@@ -135,7 +136,7 @@ export class TenantSpace implements StreamReaders {
     }
     const taken =
       peers !== undefined && message.retain && peers.retained === undefined ? this.retained.asNewest(message) : message
-    return this.take(taken, this.routes.route(message.topic), acknowledger, token)
+    return this.take(taken, this.routes.routeWithCrowd(message.topic), acknowledger, token)
   }
 
   /**
@@ -143,8 +144,8 @@ export class TenantSpace implements StreamReaders {
    * `isStoredOnly`: the message is older than the subscriptions that are not stored.
    */
   receive(message: Message, acknowledger?: Acknowledger, token = 0, isStoredOnly = false): number {
-    const route = this.routes.route(message.topic)
-    const received = isStoredOnly ? { ...receivedRoute(route), live: [] } : receivedRoute(route)
+    const route = this.routes.routeWithCrowd(message.topic)
+    const received = isStoredOnly ? { ...receivedRoute(route), live: [], crowd: route.crowd?.loggedOnly() } : receivedRoute(route)
     if (message.shared === undefined || route.groups.length === 0) return this.take(message, received, acknowledger, token)
     return this.take(message, this.chosenRoutes.of(message, received, route.groups, this.peers?.nodeId), acknowledger, token)
   }
@@ -157,15 +158,7 @@ export class TenantSpace implements StreamReaders {
     if (message.qos === 2 && message.origin !== undefined && acknowledger?.deliverLater !== undefined) {
       return this.publishTwoPhased(message, route, acknowledger, token)
     }
-    const targets = message.qos === 0 ? route.direct : route.live
-    let matched = 0
-    for (let index = 0; index < targets.length; index++) {
-      const match = targets[index] as Match
-      if (match.noLocal && match.subscriber.clientId === message.publisher) continue
-      matched++
-      match.subscriber.deliver(message, match)
-    }
-    counters.deliveries += matched
+    let matched = this.live.deliver(message, route, message.qos === 0)
     if (message.qos === 0 && !message.retain && route.streams.length === 0) {
       for (let index = 0; index < route.groups.length; index++) {
         if (this.dispatchToGroup(route.groups[index] as SharedGroup, message)) matched++
@@ -177,7 +170,7 @@ export class TenantSpace implements StreamReaders {
       if (matched === 0) counters.unmatched++
       return matched
     }
-    if (!message.retain && !needsMore(route)) {
+    if (!message.retain && !hasOtherReceivers(route) && route.streams.length === 0 && !this.live.isWaiting(message)) {
       if (matched === 0) counters.unmatched++
       acknowledger?.acknowledged(token, undefined, matched, -1, -1)
       return matched
@@ -338,7 +331,7 @@ export class TenantSpace implements StreamReaders {
     this.groups.save()
   }
 
-  /** A logged message has committed: durable subscribers get it. */
+  /** A logged message has committed: durable subscribers get it. The log has given it to the crowd of its route already. */
   committed(publish: PendingPublish): void {
     const { logged, groups } = publish.route
     const { publisher } = publish.message
@@ -358,72 +351,29 @@ export class TenantSpace implements StreamReaders {
   }
 
   wants(topic: string): boolean {
-    const { direct, groups, peers } = this.routes.route(topic)
-    return direct.length > 0 || groups.length > 0 || peers !== undefined
+    const { crowd, direct, groups, peers } = this.routes.routeWithCrowd(topic)
+    return direct.length > 0 || crowd !== undefined || groups.length > 0 || peers !== undefined
   }
 
   /** Another protocol has stored the message in a bound topic: subscribers get it as if it had been published here. */
   relay(message: Message, acknowledger: Acknowledger, token: number, isAgain: boolean): boolean {
-    const found = this.routes.route(message.topic)
+    const found = this.routes.routeWithCrowd(message.topic)
     const route = found.peers?.share(message, found) ?? found
-    if (!isAgain) {
-      for (const match of route.live) match.subscriber.deliver(message, match)
-      this.counters.deliveries += route.live.length
-    }
-    if (route.logged.length === 0 && route.groups.length === 0 && route.peers === undefined) return false
+    if (!isAgain) this.live.deliver(message, route, false)
+    if (!hasOtherReceivers(route) && !this.live.isWaiting(message)) return false
     // Other topics that are bound to it take in what is published, not what is stored.
     this.publishStored(message, { ...route, streams: [] }, 1, acknowledger, token, !isAgain)
     return true
   }
 
-  private wantsAgain(topic: string): boolean {
-    if (this.peers?.readsAgain === true) return true
-    const { logged, groups } = this.routes.logReaders(topic)
-    for (const { subscriber } of logged) if (subscriber.readsAgain !== false) return true
-    return groups.some(({ feed }) => feed?.isAboard === true)
-  }
-
-  private readAgain(entry: LogEntry): void {
-    const { message, source, offset } = entry
-    const route = this.routes.route(message.topic)
-    this.peers?.readAgain?.(entry, route)
-    if (message.destinations?.isCopy === true) return
-    for (const match of route.logged) {
-      const { subscriber, noLocal, since } = match
-      if (subscriber.readsAgain === false || offset < (since[source] ?? 0)) continue
-      if (!noLocal || subscriber.clientId !== message.publisher) subscriber.deliverLogged(entry, match)
-    }
-    for (const group of groupsFor(message, route.groups, this.peers?.nodeId)) group.feed?.offer(entry, group)
-  }
-
-  /** Somebody else has appended a message to the log: subscribers get it as if it had been published here. */
-  private appendedElsewhere(entry: LogEntry): void {
-    const { message, source, offset } = entry
-    const { live, logged, groups } = this.routes.route(message.topic)
-    const isFor = (match: Match) => !match.noLocal || match.subscriber.clientId !== message.publisher
-    for (const match of live) {
-      if (!isFor(match)) continue
-      this.counters.deliveries++
-      match.subscriber.deliver(message, match)
-    }
-    for (const match of logged) {
-      if (isFor(match) && offset >= (match.since[source] ?? 0)) match.subscriber.deliverLogged(entry, match)
-    }
-    for (const group of groups) {
-      if (group.feed !== undefined) group.feed.offer(entry, group)
-      else this.dispatchToGroup(group, message)
-    }
-  }
-
   /** QoS 2 that a restart may find not to have been received: what is not stored is given to nobody before that is certain. */
   private publishTwoPhased(message: Message, route: Route, acknowledger: Acknowledger, token: number): number {
-    const live = route.live.filter((match) => !match.noLocal || match.subscriber.clientId !== message.publisher)
+    const liveCount = route.live.filter((match) => !isForPublisherItself(match, message)).length + (route.crowd?.liveCount ?? 0)
     const groups = route.groups.filter((group) => group.feed === undefined || group.qos === 0)
-    const counted = live.length + groups.filter(({ online }) => online).length
-    if (live.length > 0 || groups.length > 0) {
+    const counted = liveCount + groups.filter(({ online }) => online).length
+    if (liveCount > 0 || groups.length > 0) {
       acknowledger.deliverLater?.(token, () => {
-        this.counters.deliveries += live.length
-        for (const match of live) match.subscriber.deliver(message, match)
+        this.live.deliver(message, route, false)
         for (const group of groups) this.dispatchToGroup(group, message)
       })
     }
@@ -445,8 +395,12 @@ export class TenantSpace implements StreamReaders {
     let fed: Array<SharedGroup> | undefined
     if (message.qos > 0) {
       for (const match of route.logged) {
-        if (match.noLocal && match.subscriber.clientId === message.publisher) continue
+        if (isForPublisherItself(match, message)) continue
         matched++
+        logged = true
+      }
+      if (route.crowd !== undefined && route.crowd.loggedCount > 0) {
+        matched += route.crowd.loggedCount
         logged = true
       }
     }
@@ -463,10 +417,14 @@ export class TenantSpace implements StreamReaders {
     const publish = new PendingPublish(message, route, matched, acknowledger, token)
     // Held up by one until everything has been handed in, so that it cannot be done too early.
     publish.waiting = 1
+    if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
     publish.destinations = destinations
     if (message.retain) this.peers?.retained?.noteLive(message)
     if (logged) this.counters.logged++
+    // While it waits behind another pass, the message keeps a snapshot of its crowd alive. Its offset is set when its own pass begins.
+    if (logged && route.crowd !== undefined && this.log.crowdSlices.pendingCount > 0)
+      this.streams.noteCongested(message.publisher, { isCongested: () => publish.offset < 0 && publish.waiting > 0 })
     this.writes.write(publish, logged)
     if (message.retain && !route.isReceived) this.peers?.spread(publish, peers)
     if (matched === 0) this.counters.unmatched++

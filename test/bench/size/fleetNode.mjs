@@ -93,6 +93,7 @@ const prepared = (packetOf) => {
 const connect = (at) => packets.connect(`device-${at}`, { clean: false, keepAliveSeconds: 3600 })
 const connectOf = prepared(connect)
 const joinOf = prepared((at) => Buffer.concat([connect(at), packets.subscribe(`devices/${at}/commands`, 1)]))
+const subscribeToAll = packets.subscribe("all", 1)
 const stateOf = prepared((at) => packets.retained(`devices/${at}/state`, payload, 1))
 
 const join = async (at) => {
@@ -104,6 +105,11 @@ const join = async (at) => {
 
 const actions = {
   visit: async (at) => (await join(at)).write(packets.disconnect),
+  visitWithBroadcast: async (at) => {
+    const client = await join(at)
+    assert.equal((await send(client, subscribeToAll, 5))[4], 1)
+    client.write(packets.disconnect)
+  },
   connect: async (at, slot) => {
     clients[slot] = await join(at)
   },

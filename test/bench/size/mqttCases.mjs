@@ -88,14 +88,16 @@ const devices = async (run, count) => {
 
 const visitsPerRequest = 250_000
 
+/** One request for all would exceed the probe's timeout on a busy machine. */
+const inParts = async (run, action, count) => {
+  for (let from = 0; from < count; from += visitsPerRequest)
+    await inMemory(run, action, from, Math.min(count, from + visitsPerRequest))
+}
+
 const sessions = async (run, count) => {
   const topicOf = (at) => `devices/${at}/commands`
   const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
-  await run.step("each connects, subscribes and leaves", async () => {
-    // One request for all would exceed the probe's timeout on a busy machine.
-    for (let from = 0; from < count; from += visitsPerRequest)
-      await inMemory(run, "visit", from, Math.min(count, from + visitsPerRequest))
-  })
+  await run.step("each connects, subscribes and leaves", () => inParts(run, "visit", count))
   await run.memory("filled", count)
   await run.settleAndIdle()
   await run.step("one message to each", () => publishMany(run, count, topicOf))
@@ -113,6 +115,25 @@ const sessions = async (run, count) => {
     pooled(returning, 50, (at) => visit(count - 1 - at, (client) => receive(client, 1)))
   )
   await run.memory("restarted", count)
+}
+
+/** All sessions subscribe to one topic. Some messages are published one by one, and some together. */
+const broadcast = async (run, count) => {
+  const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
+  await run.step("each connects, subscribes and leaves", () => inParts(run, "visitWithBroadcast", count))
+  await run.memory("filled", count)
+  await run.step("10 messages to all, one by one", () => pooled(10, 1, () => publishMany(run, 1, () => "all")))
+  await run.step("50 messages to all at once", () => publishMany(run, 50, () => "all"))
+  await run.settleAndIdle()
+  await run.read("/subscribers?topic=all", "/backlog")
+  const returning = Math.floor(Math.min(count / 2, 1000))
+  const comeBack = (from) => pooled(returning, 50, (at) => visit(from + at, (client) => receive(client, 60)))
+  await run.step(`${returning} devices return`, () => comeBack(0))
+  await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
+  await run.step("the backlog is counted", () =>
+    retried(async () => assert.equal((await run.api("GET", `/sessions/device-${count - 1}`)).queued, 60), 60)
+  )
+  await run.step(`${returning} devices return after the restart`, () => comeBack(count - returning))
 }
 
 const retained = async (run, count) => {
@@ -205,6 +226,7 @@ const acl = async (run, count) => {
 
 export const mqttCases = {
   sessions: { size: 1_000_000, objects: "offline sessions", run: sessions, launch: withFleet },
+  broadcast: { size: 1_000_000, objects: "offline sessions that subscribe to one topic", run: broadcast, launch: withFleet },
   devices: { size: 1_000_000, objects: "connected devices", run: devices, launch: withFleet },
   retained: { size: 1_000_000, objects: "retained messages", run: retained },
   straggler: { size: 5_000_000, objects: "messages that pass an offline session", run: straggler },

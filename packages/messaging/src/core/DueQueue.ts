@@ -1,9 +1,12 @@
 /**
- * A binary heap of things by the time they are due. Cancelling is the owner's: it leaves the entry and ignores it when it comes.
+ * A binary heap of things by the time they are due. Things that are due at the same time come in the order in which they were added.
+ * To cancel one, the owner leaves its entry here and ignores it when it comes.
  */
 export class DueQueue<V> {
   private readonly times: Array<number> = []
   private readonly values: Array<V> = []
+  private readonly serials: Array<number> = []
+  private nextSerial = 0
   private prunedIndex = 0
 
   get size(): number {
@@ -16,7 +19,7 @@ export class DueQueue<V> {
   }
 
   push(dueMs: number, value: V): void {
-    this.siftUp(this.times.length, dueMs, value)
+    this.siftUp(this.times.length, dueMs, this.nextSerial++, value)
   }
 
   /** Looks at the next few entries, and takes out those that the owner would ignore. Repeated calls go round the whole heap. */
@@ -35,8 +38,9 @@ export class DueQueue<V> {
   /** Takes out all that the owner would ignore. */
   retain(isWanted: (value: V) => boolean): void {
     const times = this.times.splice(0)
+    const serials = this.serials.splice(0)
     this.values.splice(0).forEach((value, index) => {
-      if (isWanted(value)) this.push(times[index] as number, value)
+      if (isWanted(value)) this.siftUp(this.size, times[index] as number, serials[index] as number, value)
     })
   }
 
@@ -50,37 +54,44 @@ export class DueQueue<V> {
   }
 
   private removeAt(from: number): void {
-    const { times, values } = this
+    const { serials, times, values } = this
     const dueMs = times[times.length - 1] as number
+    const serial = serials[serials.length - 1] as number
     const value = values[values.length - 1] as V
     // Unlike `pop`, setting the length gives the memory of a shrinking array back.
     const length = --times.length
-    values.length = length
+    values.length = serials.length = length
     if (from === length) return
     let index = from
-    for (;;) {
-      let child = 2 * index + 1
-      if (child >= length) break
-      if (child + 1 < length && (times[child + 1] as number) < (times[child] as number)) child++
-      if ((times[child] as number) >= dueMs) break
-      times[index] = times[child] as number
-      values[index] = values[child] as V
+    for (let child = 2 * index + 1; child < length; child = 2 * index + 1) {
+      if (child + 1 < length && this.isBefore(child + 1, times[child] as number, serials[child] as number)) child++
+      if (!this.isBefore(child, dueMs, serial)) break
+      this.put(index, times[child] as number, serials[child] as number, values[child] as V)
       index = child
     }
-    this.siftUp(index, dueMs, value)
+    this.siftUp(index, dueMs, serial, value)
   }
 
-  private siftUp(from: number, dueMs: number, value: V): void {
-    const { times, values } = this
+  private siftUp(from: number, dueMs: number, serial: number, value: V): void {
+    const { serials, times, values } = this
     let index = from
     while (index > 0) {
       const parent = (index - 1) >> 1
-      if ((times[parent] as number) <= dueMs) break
-      times[index] = times[parent] as number
-      values[index] = values[parent] as V
+      if (this.isBefore(parent, dueMs, serial)) break
+      this.put(index, times[parent] as number, serials[parent] as number, values[parent] as V)
       index = parent
     }
-    times[index] = dueMs
-    values[index] = value
+    this.put(index, dueMs, serial, value)
+  }
+
+  private isBefore(index: number, dueMs: number, serial: number): boolean {
+    const ownMs = this.times[index] as number
+    return ownMs < dueMs || (ownMs === dueMs && (this.serials[index] as number) < serial)
+  }
+
+  private put(index: number, dueMs: number, serial: number, value: V): void {
+    this.times[index] = dueMs
+    this.serials[index] = serial
+    this.values[index] = value
   }
 }

@@ -1,7 +1,17 @@
 /**
  * What the subscriptions of one subscriber come to for a topic.
  */
+import type { Message } from "../Message.js"
 import type { Match, MessageGroup, QoS, Subscriber, Subscription } from "../Subscriber.js"
+
+/** Whether QoS 1 and 2 reach the subscriber of such a subscription by way of the log. */
+export const isStored = (subscriber: Subscriber, qos: QoS): boolean => subscriber.durable && qos > 0
+
+export const isLogged = (match: Match): boolean => isStored(match.subscriber, match.qos)
+
+/** Whether the option No Local keeps the message from the subscriber [MQTT-3.8.3-3]. */
+export const isForPublisherItself = (match: Match, message: Message): boolean =>
+  match.noLocal && match.subscriber.clientId === message.publisher
 
 /** What one subscription alone comes to. */
 export const matchOf = (subscriber: Subscriber, subscription: Subscription, group: MessageGroup | undefined): Match => ({

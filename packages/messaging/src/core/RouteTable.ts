@@ -6,12 +6,14 @@
  * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { Crowd } from "../internal/Crowd.js"
+import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "../internal/CrowdedFilter.js"
 import type { Message } from "../Message.js"
-import type { LogEntry, Match, OpenPublish, QoS, Subscriber, Subscription } from "../Subscriber.js"
+import type { LogEntry, Match, OpenPublish, Subscriber, Subscription } from "../Subscriber.js"
 import type { SharedGroup } from "../shared/SharedGroup.js"
 import type { Destinations } from "./Destinations.js"
 import { FilterTree } from "./FilterTree.js"
-import { matchOf, mergeMatch } from "./Match.js"
+import { isLogged, isStored, matchOf, mergeMatch } from "./Match.js"
 import { bucketOf, RouteVersions } from "./RouteVersions.js"
 import { hasWildcard } from "./TopicFilter.js"
 import { topicHash } from "./topicHash.js"
@@ -66,12 +68,14 @@ export interface Route {
   readonly topic: string
   /** Source of the tenant's log for this topic. */
   readonly source: number
-  /** Every subscriber, each once, shared groups apart. */
+  /** Every subscriber, each once, apart from shared groups and from the members of `crowd`. */
   readonly direct: ReadonlyArray<Match>
   /** Those of `direct` that are fed at once even for QoS 1 and 2. */
   readonly live: ReadonlyArray<Match>
   /** Those of `direct` that QoS 1 and 2 reach by way of the log. */
   readonly logged: ReadonlyArray<Match>
+  /** Only `routeWithCrowd` sets it, if a matching filter has very many subscribers. It then has all those with `joinsCrowds`. */
+  readonly crowd?: Crowd | undefined
   readonly groups: ReadonlyArray<SharedGroup>
   readonly streams: ReadonlyArray<StreamBinding>
   /** Other shard groups that have a match; undefined where there is none. */
@@ -110,7 +114,7 @@ export interface RouteTimer {
 }
 
 interface Entry {
-  subscribers: Map<Subscriber, Subscription> | undefined
+  subscribers: Map<Subscriber, Subscription> | CrowdedFilter | undefined
   /** The only subscriber, while there is one: a map each would be most of a million subscriptions' memory. */
   single: Subscriber | undefined
   singleSubscription: Subscription | undefined
@@ -134,6 +138,7 @@ export class RouteTable {
   private readonly versions = new RouteVersions()
   private count = 0
   private sysFilters = 0
+  private crowdedFilters = 0
   watcher: RouteWatcher | undefined = undefined
   /** Finds the other shard groups that have a match. `groups` are the matching shared subscriptions with members in this one. */
   elsewhere: ((topic: string, groups?: ReadonlyArray<SharedGroup>) => PeerMatches | undefined) | undefined = undefined
@@ -153,6 +158,10 @@ export class RouteTable {
     return this.sysFilters > 0
   }
 
+  get hasCrowds(): boolean {
+    return this.crowdedFilters > 0
+  }
+
   /** Adds or replaces the subscriber's subscription; answers whether there was one. */
   subscribe(subscriber: Subscriber, subscription: Subscription): boolean {
     const entry = this.entryFor(subscription.filter)
@@ -169,6 +178,7 @@ export class RouteTable {
       const replaced = entry.subscribers.has(subscriber)
       entry.subscribers.set(subscriber, subscription)
       if (!replaced) this.count++
+      this.resized(entry)
       return replaced
     }
     this.count++
@@ -195,6 +205,7 @@ export class RouteTable {
       entry.single = undefined
       entry.singleSubscription = undefined
     } else if (entry.subscribers?.delete(subscriber) === true) {
+      this.resized(entry)
       if (entry.subscribers.size === 0) entry.subscribers = undefined
     } else {
       return false
@@ -256,22 +267,31 @@ export class RouteTable {
     this.recent = undefined
   }
 
+  /** Lists every subscriber, which takes long for a crowd. */
   route(topic: string): Route {
+    const route = this.routeWithCrowd(topic)
+    if (route.crowd === undefined) return route
+    const direct = [...route.direct, ...route.crowd.matches()]
+    const [live, logged] = [direct.filter((match) => !isLogged(match)), direct.filter(isLogged)]
+    return { ...route, direct, live, logged, crowd: undefined, received: undefined }
+  }
+
+  routeWithCrowd(topic: string): Route {
     if (this.recent?.topic === topic) return this.recent
     this.recent = this.find(topic)
     return this.recent
   }
 
   /** Returns these parts of the route. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
-  logReaders(topic: string): Pick<Route, "logged" | "groups"> {
+  logReaders(topic: string): Pick<Route, "logged" | "crowd" | "groups"> {
     if (this.recent?.topic === topic) return this.recent
     const entries = this.matched
     entries.length = 0
     this.filters.match(topic, this.collect)
     const { groups, single, singleSubscription, subscribers } = entries[0] ?? {}
-    if (entries.length > 1 || (subscribers ?? groups) !== undefined) return this.route(topic)
+    if (entries.length > 1 || (subscribers ?? groups) !== undefined) return this.routeWithCrowd(topic)
     if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return emptyRoute
-    return { logged: [matchOf(single, singleSubscription, undefined)], groups: none }
+    return { logged: [matchOf(single, singleSubscription, undefined)], crowd: undefined, groups: none }
   }
 
   private find(topic: string): Route {
@@ -279,6 +299,8 @@ export class RouteTable {
     if (route !== undefined && this.isCurrent(route)) return route
     route = this.olderRoutes.get(topic)
     if (route === undefined || !this.isCurrent(route)) route = this.computeTimed(topic)
+    // A route with a crowd is quickly found again, and in the cache it would keep an old snapshot alive.
+    if (route.crowd !== undefined) return route
     const isEmpty = route.direct.length + route.groups.length + route.streams.length === 0 && route.peers === undefined
     if (isEmpty && this.routes.size >= emptyRoutesMax) return route
     if (this.routes.size >= cachedRoutesMax / 2) {
@@ -297,6 +319,18 @@ export class RouteTable {
   private tellGone(entry: Entry, subscriber: Subscriber): void {
     const known = entry.single === subscriber ? entry.singleSubscription : entry.subscribers?.get(subscriber)
     if (known !== undefined) this.watcher?.subscribed(known.filter, isStored(subscriber, known.qos), -1)
+  }
+
+  private resized(entry: Entry): void {
+    const { subscribers } = entry
+    if (subscribers instanceof CrowdedFilter) {
+      if (subscribers.size >= crowdedDownTo) return
+      entry.subscribers = subscribers.toMap()
+      this.crowdedFilters--
+    } else if (subscribers !== undefined && subscribers.size > crowdedAbove) {
+      entry.subscribers = new CrowdedFilter(subscribers)
+      this.crowdedFilters++
+    }
   }
 
   private entryFor(filter: string): Entry {
@@ -349,6 +383,8 @@ export class RouteTable {
     } else if (entries.length > 0) {
       matches = mergeEntries(entries)
     }
+    const crowd = this.crowdedFilters === 0 ? undefined : crowdOf(entries, matches)
+    if (crowd !== undefined) matches = matches.filter(({ subscriber }) => subscriber.joinsCrowds !== true)
     for (const entry of entries) {
       if (entry.groups !== undefined) groups = [...groups, ...entry.groups.values()]
       if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
@@ -361,6 +397,7 @@ export class RouteTable {
       direct: matches,
       live: loggedCount === 0 ? matches : matches.filter((match) => !isLogged(match)),
       logged: loggedCount === 0 ? none : loggedCount === matches.length ? matches : matches.filter(isLogged),
+      crowd,
       groups,
       streams,
       peers: this.elsewhere?.(topic, groups),
@@ -380,17 +417,23 @@ export const emptyRoute: Route = new RouteTable(1).route("")
 /** Wildcards in the first level do not match `$SYS` [MQTT-4.7.2-1]. */
 const isSysFilter = (filter: string): boolean => filter.startsWith("$SYS/")
 
-const isStored = (subscriber: Subscriber, qos: QoS): boolean => subscriber.durable && qos > 0
+/** `matches` are those of all subscriptions that are not in the crowd of their filter. */
+const crowdOf = (entries: ReadonlyArray<Entry>, matches: ReadonlyArray<Match>): Crowd | undefined => {
+  const crowds = entries
+    .flatMap(({ subscribers }) => (subscribers instanceof CrowdedFilter ? [subscribers.crowd()] : []))
+    .filter(({ liveCount, loggedCount }) => liveCount + loggedCount > 0)
+  if (crowds.length === 0) return undefined
+  const members = matches.filter(({ subscriber }) => subscriber.joinsCrowds === true)
+  return Crowd.of(crowds, members)
+}
 
-const isLogged = (match: Match): boolean => isStored(match.subscriber, match.qos)
-
+/** Leaves out the crowds of the filters. */
 const mergeEntries = (entries: ReadonlyArray<Entry>): ReadonlyArray<Match> => {
   const matches = new Map<Subscriber, Match>()
   for (const entry of entries) {
     if (entry.single !== undefined) addMatch(matches, entry.single, entry.singleSubscription as Subscription)
-    if (entry.subscribers !== undefined) {
-      for (const [subscriber, subscription] of entry.subscribers) addMatch(matches, subscriber, subscription)
-    }
+    const listed = entry.subscribers instanceof CrowdedFilter ? entry.subscribers.outsiders : entry.subscribers
+    if (listed !== undefined) for (const [subscriber, subscription] of listed) addMatch(matches, subscriber, subscription)
   }
   return [...matches.values()]
 }

@@ -44,12 +44,12 @@ export class Takers {
   constructor(private readonly routes: RouteTable) {}
 
   wants(topic: string): boolean {
-    return this.routes.route(topic).streams.some(hasTaker)
+    return this.routes.routeWithCrowd(topic).streams.some(hasTaker)
   }
 
   /** Whether a queue may get the topic's messages, here or in another shard group. */
   mayWant(topic: string): boolean {
-    return this.routes.route(topic).peers !== undefined || this.wants(topic)
+    return this.routes.routeWithCrowd(topic).peers !== undefined || this.wants(topic)
   }
 
   give(taker: MessageTaker, message: Message, pending: PendingTake | undefined): void {
@@ -60,7 +60,7 @@ export class Takers {
 
   giveAll(message: Message, pending: PendingTake | undefined, wasHeld = false): void {
     const all = pending && new AllTaken(pending)
-    for (const { taker } of this.routes.route(message.topic).streams) {
+    for (const { taker } of this.routes.routeWithCrowd(message.topic).streams) {
       if (taker === undefined || (wasHeld && taker.isOnEveryNode === true)) continue
       if (all !== undefined) all.openCount++
       this.give(taker, message, all)

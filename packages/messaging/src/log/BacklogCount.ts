@@ -2,7 +2,9 @@
  * Counts, after a restart, what waits in the log for subscribers that are away: one pass over each source for all of them, a piece at a
  * time, beside other work. Whoever comes back before it is done gets all that waits, and its count is of no use any more.
  */
+import { isForPublisherItself } from "../core/Match.js"
 import type { RouteTable } from "../core/RouteTable.js"
+import { CrowdPass, deliverIfDue } from "../internal/CrowdPass.js"
 import type { MessageLog, ReadCallback } from "./MessageLog.js"
 import type { LogEntry, Match } from "../Subscriber.js"
 import type { Time } from "../Time.js"
@@ -18,34 +20,49 @@ const isForAbsent = ({ subscriber }: Match): boolean => !subscriber.online
 const everyTopic = (): boolean => true
 
 export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): void => {
-  const isWaitedFor = (topic: string) => routes.logReaders(topic).logged.some(isForAbsent)
-  /** Returns whether the entry is for a subscriber that is away. */
-  const count = (entry: LogEntry): boolean => {
-    const { message, source, offset } = entry
-    if (message.destinations?.isCopy === true) return false
-    const { logged } = routes.logReaders(message.topic)
-    if (!logged.some(isForAbsent)) return false
-    for (const match of logged) {
-      const { noLocal, since, subscriber } = match
-      if (offset < (since[source] ?? 0) || (noLocal && subscriber.clientId === message.publisher)) continue
-      subscriber.deliverLogged(entry, match)
+  const isWaitedFor = (topic: string): boolean => {
+    const { crowd, logged } = routes.logReaders(topic)
+    return (crowd !== undefined && crowd.loggedCount > 0) || logged.some(isForAbsent)
+  }
+  const countFor = (entry: LogEntry, match: Match): void => {
+    log.isCounting = true
+    deliverIfDue(entry, match)
+    log.isCounting = false
+  }
+  /** Counts the entries from the index `first` on, in their order. `done` gets the number of those that were for an absent subscriber. */
+  const count = (
+    entries: ReadonlyArray<LogEntry>,
+    first: number,
+    countedBefore: number,
+    done: (counted: number) => void
+  ): void => {
+    let [at, counted] = [first, countedBefore]
+    let pass: CrowdPass<LogEntry> | undefined
+    for (; at < entries.length; at++) {
+      const entry = entries[at] as LogEntry
+      const { crowd, logged } = routes.logReaders(entry.message.topic)
+      if (crowd !== undefined && crowd.loggedCount > 0) pass ??= new CrowdPass(crowd, countFor)
+      if (pass?.add(entry, crowd) === false) break
+      if (pass === undefined && !logged.some(isForAbsent)) continue
+      counted++
+      for (const match of logged) if (!isForPublisherItself(match, entry.message)) countFor(entry, match)
     }
-    return true
+    if (pass === undefined) done(counted)
+    else pass.run(log.crowdSlices, () => time.after(restMs, () => count(entries, at, counted, done)))
   }
   /** Among a million subscriptions, finding a topic costs more than decoding its message. So a dense part of the log is read unfiltered. */
   const countFrom = (source: number, from: number, until: number, isGapless = true, isDense = false): void => {
     if (from >= until) return
     const countPiece: ReadCallback = (entries, nextOffset) => {
-      let counted = 0
-      log.isCounting = true
-      for (const entry of entries) if (entry.offset < until && count(entry)) counted++
-      log.isCounting = false
-      // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
-      if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
-      const next = Math.max(from + 1, nextOffset)
-      const goOn = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
-      if (log.arrivals.isFleet) log.arrivals.rest(goOn)
-      else time.after(restMs, goOn)
+      const wanted = entries.filter(({ message, offset }) => offset < until && message.destinations?.isCopy !== true)
+      count(wanted, 0, 0, (counted) => {
+        // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
+        if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
+        const next = Math.max(from + 1, nextOffset)
+        const goOn = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
+        if (log.arrivals.isFleet) log.arrivals.rest(goOn)
+        else time.after(restMs, goOn)
+      })
     }
     log.read(source, from, pieceBytesMax, isDense ? everyTopic : isWaitedFor, countPiece, !isDense)
   }

@@ -14,12 +14,14 @@
  */
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
-import type { LogEntry } from "../Subscriber.js"
+import type { LogEntry, Subscriber } from "../Subscriber.js"
 
 /** `M`: what comes with an entry, for a session its match. */
 export interface FeedReader<M> {
   /** How many entries it takes now; 0 while nobody is connected. */
   readonly capacity: number
+  /** True only if the reader is a `Subscriber` that says the same. */
+  readonly joinsCrowds?: boolean
   accept(entry: LogEntry, match: M): void
   /** The feed's `waitingCount` has changed by so much. */
   waitingChanged?(by: number): void
@@ -108,6 +110,10 @@ export class LogFeed<M> implements ReplayRider {
     this.positions = positions.slice()
     // Nobody knows what lies between.
     this.missedEnds = this.positions.map((_, source) => log.dispatched(source))
+  }
+
+  get crowdMember(): Subscriber | undefined {
+    return this.reader.joinsCrowds === true ? (this.reader as FeedReader<M> & Subscriber) : undefined
   }
 
   /** Entries for the reader that are in the log from the positions on, and not in the queue. */

@@ -9,13 +9,15 @@
  * the piece: no other was looked for.
  */
 import type { Arrivals } from "./Arrivals.js"
-import type { LogEntry } from "../Subscriber.js"
+import type { LogEntry, Subscriber } from "../Subscriber.js"
 import type { Time } from "../Time.js"
 
 /** A feed that is behind. */
 export interface ReplayRider {
   /** Set while a piece that it takes part in is read and given out. */
   isAboard: boolean
+  /** Its reader, if that can be a member of crowds. */
+  readonly crowdMember?: Subscriber | undefined
   /** The next offset it wants. */
   position(source: number): number
   /** Retention took so many offsets before they were read. */
@@ -37,6 +39,8 @@ export interface ReplaySource {
   wants(topic: string): boolean
   /** Gives the entries out, to those who are aboard. */
   giveOut(entries: ReadonlyArray<LogEntry>): void
+  /** How many of the entries are for a crowd, and so perhaps for every rider. */
+  crowdedCount?(entries: ReadonlyArray<LogEntry>): number
 }
 
 /** Bytes of log that are read and given out in one tick. */
@@ -46,6 +50,9 @@ const denseEvery = 8
 /** With so many riders each message of a dense piece may be a write to another socket: pieces are smaller then. */
 const ridersMany = 256
 const crowdedBytesMax = 64 * 1024
+/** A piece with entries for a crowd is given to so many riders in one tick, and with so many deliveries. It is read again for the others. */
+const crowdRidersMax = 500
+const crowdDeliveriesMax = 20_000
 
 export class LogReplay {
   private readonly riders = new Set<ReplayRider>()
@@ -55,6 +62,7 @@ export class LogReplay {
   private isDense = false
   /** `arrivals.count` as the last piece was planned. */
   private arrivedCount = 0
+  private membersAboard: ReadonlyArray<Subscriber> | undefined = undefined
 
   constructor(
     private readonly source: number,
@@ -71,6 +79,23 @@ export class LogReplay {
   leave(rider: ReplayRider): void {
     this.riders.delete(rider)
     rider.isAboard = false
+  }
+
+  /** The riders of the piece that is being given out that can be members of crowds. They are far fewer than the members of a crowd. */
+  crowdMembers(): ReadonlyArray<Subscriber> {
+    return (this.membersAboard ??= [...this.riders].flatMap(({ crowdMember, isAboard }) =>
+      isAboard && crowdMember !== undefined ? [crowdMember] : []
+    ))
+  }
+
+  /** Returns whether riders that need the piece had to be left behind. */
+  private limitRiders(crowdedCount: number, nextOffset: number): boolean {
+    let room = Math.min(crowdRidersMax, Math.ceil(crowdDeliveriesMax / crowdedCount))
+    for (const rider of this.riders) {
+      if (rider.isAboard && rider.crowdMember !== undefined)
+        rider.isAboard = rider.position(this.source) < nextOffset && --room >= 0
+    }
+    return room < 0
   }
 
   private move(): void {
@@ -96,10 +121,13 @@ export class LogReplay {
       this.isDense && riders.size >= ridersMany ? crowdedBytesMax : pieceBytesMax,
       (topic) => log.wants(topic),
       (entries, nextOffset, lostCount) => {
+        const crowdedCount = log.crowdedCount?.(entries) ?? 0
+        const isReadAgain = crowdedCount > 0 && this.limitRiders(crowdedCount, nextOffset)
         for (const rider of lostCount === 0 ? [] : riders) {
           if (rider.isAboard) rider.skipped(Math.max(0, from + lostCount - rider.position(source)))
         }
         log.giveOut(entries)
+        this.membersAboard = undefined
         this.reached = Math.max(from, nextOffset)
         this.isDense = entries.length * denseEvery >= this.reached - from
         for (const rider of [...riders]) {
@@ -107,6 +135,7 @@ export class LogReplay {
           rider.isAboard = false
           if (!rider.replayed(source, this.reached)) riders.delete(rider)
         }
+        if (isReadAgain) this.reached = from
         this.moving = false
         this.move()
       },

@@ -3,18 +3,24 @@
  *
  * Messages published here come from memory as their batch commits. What lies between them was appended by somebody else, and is read.
  *
- * Invariant: everything is given out in offset order, once; `dispatched` is one past the last.
+ * Invariants
+ * - Everything is given out in offset order, once; `dispatched` is one past the last.
+ * - A crowd gets a message in steps, before `dispatched` passes it. A feed whose turn has not come thus never claims to be past the message.
  */
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { withinReserve } from "@effectmq/storage/withinReserve"
 import type * as Effect from "effect/Effect"
+import { isLogged } from "../core/Match.js"
+import { Slices } from "../core/Slices.js"
+import type { Crowd } from "../internal/Crowd.js"
+import { CrowdPass, crowdStepsPerTurn } from "../internal/CrowdPass.js"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
 import { ShardFollower } from "@effectmq/topics/ShardFollower"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
-import type { LogEntry } from "../Subscriber.js"
+import type { LogEntry, Match } from "../Subscriber.js"
 import type { Time } from "../Time.js"
 
 export interface LogSourceReader {
@@ -34,6 +40,7 @@ interface OwnBatch {
   readonly baseOffset: number
   readonly publishes: ReadonlyArray<PendingPublish>
   isCommitted: boolean
+  givenCount: number
 }
 
 export class LogSource {
@@ -41,6 +48,11 @@ export class LogSource {
   private readonly follower: ShardFollower
   /** In offset order. */
   private readonly own: Array<OwnBatch> = []
+  /** True while messages are given out, or while a crowd gets some. */
+  private isGivingOut = false
+  /** The crowds of the messages before this offset have got them. */
+  private crowdsServedEnd = 0
+  private readonly afterPass: Array<() => void> = []
 
   constructor(
     readonly source: number,
@@ -48,7 +60,8 @@ export class LogSource {
     time: Time,
     run: (effect: Effect.Effect<void>) => void,
     private readonly reader: LogSourceReader,
-    private readonly forwarded: ForwardedAppends = { pending: 0 }
+    private readonly forwarded: ForwardedAppends = { pending: 0 },
+    private readonly slices = new Slices((task) => time.afterTick(task), crowdStepsPerTurn)
   ) {
     this.writer = new ShardWriter<PendingPublish>(
       withinReserve(shard),
@@ -56,7 +69,7 @@ export class LogSource {
       encodePublish,
       (publishes, _baseOffset, error) => this.committed(publishes, error),
       (publishes, baseOffset) => {
-        if (baseOffset >= 0) this.own.push({ baseOffset, publishes, isCommitted: false })
+        if (baseOffset >= 0) this.own.push({ baseOffset, publishes, isCommitted: false, givenCount: 0 })
       }
     )
     this.follower = new ShardFollower(shard, time, run, shard.endOffset(), {
@@ -67,6 +80,13 @@ export class LogSource {
 
   get dispatched(): number {
     return this.follower.position
+  }
+
+  /** Calls back when no crowd has got only a part of a message. `end` is where the committed messages begin that still wait for their turn. */
+  betweenPasses(callback: (end: number) => void): void {
+    const call = () => callback(this.own[0]?.isCommitted === true ? this.dispatched : Number.POSITIVE_INFINITY)
+    if (this.isGivingOut) this.afterPass.push(call)
+    else call()
   }
 
   append(publish: PendingPublish): void {
@@ -104,19 +124,58 @@ export class LogSource {
 
   /** Gives out the batches of ours that follow what was given out. */
   private giveOut(): void {
+    if (this.isGivingOut) return
+    this.isGivingOut = true
+    let pass: CrowdPass<PendingPublish> | undefined
+    try {
+      for (pass = this.giveOutUntilCrowd(); this.afterPass.length > 0; pass = this.giveOutUntilCrowd()) this.afterPass.shift()?.()
+    } finally {
+      this.isGivingOut = false
+    }
+    if (pass === undefined) return this.follower.wake()
+    this.isGivingOut = true
+    const end = (pass.items.at(-1) as PendingPublish).offset + 1
+    pass.run(this.slices, () => {
+      this.crowdsServedEnd = end
+      this.isGivingOut = false
+      this.giveOut()
+    })
+  }
+
+  /** Returns the pass that has to come before the next message can be given out. */
+  private giveOutUntilCrowd(): CrowdPass<PendingPublish> | undefined {
     const { own, follower, source } = this
     for (let batch = own[0]; batch?.isCommitted === true && batch.baseOffset <= follower.position; batch = own[0]) {
-      own.shift()
       const { baseOffset, publishes } = batch
-      for (let index = 0; index < publishes.length; index++) {
-        const publish = publishes[index] as PendingPublish
+      while (batch.givenCount < publishes.length) {
+        const publish = publishes[batch.givenCount] as PendingPublish
+        const offset = baseOffset + batch.givenCount
+        const { crowd } = publish.route
+        if (crowd !== undefined && crowd.loggedCount > 0 && offset >= this.crowdsServedEnd) return this.passFrom(offset, crowd)
+        batch.givenCount++
         publish.source = source
-        publish.offset = baseOffset + index
-        follower.position = Math.max(follower.position, baseOffset + index + 1)
+        publish.offset = offset
+        follower.position = Math.max(follower.position, offset + 1)
         this.reader.published(publish)
       }
+      own.shift()
     }
-    follower.wake()
+    return undefined
+  }
+
+  /** Takes the committed messages from the offset on, for as long as they follow each other and are for the same crowd. */
+  private passFrom(firstOffset: number, crowd: Crowd): CrowdPass<PendingPublish> {
+    const pass = new CrowdPass<PendingPublish>(crowd, deliverIfLogged)
+    for (const { baseOffset, givenCount, isCommitted, publishes } of this.own) {
+      if (!isCommitted || baseOffset + givenCount !== firstOffset + pass.items.length) break
+      for (let index = givenCount; index < publishes.length; index++) {
+        const publish = publishes[index] as PendingPublish
+        if (!pass.add(publish, publish.route.crowd)) return pass
+        publish.source = this.source
+        publish.offset = baseOffset + index
+      }
+    }
+    return pass
   }
 
   private take(batches: ReadonlyArray<Uint8Array>, from: number, until: number): void {
@@ -128,6 +187,10 @@ export class LogSource {
     }
     this.giveOut()
   }
+}
+
+const deliverIfLogged = (entry: LogEntry, match: Match): void => {
+  if (isLogged(match)) match.subscriber.deliverLogged(entry, match)
 }
 
 const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0

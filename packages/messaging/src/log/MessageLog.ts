@@ -10,6 +10,8 @@ import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { Slices } from "../core/Slices.js"
+import { crowdStepsPerTurn } from "../internal/CrowdPass.js"
 import { SessionHolds } from "../internal/SessionHolds.js"
 import { Arrivals } from "./Arrivals.js"
 import type { Message } from "../Message.js"
@@ -50,6 +52,8 @@ export interface LogReaders {
   wantsAgain(topic: string): boolean
   /** The entry is read again for the feeds that are behind. */
   readAgain(entry: LogEntry): void
+  /** How many of the entries are for a crowd. */
+  crowdedCount?(entries: ReadonlyArray<LogEntry>): number
 }
 
 const nobody: LogReaders = { appendedElsewhere: () => {}, wantsAgain: () => false, readAgain: () => {} }
@@ -71,6 +75,8 @@ export class MessageLog {
   /** Messages with an origin that are in the log, while other things of them are not stored yet. */
   private open: Array<PendingPublish> = []
   private readonly replays: ReadonlyArray<LogReplay>
+  /** Paces all deliveries to the tenant's crowds. */
+  readonly crowdSlices = new Slices((task) => this.time.afterTick(task), crowdStepsPerTurn)
   /** The tenant's space, once it is there. */
   readers: LogReaders = nobody
   recorder: TrimRecorder | undefined = undefined
@@ -94,9 +100,10 @@ export class MessageLog {
       published: (publish: PendingPublish) => this.published(publish),
       appendedElsewhere: (entry: LogEntry) => this.readers.appendedElsewhere(entry)
     }
-    this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader, forwarded))
+    this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader, forwarded, this.crowdSlices))
     const replayed = {
-      read: this.read.bind(this),
+      read: this.readDispatched.bind(this),
+      crowdedCount: (entries: ReadonlyArray<LogEntry>) => this.readers.crowdedCount?.(entries) ?? 0,
       wants: (topic: string) => this.readers.wantsAgain(topic),
       giveOut: (entries: ReadonlyArray<LogEntry>) => this.giveOutAgain(entries)
     }
@@ -154,6 +161,16 @@ export class MessageLog {
   /** Where feeds that are behind get what they missed. */
   replay(source: number): LogReplay {
     return this.replays[source] as LogReplay
+  }
+
+  /** Like `read`, but it leaves out the messages that wait for a crowd. Feeds get those in their turn. */
+  private readDispatched(...[source, from, bytesMax, wants, callback, isSearched]: Parameters<MessageLog["read"]>): void {
+    const whenRead: ReadCallback = (entries, nextOffset, lostCount) =>
+      (this.sources[source] as LogSource).betweenPasses((end) => {
+        const dispatched = nextOffset <= end ? entries : entries.filter(({ offset }) => offset < end)
+        callback(dispatched, Math.min(nextOffset, end), lostCount)
+      })
+    this.read(source, from, bytesMax, wants, whenRead, isSearched)
   }
 
   private giveOutAgain(entries: ReadonlyArray<LogEntry>): void {

@@ -109,6 +109,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     return this.outbound.output !== undefined
   }
 
+  get joinsCrowds(): boolean {
+    return true
+  }
+
   get capacity(): number {
     return this.outbound.capacity
   }
@@ -314,10 +318,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     const kept = this.keptByFilter?.get(text)
     if (kept === undefined || kept.isResting) return
     // What one client has to itself others may have meanwhile.
-    if (isExclusive(text)) {
-      this.unsubscribe(text)
-      return
-    }
+    if (isExclusive(text)) return void this.unsubscribe(text)
     kept.isResting = true
     this.stop(text, kept)
   }

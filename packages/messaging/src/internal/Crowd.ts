@@ -1,0 +1,102 @@
+/**
+ * The receivers of a topic to which very many sessions subscribe, such as a broadcast to a fleet. Listing them would take longer than a turn
+ * of the event loop may, so a crowd is a snapshot of their subscriptions, and finds each match when it is needed.
+ *
+ * Invariant: a crowd never changes. Each subscriber has one match in it, whatever the number of its overlapping subscriptions.
+ */
+import { isStored, matchOf, mergeMatch } from "../core/Match.js"
+import { topicHash } from "../core/topicHash.js"
+import type { Match, Subscriber, Subscription } from "../Subscriber.js"
+
+export const partCount = 1024
+
+/** The subscriptions to one filter, divided by the hash of the client id. */
+export type Parts = ReadonlyArray<ReadonlyMap<Subscriber, Subscription> | undefined>
+
+export const partOf = ({ clientId }: Subscriber): number => topicHash(clientId) % partCount
+
+const subscriptionBytes = 40
+const matchBytes = 120
+
+const noMatches: ReadonlyMap<Subscriber, Match> = new Map()
+
+export class Crowd {
+  constructor(
+    private readonly filters: ReadonlyArray<Parts>,
+    /** The members that get QoS 1 and 2 by way of the log. Both counts are too high if members subscribe to several of the filters. */
+    readonly loggedCount: number,
+    readonly liveCount: number,
+    /** The matches of subscriptions to other filters, which have few subscribers. */
+    private readonly others = noMatches
+  ) {}
+
+  /** Joins the crowds of single filters with each other, and with the matches of filters that have few subscribers. */
+  static of(crowds: ReadonlyArray<Crowd>, others: ReadonlyArray<Match>): Crowd {
+    if (crowds.length === 1 && others.length === 0) return crowds[0] as Crowd
+    const filters = crowds.flatMap((crowd) => crowd.filters)
+    const counts = { logged: 0, live: 0 }
+    const count = (isLogged: boolean, by: number) => (counts[isLogged ? "logged" : "live"] += by)
+    for (const { liveCount, loggedCount } of crowds) {
+      count(true, loggedCount)
+      count(false, liveCount)
+    }
+    for (const { qos, subscriber } of others) {
+      let isLogged = isStored(subscriber, qos)
+      for (const parts of filters) {
+        const subscription = parts[partOf(subscriber)]?.get(subscriber)
+        if (subscription === undefined) continue
+        count(isStored(subscriber, subscription.qos), -1)
+        isLogged ||= isStored(subscriber, subscription.qos)
+      }
+      count(isLogged, 1)
+    }
+    return new Crowd(filters, counts.logged, counts.live, new Map(others.map((match) => [match.subscriber, match])))
+  }
+
+  /** The same crowd for a message of QoS 1 or 2 that only its logged members are to get. */
+  loggedOnly(): Crowd {
+    return new Crowd(this.filters, this.loggedCount, 0, this.others)
+  }
+
+  /** The most memory that it can keep alive beyond what `other` does, once the subscriptions have changed. */
+  bytesBeyond(other: Crowd): number {
+    if (other === this) return 0
+    const isSameSnapshot = this.filters.every((parts) => other.filters.includes(parts))
+    const snapshotBytes = isSameSnapshot ? 0 : 8 * partCount + subscriptionBytes * (this.loggedCount + this.liveCount)
+    return snapshotBytes + matchBytes * this.others.size
+  }
+
+  matchOf(subscriber: Subscriber): Match | undefined {
+    return this.merged(subscriber, partOf(subscriber), 0, this.others.get(subscriber))
+  }
+
+  *matches(): Generator<Match> {
+    const { filters, others } = this
+    for (const [subscriber, match] of others) yield this.merged(subscriber, partOf(subscriber), 0, match) as Match
+    for (const [at, parts] of filters.entries()) {
+      for (const [part, subscriptions] of parts.entries()) {
+        for (const [subscriber, subscription] of subscriptions ?? []) {
+          if (others.has(subscriber) || this.isBefore(subscriber, part, at)) continue
+          yield this.merged(subscriber, part, at + 1, matchOf(subscriber, subscription, undefined)) as Match
+        }
+      }
+    }
+  }
+
+  /** Whether the subscriber subscribes to one of the filters before the index `until`. */
+  private isBefore(subscriber: Subscriber, part: number, until: number): boolean {
+    for (let at = 0; at < until; at++) if (this.filters[at]?.[part]?.has(subscriber) === true) return true
+    return false
+  }
+
+  /** Adds the subscriptions to the filters from the index `from` on. */
+  private merged(subscriber: Subscriber, part: number, from: number, known: Match | undefined): Match | undefined {
+    let match = known
+    for (let at = from; at < this.filters.length; at++) {
+      const subscription = this.filters[at]?.[part]?.get(subscriber)
+      if (subscription === undefined) continue
+      match = match === undefined ? matchOf(subscriber, subscription, undefined) : mergeMatch(match, subscription)
+    }
+    return match
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Gives some consecutive messages to every member of a crowd, in steps. Each member gets all of them at once, so that they share one write
+ * to its socket.
+ */
+import { isForPublisherItself, isLogged } from "../core/Match.js"
+import type { SlicedWork, Slices } from "../core/Slices.js"
+import type { Message } from "../Message.js"
+import type { LogEntry, Match } from "../Subscriber.js"
+import type { Crowd } from "./Crowd.js"
+
+/** A step ends with the first connected member, so this is also the number of sockets that are written in one turn. */
+export const crowdStepsPerTurn = 500
+const offlineMembersPerStep = 16
+const messagesMax = 32
+const bytesMax = 64 * 1024
+
+export class CrowdPass<Item extends { readonly message: Message }> implements SlicedWork {
+  readonly items: Array<Item> = []
+  private sizeBytes = 0
+  private readonly matches: Iterator<Match>
+
+  constructor(
+    private readonly crowd: Crowd,
+    private readonly deliver: (item: Item, match: Match) => void
+  ) {
+    this.matches = crowd.matches()
+  }
+
+  /** Returns false if the item is for other receivers, or if the pass is full. It must not be called after the first step. */
+  add(item: Item, crowd: Crowd | undefined): boolean {
+    if (crowd !== this.crowd || this.items.length >= messagesMax || this.sizeBytes >= bytesMax) return false
+    this.items.push(item)
+    this.sizeBytes += item.message.sizeBytes
+    return true
+  }
+
+  step(): boolean {
+    for (let count = 0; count < offlineMembersPerStep; count++) {
+      const next = this.matches.next()
+      if (next.done === true) return false
+      const match = next.value
+      for (const item of this.items) if (!isForPublisherItself(match, item.message)) this.deliver(item, match)
+      if (match.subscriber.online) break
+    }
+    return true
+  }
+
+  /** `done` may be called before this returns. */
+  run(slices: Slices, done: () => void): void {
+    const step = (): boolean => {
+      if (this.step()) return true
+      done()
+      return false
+    }
+    slices.run({ step })
+  }
+}
+
+/** Delivers an entry that is read from the log, unless the match is live or is newer than the entry. */
+export const deliverIfDue = (entry: LogEntry, match: Match): void => {
+  if (isLogged(match) && entry.offset >= (match.since[entry.source] ?? 0)) match.subscriber.deliverLogged(entry, match)
+}

@@ -1,0 +1,152 @@
+/**
+ * Delivers messages to the subscribers that get them without the log. That happens at once, unless the message is for a crowd.
+ *
+ * Invariants
+ * - A message does not overtake a waiting one of the same publisher or of the same topic.
+ * - Nothing is dropped here. Publishers that fill the queue are paused, and at its limit the queue is worked off within the call.
+ */
+import { Fifo } from "@effectmq/queues/core/Fifo"
+import { isForPublisherItself, isLogged } from "../core/Match.js"
+import type { Route } from "../core/RouteTable.js"
+import type { Slices } from "../core/Slices.js"
+import type { Message } from "../Message.js"
+import type { SpaceCounters } from "../SpaceCounters.js"
+import type { Match, OpenPublish } from "../Subscriber.js"
+import { Crowd } from "./Crowd.js"
+import { CrowdPass } from "./CrowdPass.js"
+
+interface Waiting {
+  readonly message: Message
+  readonly crowd: Crowd
+  /** Whether the members that get QoS 1 and 2 by way of the log get this message too. */
+  readonly isForAll: boolean
+  readonly sizeBytes: number
+  publish: OpenPublish | undefined
+  isDelivered: boolean
+}
+
+/** An estimate of the memory of a waiting message beyond its `sizeBytes` and its crowd. */
+const waitingBytes = 512
+const congestedBytes = 2 * 1024 * 1024
+const bytesMax = 256 * 1024 * 1024
+
+const addTo = (counts: Map<string, number>, key: string, by: number): void => {
+  const count = (counts.get(key) ?? 0) + by
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
+}
+
+export class LiveDeliveries {
+  private readonly queue = new Fifo<Waiting>()
+  private sizeBytes = 0
+  private readonly countsByTopic = new Map<string, number>()
+  private readonly countsByPublisher = new Map<string, number>()
+  /** The message that was queued last, as it was given. */
+  private last: { readonly given: Message; readonly waiting: Waiting } | undefined = undefined
+  private pass: CrowdPass<Waiting> | undefined = undefined
+  private isStepping = false
+
+  constructor(
+    private readonly slices: Slices,
+    private readonly counters: SpaceCounters,
+    private readonly noteCongested: (publisher: string, queue: { isCongested(): boolean }) => void
+  ) {}
+
+  /** Returns the number of receivers. `isForAll` is for QoS 0, which also the logged subscribers get this way. */
+  deliver(message: Message, route: Route, isForAll: boolean): number {
+    const matches = isForAll ? route.direct : route.live
+    if (route.crowd === undefined && (this.sizeBytes === 0 || !this.wouldOvertake(message))) return this.now(message, matches)
+    const outsiders = matches.filter(({ subscriber }) => subscriber.joinsCrowds !== true)
+    const members = matches.filter((match) => match.subscriber.joinsCrowds === true && !isForPublisherItself(match, message))
+    const crowd = route.crowd ?? Crowd.of([], members)
+    const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
+    const outsiderCount = this.now(message, outsiders)
+    if (memberCount > 0) this.enqueue(message, crowd, isForAll)
+    return memberCount + outsiderCount
+  }
+
+  /** Whether the last call of `deliver` has left this message waiting. */
+  isWaiting(message: Message): boolean {
+    return this.last?.given === message
+  }
+
+  /** Holds the acknowledgement of such a message until all receivers have it. */
+  hold(publish: OpenPublish): void {
+    const { last } = this
+    if (last?.given !== publish.message || last.waiting.publish !== undefined) return
+    publish.waiting++
+    last.waiting.publish = publish
+  }
+
+  step(): boolean {
+    this.pass ??= this.nextPass()
+    const { pass } = this
+    if (pass === undefined) return false
+    this.isStepping = true
+    try {
+      if (!pass.step()) this.finish(pass)
+    } finally {
+      this.isStepping = false
+    }
+    return this.queue.length > 0
+  }
+
+  private now(message: Message, matches: ReadonlyArray<Match>): number {
+    let count = 0
+    for (let index = 0; index < matches.length; index++) {
+      const match = matches[index] as Match
+      if (isForPublisherItself(match, message)) continue
+      count++
+      match.subscriber.deliver(message, match)
+    }
+    this.counters.deliveries += count
+    return count
+  }
+
+  private wouldOvertake({ publisher, topic }: Message): boolean {
+    return this.countsByPublisher.has(publisher) || this.countsByTopic.has(topic)
+  }
+
+  private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {
+    const crowdBytes = crowd.bytesBeyond(this.last?.waiting.crowd ?? crowd)
+    const sizeBytes = given.sizeBytes + waitingBytes + crowdBytes
+    const waiting: Waiting = { message: given.compact(), crowd, isForAll, sizeBytes, publish: undefined, isDelivered: false }
+    this.queue.push(waiting)
+    this.count(waiting, 1)
+    this.last = { given, waiting }
+    if (this.sizeBytes > congestedBytes) this.noteCongested(given.publisher, { isCongested: () => !waiting.isDelivered })
+    // A delivery can cause a publish, which must not continue the pass that is in the middle of that delivery.
+    if (this.isStepping) return
+    while (this.sizeBytes > bytesMax) this.step()
+    this.slices.run(this)
+  }
+
+  private nextPass(): CrowdPass<Waiting> | undefined {
+    let next = this.queue.at(0)
+    if (next === undefined) return undefined
+    const pass = new CrowdPass<Waiting>(next.crowd, ({ isForAll, message }, match) => {
+      if (!isForAll && isLogged(match)) return
+      this.counters.deliveries++
+      match.subscriber.deliver(message, match)
+    })
+    while (next !== undefined && pass.add(next, next.crowd)) next = this.queue.at(pass.items.length)
+    return pass
+  }
+
+  private finish({ items }: CrowdPass<Waiting>): void {
+    this.pass = undefined
+    for (const waiting of items) {
+      this.queue.shift()
+      this.count(waiting, -1)
+      waiting.isDelivered = true
+      if (this.last?.waiting === waiting) this.last = undefined
+    }
+    for (const { publish } of items) publish?.done(undefined)
+  }
+
+  private count({ message, sizeBytes }: Waiting, by: number): void {
+    this.sizeBytes += by * sizeBytes
+    addTo(this.countsByTopic, message.topic, by)
+    addTo(this.countsByPublisher, message.publisher, by)
+  }
+}
