@@ -332,9 +332,9 @@ export class VirtualHosts {
       },
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
+      awaitsBindings: ({ durable, name }) =>
+        durable && this.backlog.mayGetBindings(host) && definitions.isSource?.(tenant, name) === true,
       keep: (changes, kept, expected) => {
-        if (expected !== undefined && this.backlog.isPrematureDeletion(host, tenant, expected, definitions))
-          return kept(new AmqpError("preconditionFailed", "the exchange is in use"))
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []
         )

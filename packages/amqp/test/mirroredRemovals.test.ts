@@ -366,3 +366,34 @@ it.each(["queue", "exchange"] as const)("lets a stored %s wait for the steps tha
   for (const host of [home, mirror]) expect(["k0", "k7"].map((key) => queuesFor(host, "events", key))).toEqual([[], ["jobs"]])
   expect(mostInOneTurn()).toBeLessThan(many)
 })
+
+it("lets a client delete an unrelated auto-delete exchange while a replacement is under way", async () => {
+  const { home, store } = await start()
+  const { definition } = await declareQueue(home, "jobs")
+  await store(
+    { kind: "exchange", exchange: { ...exchangeOf("other", "direct", true), autoDelete: true } },
+    { kind: "queue", queue: { ...definition, name: "kept", durable: true } },
+    { kind: "binding", binding: bindingOf("other", "kept", "k") }
+  )
+  await declareExchange(home, "events")
+  await bind(home, "events", "jobs", many)
+  watchChanges(home)
+  await store({ kind: "exchange", exchange: exchangeOf("events", "direct", true) })
+  await new Promise(setImmediate)
+  expect(home.router.gate.isBehind).toBe(true)
+  await outcomeOf((done) => home.deleteExchange("other", false, done))
+  expect(home.topology.exchange("other")).toBeUndefined()
+})
+
+it("leaves no bindings of a replaced exchange on a mirror that connects during the replacement", async () => {
+  const { connect, home, store } = await start()
+  await Promise.all([declareExchange(home, "events"), declareQueue(home, "jobs")])
+  await bind(home, "events", "jobs", 2 * many)
+  const first = await connect()
+  watchChanges(home)
+  await store({ kind: "exchange", exchange: exchangeOf("events", "direct", true) })
+  while (first.topology.bindingCount >= many) await new Promise(setImmediate)
+  const late = await connect()
+  await caughtUp(home, first, late)
+  expect([first, late].map(({ topology }) => topology.bindingCount)).toEqual([2 * many, 2 * many])
+})

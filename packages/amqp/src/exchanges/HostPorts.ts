@@ -7,6 +7,7 @@ import type { HostLimits } from "../internal/limits.js"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "../queue/Queue.js"
 import type { Binder, Binding } from "./Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
+import type { ExchangeDeclaration } from "./Exchange.js"
 import type { RouterPorts } from "./Router.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
@@ -50,6 +51,8 @@ export interface HostPorts extends RouterPorts {
   readonly defaultQueueType?: () => string | undefined
   /** Keeps durable definitions, or forgets them, as `DefinitionsService.submit` does. */
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done, expected?: ReadonlyArray<Definition>) => void
+  /** Whether an exchange only looks unused, because its stored bindings have yet to be applied. It is not deleted automatically then. */
+  readonly awaitsBindings?: ((exchange: ExchangeDeclaration) => boolean) | undefined
   /** As `DefinitionsService.find`. */
   readonly find?: ((definition: Definition) => Definition | undefined) | undefined
   /** As `DefinitionsService.bindingsFrom`. */

@@ -472,8 +472,8 @@ export class VirtualHost implements QueueHost {
     if (isWalking) return
     for (const name of this.unbound) {
       const exchange = this.topology.exchange(name)
-      if (exchange?.declaration.autoDelete === true && !this.deletions.isUsed(exchange))
-        this.endExchange(exchange, true, () => {})
+      const isUnused = exchange?.declaration.autoDelete === true && !this.deletions.isUsed(exchange)
+      if (isUnused && this.ports.awaitsBindings?.(exchange.declaration) !== true) this.endExchange(exchange, true, () => {})
       this.unbound.delete(name)
     }
   }

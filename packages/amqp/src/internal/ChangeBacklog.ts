@@ -107,15 +107,9 @@ export class ChangeBacklog<Host extends ChangedHost> {
     )
   }
 
-  /**
-   * Whether a write for these objects is the automatic deletion of an exchange that only looks unused, because the host has applied the
-   * removal of its old bindings and not yet its new ones. This must be called when the host asks for the write.
-   */
-  isPrematureDeletion(host: Host, tenant: string, objects: ReadonlyArray<Definition>, definitions: DefinitionsService): boolean {
-    const [object] = objects
-    if (!this.mayBindingsFollow && !this.preparing.has(host)) return false
-    if (objects.length > 1 || object?.kind !== "exchange") return false
-    return object.exchange.autoDelete && definitions.isSource?.(tenant, object.exchange.name) === true
+  /** Whether the host may have applied the removal of an exchange's old bindings, and not yet its new ones. */
+  mayGetBindings(host: Host): boolean {
+    return this.mayBindingsFollow || this.preparing.has(host)
   }
 
   /**

@@ -182,6 +182,9 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     const { topology } = this
     if (definition.kind === "queue") return sent && topology.addQueue(this.hosted(definition.queue, sent))
     if (definition.kind === "binding") return topology.bind(definition.binding) ? undefined : topology.rebind(definition.binding)
+    // A mirror that connects while the home replaces an exchange has missed the removal of some of its bindings.
+    if (definition.kind === "exchange" && topology.exchange(definition.exchange.name) === undefined)
+      for (const binding of topology.bindingsOf("exchange", definition.exchange.name)) topology.unbind(binding)
     this.apply({ change: "put", definition })
     if (definition.kind !== "exchange") return
     const { name: exchange } = definition.exchange
