@@ -113,6 +113,7 @@ describe("calls", () => {
       // Shared code that also runs without a broker around it.
       "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
+      "packages/amqp/src/internal/admin/transientNames.ts": "ClusterLook",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
       "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",

@@ -35,7 +35,6 @@ import type { MergedList } from "./ListOrder.js"
 import type { OpenBeyondLoopback } from "./ProtocolListeners.js"
 import type { Routes } from "./Routes.js"
 import type { ServerSettings } from "./ServerSettings.js"
-import type { ClusterLook } from "./Watches.js"
 
 /** It provides `A`, may fail to start with `E`, and needs `R`. */
 export interface Protocol<A, E, R, Listen extends AnyFurtherListenOptions = AnyFurtherListenOptions> {
@@ -141,7 +140,7 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
   }>
 }
 
-export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings | ClusterLook
+export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings
 
 export interface Resources {
   /** Role and schemas of each route of `router`. */

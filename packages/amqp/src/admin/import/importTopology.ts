@@ -103,7 +103,8 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       vhost: string | undefined,
       act: (host: VirtualHost) => Effect.Effect<unknown, AdminError, R>
     ) => report.try(kind, nameIn(name, vhost), Effect.flatMap(hostOfTenant(tenantOf(vhost)), act))
-    const [checkExchangeName, checkQueueName] = yield* Effect.all([makeExchangeNameCheck, makeQueueNameCheck])
+    const checkExchangeName = yield* makeExchangeNameCheck(given.exchanges, ({ vhost }) => tenantOf(vhost))
+    const checkQueueName = yield* makeQueueNameCheck(given.queues, ({ vhost }) => tenantOf(vhost))
 
     for (const [kind, policies] of Object.entries({
       operator_policies: operatorPoliciesOf(given, report),
