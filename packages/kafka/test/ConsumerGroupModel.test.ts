@@ -239,3 +239,29 @@ it("a group of classic members alone becomes a classic group, and rebalances als
     classic: { state: "preparing", generation: classic.epoch }
   })
 })
+
+it("a restart keeps the members of a group above a lowered limit of partitions, and a rebalance does not", async () => {
+  const limits = { ...defaultGroupLimits, partitionsPerGroupMax: 3 }
+  const world = await new World(limits).restart()
+  const { assigned = [], epoch } = world.beat({}) as HeartbeatResult
+  limits.partitionsPerGroupMax = 2
+  await world.restart()
+  expect(world.beat({ epoch, owned: new Set(assigned) })).toMatchObject({ epoch, assigned })
+  expect(world.beat({ memberId: "second" })).toMatchObject({ error: "groupMaxSizeReached" })
+})
+
+it("refuses the assignment of a classic group that has the memory for it, but does not fit into one record", async () => {
+  const world = await new World({ ...defaultGroupLimits, initialRebalanceDelayMs: 0, bytesPerGroupMax: 2 ** 27 }).restart()
+  Object.assign(world.shard, { appendBytesMax: () => 16 * 2 ** 20 })
+  const identity = { memberId: "m", instanceId: undefined }
+  const protocols = [{ name: "range", metadata: Buffer.alloc(9 * 2 ** 20) }]
+  const join = { ...common, ...identity, memberId: "", newMemberId: "m", protocolType: "consumer", protocols }
+  const request = { ...join, takesMemberId: false, canSkipAssignment: false }
+  const { generation } = world.ask<JoinResult>((answer) => world.coordinator.join("g", request, answer)) as JoinResult
+  const errorOf = (mebibytes: number) => {
+    const assignments = new Map([["m", Buffer.alloc(mebibytes * 2 ** 20)]])
+    const sync = { ...identity, generation, protocolType: undefined, protocolName: undefined, assignments }
+    return (world.ask<SyncResult>((answer) => world.coordinator.sync("g", sync, answer)) as SyncResult).error
+  }
+  expect([errorOf(8), errorOf(6)]).toEqual(["groupMaxSizeReached", undefined])
+})

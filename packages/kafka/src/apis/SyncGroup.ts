@@ -51,7 +51,7 @@ export const syncGroup = plainApi(table, (request, call) => {
     },
     ({ assignment, error, protocolName = null, protocolType = null }) => {
       if (error === "groupMaxSizeReached")
-        call.log("warn", "a consumer group has no room for its assignment", { groupId, limit: limitNames.memory })
+        call.log("warn", "a consumer group has no room for its assignment", { groupId, limit: limitNames.assignment })
       answer.settle({
         errorCode: error === undefined ? ErrorCode.none : ErrorCode[error],
         protocolName,

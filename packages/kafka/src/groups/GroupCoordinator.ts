@@ -175,7 +175,7 @@ export class GroupCoordinator {
     const group = this.groupsById.get(groupId)
     if (group === undefined) return answer(syncRefused("unknownMemberId"))
     if (group.modern !== undefined) return this.modern.sync(group, group.modern, request, answer)
-    if (!this.memory.allowsSync(group, request)) return answer(syncRefused("groupMaxSizeReached"))
+    if (!this.memory.allowsSync(group, request, this.log.recordBytesMax)) return answer(syncRefused("groupMaxSizeReached"))
     group.classic.sync(request, answer, this.uptimeMs())
     this.settle(group)
   }

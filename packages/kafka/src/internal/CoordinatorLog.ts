@@ -49,6 +49,11 @@ export class CoordinatorLog {
     return replayState(this.shard, take)
   }
 
+  /** No larger record can be stored. */
+  get recordBytesMax(): number {
+    return this.shard.appendBytesMax?.() ?? Number.POSITIVE_INFINITY
+  }
+
   /** There must be at least one record. */
   write(records: ReadonlyArray<KeyedRecord>, done: Written): void {
     this.writer.append({ records, done })

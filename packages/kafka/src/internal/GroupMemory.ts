@@ -65,12 +65,18 @@ export class GroupMemory {
     return this.allows(group.memberBytes, memberBytes(memberId || newMemberId, clientId, protocols) - before)
   }
 
-  allowsSync(group: CountedGroup, { assignments }: SyncRequest): boolean {
+  /** A classic group is stored as one record. If that were too large, the group would rebalance without end. */
+  allowsSync(group: CountedGroup, { assignments }: SyncRequest, recordBytesMax: number): boolean {
     if (assignments.size === 0) return true
-    let more = 0
-    for (const { assignment, memberId } of group.classic.members.all())
-      more += (assignments.get(memberId)?.length ?? 0) - assignment.length
-    return this.allows(group.memberBytes, more)
+    const { members, protocolName } = group.classic
+    let [more, recordBytes] = [0, 0]
+    for (const { assignment, clientId, memberId, protocols } of members.all()) {
+      const assignedBytes = assignments.get(memberId)?.length ?? 0
+      const metadataBytes = protocols.find(({ name }) => name === protocolName)?.metadata.length ?? 0
+      more += assignedBytes - assignment.length
+      recordBytes += memberId.length + clientId.length + metadataBytes + assignedBytes
+    }
+    return recordBytes <= recordBytesMax && this.allows(group.memberBytes, more)
   }
 
   allowsCommit({ offsets }: CountedGroup, commits: Commits): boolean {

@@ -48,6 +48,10 @@ const stepsPerUnit = 16
 const partitionsIn = (topics: ReadonlyArray<GroupTopic | undefined>): number =>
   topics.reduce((sum, topic) => sum + (topic?.partitions ?? 0), 0)
 
+/** The members of a share group can have the same partition. */
+const distinctCountOf = (members: ReadonlyArray<{ readonly current: ReadonlyArray<PartitionKey> }>): number =>
+  new Set(members.flatMap(({ current }) => current)).size
+
 type ModernLimits = Pick<GroupLimits, "membersPerGroupMax" | "partitionsPerGroupMax">
 
 const partitionsMaxOf = (limits: ModernLimits): number => limits.partitionsPerGroupMax ?? fixedLimits.groupPartitionsMax
@@ -357,7 +361,9 @@ export class ModernGroup {
     // A run makes progress only with more steps than the members have topics.
     const stepsMax = Math.max(fixedLimits.assignorStepsMax, 4 * entries)
     const budget = { stepsLeft: stepsMax }
-    const targets = partitions > partitionsMaxOf(this.limits) ? undefined : assignor(members, budget)
+    // A restart is no rebalance: the group keeps the partitions that it has, even if the limit has been lowered since.
+    const isOverLimit = partitions > partitionsMaxOf(this.limits) && (isBumped || partitions > distinctCountOf(members))
+    const targets = isOverLimit ? undefined : assignor(members, budget)
     const steps = stepsMax - budget.stepsLeft
     this.assignedUnits = entryUnits * (entries + (targets === undefined ? 0 : partitions)) + Math.ceil(steps / stepsPerUnit)
     this.untakenUnits += this.assignedUnits
