@@ -222,7 +222,9 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       await channel.assertQueue("", { exclusive: true })
       await set("amqp.transientQueuesMax", 1)
       await channel.assertQueue(unique())
-      await expect(channel.assertQueue("", { exclusive: true })).rejects.toThrow("the limit of 1 transient queues")
+      await expect(channel.assertQueue("", { exclusive: true })).rejects.toThrow(
+        "the limit of 1 transient queues in a vhost is reached: see amqp.transientQueuesMax"
+      )
     })
 
     shows("amqp.argumentBytesMax", "a queue with long arguments is refused", async () => {
@@ -230,7 +232,9 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       const options = { exclusive: true, arguments: { note: "a".repeat(2000) } }
       await channel.assertQueue("", options)
       await set("amqp.argumentBytesMax", 1024)
-      await expect(channel.assertQueue("", options)).rejects.toThrow("the limit of 1024 bytes of arguments")
+      await expect(channel.assertQueue("", options)).rejects.toThrow(
+        "the limit of 1024 bytes of arguments in a vhost is reached: see amqp.argumentBytesMax"
+      )
     })
 
     shows("amqp.queues.durability", "the next message waits for a sync, or for none", async () => {

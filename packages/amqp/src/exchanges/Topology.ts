@@ -202,13 +202,24 @@ export class Topology implements Routes {
   /** @throws AmqpError where the virtual host has no room for another such object */
   checkRoom(kind: "queue" | "exchange" | "binding", given: FieldTable, isDurable: boolean): void {
     const { argumentBytesMax = limits.argumentBytesMax, transientQueuesMax = limits.transientQueuesMax } = this.limits?.() ?? {}
-    if (given.size > 0) checkLimit(this.argumentBytes + argumentBytesOf(given), argumentBytesMax, "bytes of arguments in a vhost")
+    if (given.size > 0)
+      checkLimit(
+        this.argumentBytes + argumentBytesOf(given),
+        argumentBytesMax,
+        "bytes of arguments in a vhost",
+        "amqp.argumentBytesMax"
+      )
     if (isDurable) return
     const count =
       kind === "queue"
         ? this.transientQueueCount
         : (kind === "binding" ? this.transientBindingKeys : this.transientExchanges).size
-    checkLimit(count + 1, transientQueuesMax * (kind === "binding" ? 5 : 1), `transient ${kind}s in a vhost`)
+    checkLimit(
+      count + 1,
+      transientQueuesMax * (kind === "binding" ? 5 : 1),
+      `transient ${kind}s in a vhost`,
+      "amqp.transientQueuesMax"
+    )
   }
 
   /** Hides all transient exchanges, but announces nothing. The caller must remove each of them before its name is used again. */
