@@ -218,10 +218,13 @@ export const ok = (value: unknown) => json(value, 200)
 
 /**
  * As `ok` for a list that may be long. Its items are converted and serialised while the client reads, which may be after the route has
- * returned. A failure after the first 256 KiB closes the connection.
+ * returned. A failure after the first 256 KiB closes the connection. `weightOf` tells for how many items one counts that contains lists itself.
  */
-export const okList = <A, E = never>(items: Items<A, E>, convert: (item: A) => unknown = (item) => item) =>
-  Effect.map(firstPortionOf(encodeList(items, convert)), responseOf)
+export const okList = <A, E = never>(
+  items: Items<A, E>,
+  convert: (item: A) => unknown = (item) => item,
+  weightOf?: (item: A) => number
+) => Effect.map(firstPortionOf(encodeList(items, convert, 0, weightOf)), responseOf)
 
 /** The same for an object whose members may be long lists, or streams of items that fail with `E`. */
 export const okWithLists = <E = never>(value: object) =>

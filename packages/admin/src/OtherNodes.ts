@@ -42,6 +42,7 @@ import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
 import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
+import { joinLongLists } from "./internal/joinLists.js"
 import { type Answered, textOf } from "./internal/longAnswers.js"
 import { mayImport, takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
@@ -202,6 +203,8 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         if (own.status !== 200) return responseOf(own)
         const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
         const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
+        const long = sum === undefined && order === false ? joinLongLists([own, ...good].map(({ body }) => body)) : undefined
+        if (long !== undefined) return responseOf({ ...own, ...(yield* long) })
         const all = [own, ...good].map((answer) => parseWithBigInts(textOf(answer)) as Listed)
         return responseOf({ ...own, body: JSON.stringify(sum?.(all) ?? together(all, limit, order)) })
       })

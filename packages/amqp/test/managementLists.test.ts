@@ -3,6 +3,7 @@
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { AdminCaller, administrator } from "@effectmq/admin/AdminCaller"
 import type { AdminCall, AdminList } from "@effectmq/admin/AdminView"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -15,6 +16,7 @@ import * as AmqpDetailsResource from "../src/admin/AmqpDetailsResource.js"
 import { AmqpServer } from "../src/AmqpServer.js"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
+import { connectionRoutes } from "../src/internal/management/connectionRoutes.js"
 import { queueSums } from "../src/internal/management/queueRoutes.js"
 import { Host, ViewRequest } from "../src/internal/management/ViewRequest.js"
 
@@ -34,11 +36,13 @@ const countPerTurn = () => {
   return { counted, mostInOneTurn: () => countMax }
 }
 
-const get = async (topology: Topology, path: string): Promise<unknown> => {
+const get = async (topology: Topology, path: string, clients: ReadonlyArray<object> = []): Promise<unknown> => {
   const host = { name: "/", policies: [], topology }
+  const hosts = { get: () => host, open: () => Effect.succeed(host) }
   const answer = AmqpDetailsResource.router.pipe(
     Effect.provideService(HttpServerRequest.HttpServerRequest, HttpServerRequest.fromWeb(new Request(`http://admin${path}`))),
-    Effect.provideService(AmqpServer, { hosts: { get: () => host, open: () => Effect.succeed(host) } } as never),
+    Effect.provideService(AmqpServer, { hosts, clients: () => clients } as never),
+    Effect.provideService(AdminCaller, administrator),
     Effect.provideService(ServerSettings, { atStart: { settings } } as never),
     Effect.provide(MetadataStore.layerMemory())
   ) as Effect.Effect<HttpServerResponse.HttpServerResponse>
@@ -113,4 +117,36 @@ it("adds up the queues of each small virtual host, so that the overview does not
     Effect.succeed(path.includes("queue-range") ? { total: 2 } : [1, 2].map(figuresOf))) as AdminCall
   const sums = queueSums(new Host("/", "default", call, noList)) as Effect.Effect<unknown>
   expect(await Effect.runPromise(sums)).toEqual({ count: 2, parts: [figuresOf(3)] })
+})
+
+/** Connections whose consumers are counted when their tag is read. */
+const connectionsOf = (count: number, consumerCount: number, counted: (tag: string) => string) =>
+  Array.from({ length: count }, (_, id) => {
+    const consumers = Array.from({ length: consumerCount }, () => ({
+      get tag() {
+        return counted("tag")
+      }
+    }))
+    return { id, channels: [{ number: 1, consumers }] }
+  })
+
+const connectionSizes = [
+  [10_000, 1],
+  [100, 100]
+]
+
+it.each(connectionSizes)("writes %i connections with %i consumers each in steps", async (count, consumerCount) => {
+  const { counted, mostInOneTurn } = countPerTurn()
+  const clients = connectionsOf(count, consumerCount, counted).map(({ channels, id }) => ({ id, details: () => ({ channels }) }))
+  expect(await get(new Topology(() => 0), "/amqp-connections", clients)).toHaveLength(count)
+  expect(mostInOneTurn()).toBeLessThan(1000)
+})
+
+it.each(connectionSizes)("converts the consumers of %i connections in steps", async (count, consumerCount) => {
+  const { counted, mostInOneTurn } = countPerTurn()
+  const call = ((_: string) => Effect.succeed(connectionsOf(count, consumerCount, counted))) as AdminCall
+  const request = new ViewRequest(call, noList, {} as Caller, settings, { vhost: "/" }, new URLSearchParams())
+  const listed = connectionRoutes["GET /consumers/:vhost"](request) as Effect.Effect<object>
+  expect(await Effect.runPromise(listed)).toHaveLength(10_000)
+  expect(mostInOneTurn()).toBeLessThan(5000)
 })

@@ -80,23 +80,27 @@ export const isStream = (value: unknown): value is Stream.Stream<unknown, unknow
 /** A line is converted, written or parsed at once, and the details of a queue take about 30 µs. */
 const itemsPerLine = 200
 
-const slicesOf = <A, E>(items: Items<A, E>): Stream.Stream<ReadonlyArray<A>, E> => {
+const slicesOf = <A, E>(items: Items<A, E>, weightOf: (item: A) => number = () => 1): Stream.Stream<ReadonlyArray<A>, E> => {
   if (isStream(items)) return Stream.map(Stream.grouped(items as Stream.Stream<A, E>, itemsPerLine), Chunk.toReadonlyArray)
   const all: ReadonlyArray<A> = Array.isArray(items) ? items : [...(items as Iterable<A>)]
-  return Stream.unfold(0, (at) =>
-    at < all.length ? Option.some([all.slice(at, at + itemsPerLine), at + itemsPerLine]) : Option.none()
-  )
+  return Stream.unfold(0, (start) => {
+    let end = start
+    for (let weight = 0; end < all.length && weight < itemsPerLine; end++) weight += weightOf(all[end])
+    return end > start ? Option.some([all.slice(start, end), end]) : Option.none()
+  })
 }
 
 /**
  * The JSON array of the converted items. An item is converted when its text is needed.
  *
  * A list of more than `unbrokenMax` slices has a line break before each further slice, where `parseList` finds it. JSON texts have none inside.
+ * `weightOf` tells for how many items one counts that contains lists itself. It does not apply to a stream.
  */
 export const encodeList = <A, E>(
   items: Items<A, E>,
   convert: (item: A) => unknown,
-  unbrokenMax = 0
+  unbrokenMax = 0,
+  weightOf?: (item: A) => number
 ): Stream.Stream<LazyFragment, E> =>
   Stream.suspend(() => {
     const pause = makePause()
@@ -106,10 +110,10 @@ export const encodeList = <A, E>(
       const [opening, separator] = isFirst ? ["[", slices.length > unbrokenMax ? "\n," : ","] : ["\n,", "\n,"]
       isFirst = false
       const text = () => opening + Array.from(slices, lineOf).join(separator)
-      return Effect.as(Chunk.unsafeHead(slices).length < itemsPerLine ? Effect.void : pause, text)
+      return Effect.as(weightOf === undefined && Chunk.unsafeHead(slices).length < itemsPerLine ? Effect.void : pause, text)
     }
     const end = Stream.succeed(() => (isFirst ? "[]" : "]"))
-    return Stream.concat(Stream.mapEffect(Stream.grouped(slicesOf(items), unbrokenMax + 1), encode), end)
+    return Stream.concat(Stream.mapEffect(Stream.grouped(slicesOf(items, weightOf), unbrokenMax + 1), encode), end)
   })
 
 const isSliced = (member: unknown): member is Items<unknown, unknown> => isLongList(member) || isStream(member)

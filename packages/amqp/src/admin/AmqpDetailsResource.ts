@@ -5,7 +5,7 @@ import { closeConnection, closeReason } from "@effectmq/admin/ConnectionsResourc
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { knownTenant, notFound, ok, okList, pathPart, query, tenant } from "@effectmq/admin/AdminRequest"
-import { lookThrough, pageOf } from "@effectmq/admin/NamePages"
+import { pageOf } from "@effectmq/admin/NamePages"
 import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
 import { changesOf, ratesOf, Samples } from "@effectmq/admin/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -20,6 +20,7 @@ import type {
 import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import type { AmqpClient } from "../AmqpClient.js"
 import { AmqpServer } from "../AmqpServer.js"
 import { tableToJson } from "../codec/JsonTable.js"
 import type { Exchange } from "../exchanges/Exchange.js"
@@ -199,7 +200,8 @@ const showExchange = Effect.gen(function* () {
   return ok(exchangeDetailsIn(host)(yield* attempt(() => host.exchangeNamed(name === "amq.default" ? "" : name))))
 })
 
-const connectionsPerTurn = 500
+const weightOf = ({ channels }: AmqpConnectionSummary): number =>
+  channels.reduce((sum, { consumers }) => sum + 1 + consumers.length, 1)
 
 /** A caller without a role sees only the connections of its own user. */
 const visibleClients = (tenantId: string) =>
@@ -214,7 +216,8 @@ const listConnections = Effect.gen(function* () {
   const clients = yield* visibleClients(yield* knownTenant(wished.tenant))
   const { "node.id": nodeId, "node.name": node } = yield* settings
   const found: Array<AmqpConnectionSummary> = []
-  yield* lookThrough(clients, connectionsPerTurn, (client) => {
+  /** Returns whether the list has room for more. */
+  const add = (client: AmqpClient): boolean => {
     const { address, sinceMs, user = null } = client
     const id = `amqp-${nodeId}-${client.id}`
     const details = (wished.id ?? id) === id ? client.details?.() : undefined
@@ -226,8 +229,14 @@ const listConnections = Effect.gen(function* () {
       .map((channel) => ({ ...channel, consumers: channel.consumers.filter(({ queue }) => queue === wished.queue) }))
       .filter(({ consumers }) => consumers.length > 0)
     return channels.length === 0 || found.push({ ...connection, channels }) < consumingConnectionsMax
+  }
+  yield* inSteps(function* () {
+    for (const client of clients) {
+      if (!add(client)) return
+      yield
+    }
   })
-  return ok(found)
+  return yield* okList(found, undefined, weightOf)
 })
 
 const endConnection = Effect.gen(function* () {

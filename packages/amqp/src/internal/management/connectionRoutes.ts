@@ -3,9 +3,11 @@ import { isUtf8 } from "node:buffer"
 import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { notFound } from "@effectmq/admin/AdminRequest"
 import type { AmqpChannelSummary, AmqpConnectionSummary } from "@effectmq/schemas/admin/AmqpDetails"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import {
   type Answer,
+  converted,
   deleted,
   escaped,
   type Host,
@@ -22,8 +24,8 @@ interface Connected extends AmqpConnectionSummary {
 }
 
 export const connectedTo = (host: Host): Answer<ReadonlyArray<Connected>> =>
-  Effect.map(host.get<ReadonlyArray<AmqpConnectionSummary>>("/amqp-connections"), (all) =>
-    all.map((one) => ({ ...one, host, name: `${one.address}:${one.port} -> ${one.id}` }))
+  Effect.flatMap(host.get<ReadonlyArray<AmqpConnectionSummary>>("/amqp-connections"), (all) =>
+    converted(all, (one) => ({ ...one, host, name: `${one.address}:${one.port} -> ${one.id}` }))
   )
 
 /** Of these connections together. */
@@ -84,26 +86,39 @@ const channelsOf = (one: Connected) =>
     vhost: one.host.vhost
   }))
 
-const consumersIn = (one: Connected) =>
-  one.channels.flatMap((channel) =>
-    channel.consumers.map((consumer) => ({
-      ack_required: consumer.acknowledges,
-      arguments: consumer.priority === 0 ? {} : { "x-priority": consumer.priority },
-      channel_details: { ...channelHead(one, channel), connection_name: one.name, peer_host: one.address, peer_port: one.port },
-      consumer_tag: consumer.tag,
-      consumer_timeout: consumer.timeoutMs,
-      exclusive: consumer.exclusive,
-      prefetch_count: consumer.prefetch,
-      queue: { name: consumer.queue, vhost: one.host.vhost }
-    }))
-  )
+function* consumersIn(one: Connected) {
+  for (const channel of one.channels) {
+    for (const consumer of channel.consumers)
+      yield {
+        ack_required: consumer.acknowledges,
+        arguments: consumer.priority === 0 ? {} : { "x-priority": consumer.priority },
+        channel_details: { ...channelHead(one, channel), connection_name: one.name, peer_host: one.address, peer_port: one.port },
+        consumer_tag: consumer.tag,
+        consumer_timeout: consumer.timeoutMs,
+        exclusive: consumer.exclusive,
+        prefetch_count: consumer.prefetch,
+        queue: { name: consumer.queue, vhost: one.host.vhost }
+      }
+  }
+}
 
-export const consumersOf = (host: Host) => Effect.map(connectedTo(host), (all) => all.flatMap(consumersIn))
+/** The items of all connections, which may be very many, and may each have very many. */
+const itemsIn = <A>(all: ReadonlyArray<Connected>, itemsOf: (one: Connected) => Iterable<A>): Effect.Effect<ReadonlyArray<A>> =>
+  inSteps(function* () {
+    const items: Array<A> = []
+    for (const one of all) {
+      for (const item of itemsOf(one)) yield items.push(item)
+      yield
+    }
+    return items
+  })
+
+export const consumersOf = (host: Host) => Effect.flatMap(connectedTo(host), (all) => itemsIn(all, consumersIn))
 
 const each =
-  <A>(itemsOf: (one: Connected) => A | ReadonlyArray<A>) =>
+  <A>(itemsOf: (one: Connected) => Iterable<A>) =>
   (request: ViewRequest) =>
-    Effect.map(request.ofHosts(connectedTo), (all) => all.flatMap(itemsOf))
+    Effect.flatMap(request.ofHosts(connectedTo), (all) => itemsIn(all, itemsOf))
 
 const withName = <A extends { readonly name: string }>(request: ViewRequest, items: ReadonlyArray<A>): Answer<A> => {
   const item = items.find(({ name }) => name === request.part("name"))
@@ -128,9 +143,9 @@ const close = ({ caller }: ViewRequest, { host, id }: Connected) =>
   )
 
 export const connectionRoutes: ViewRoutes = {
-  "GET /connections": each(connectionOf),
-  "GET /vhosts/:vhost/connections": each(connectionOf),
-  "GET /connections/username/:user": (request) => Effect.map(ofUser(request), (all) => all.map(connectionOf)),
+  "GET /connections": each((one) => [connectionOf(one)]),
+  "GET /vhosts/:vhost/connections": each((one) => [connectionOf(one)]),
+  "GET /connections/username/:user": (request) => Effect.flatMap(ofUser(request), (all) => converted(all, connectionOf)),
   "DELETE /connections/username/:user": (request) =>
     deleted(Effect.flatMap(ofUser(request), (all) => Effect.forEach(all, (one) => unlessMissing(close(request, one))))),
   "GET /connections/:name": (request) => Effect.map(named(request), connectionOf),
@@ -141,8 +156,10 @@ export const connectionRoutes: ViewRoutes = {
   "GET /channels/:name": (request) =>
     Effect.gen(function* () {
       const all = yield* request.ofHosts(connectedTo)
-      const channel = yield* withName(request, all.flatMap(channelsOf))
-      return { ...channel, consumer_details: all.flatMap(consumersIn).filter((one) => one.channel_details.name === channel.name) }
+      const channel = yield* withName(request, yield* itemsIn(all, channelsOf))
+      const owners = all.filter(({ name }) => name === channel.connection_details.name)
+      const consumers = yield* itemsIn(owners, consumersIn)
+      return { ...channel, consumer_details: consumers.filter((one) => one.channel_details.name === channel.name) }
     }),
   "GET /consumers": each(consumersIn),
   "GET /consumers/:vhost": each(consumersIn)
