@@ -42,6 +42,10 @@ const upgrade = async (version: string, level: number, options: Pick<LoadedClust
 
 const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
 
+it.runIf(isFull && hasRelease("67a3c791"))("a cluster of 0.8.1 is upgraded, with failovers while both releases run", async () =>
+  upgrade("0.8.1", 6, { bin: await bundleRelease("67a3c791"), settings })
+)
+
 it.runIf(isFull && hasRelease("cf2f98f6"))("a cluster of 0.8.0 is upgraded, with failovers while both releases run", async () =>
   upgrade("0.8.0", 6, { bin: await bundleRelease("cf2f98f6"), settings })
 )
