@@ -187,6 +187,16 @@ describe("AMQP in a cluster", () => {
       await channel.deleteExchange("held")
     })
 
+    it("gets a long list of connections from another node", async () => {
+      const channel = await (await come(places.home)).createChannel()
+      const { queue } = await channel.assertQueue("", { exclusive: true })
+      const tags = Array.from({ length: 1000 }, (_, at) => `listed-${at}`.padEnd(250, "."))
+      for (const consumerTag of tags) await channel.consume(queue, () => {}, { consumerTag })
+      const { body } = await cluster.call(places.other, "GET", "amqp-connections")
+      expect(JSON.stringify(body).match(/listed-\d+\.+/g)).toEqual(tags)
+      await channel.deleteQueue(queue)
+    })
+
     it("gets a list that is larger than a frame between nodes", async () => {
       const channel = await (await come(places.home)).createChannel()
       const { queue } = await channel.assertQueue("", { exclusive: true })
