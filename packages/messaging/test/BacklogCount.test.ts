@@ -39,8 +39,9 @@ it("reads a long log only after the turn that asked for the count", () => {
 it("looks a topic up only once where most messages wait for absent subscribers, and counts the same", () => {
   const counted: Array<number> = []
   const matchFor = (online: boolean) => ({
+    qos: 1,
     since: [],
-    subscriber: { online, deliverLogged: ({ offset }: LogEntry) => counted.push(offset) }
+    subscriber: { durable: true, online, deliverLogged: ({ offset }: LogEntry) => counted.push(offset) }
   })
   const routes = { logReaders: (topic: string) => ({ logged: [matchFor(topic === "online")] }) }
   const topics = ["away", "away", "away", "online", "online", "online", "online", "away"]

@@ -106,3 +106,11 @@ it.each([true, false])("decides in steps about the messages that waited for the 
   // The refusal of the later message is final only after another call.
   expect([delayed.count, calls.length]).toEqual(isAllowed ? [total, 0] : [1, 1])
 })
+
+it("messages that are due in the same millisecond keep their order", () => {
+  const { published, schedule, start, time } = open()
+  for (const topic of all) schedule(topic, 1000)
+  start()
+  time.advance(2000)
+  expect(published).toEqual(all)
+})

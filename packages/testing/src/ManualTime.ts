@@ -63,7 +63,12 @@ export class ManualTime {
   }
 
   endTick(): void {
-    while (this.tasks.length > 0) for (const task of this.tasks.splice(0)) task()
+    while (this.tasks.length > 0) this.endTurn()
+  }
+
+  /** Runs the tasks that wait now. Those that they add wait for the next call. */
+  endTurn(): void {
+    for (const task of this.tasks.splice(0)) task()
   }
 
   advance(ms: number): void {
