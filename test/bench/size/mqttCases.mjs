@@ -126,14 +126,24 @@ const broadcast = async (run, count) => {
   await run.step("50 messages to all at once", () => publishMany(run, 50, () => "all"))
   await run.settleAndIdle()
   await run.read("/subscribers?topic=all", "/backlog")
-  const returning = Math.floor(Math.min(count / 2, 1000))
-  const comeBack = (from) => pooled(returning, 50, (at) => visit(from + at, (client) => receive(client, 60)))
-  await run.step(`${returning} devices return`, () => comeBack(0))
+  const connected = []
+  const receiveAll = (total) => until(`${total} messages`, () => connected.every(({ received }) => received === total))
+  await run.step("a hundredth of the devices return and stay", async () => {
+    await pooled(Math.ceil(count / 100), 50, async (index) => {
+      connected.push(await MqttClient.open(run, `device-${index}`, { clean: false, index, keepAliveSeconds: 3600 }))
+    })
+    await receiveAll(60)
+  })
+  await run.step("10 more messages to all", () => publishMany(run, 10, () => "all").then(() => receiveAll(70)))
+  await Promise.all(connected.map((client) => client.close()))
   await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
   await run.step("the backlog is counted", () =>
-    retried(async () => assert.equal((await run.api("GET", `/sessions/device-${count - 1}`)).queued, 60), 60)
+    retried(async () => assert.equal((await run.api("GET", `/sessions/device-${count - 1}`)).queued, 70), 60)
   )
-  await run.step(`${returning} devices return after the restart`, () => comeBack(count - returning))
+  const returning = Math.floor(Math.min(count / 2, 1000))
+  await run.step(`${returning} devices return after the restart`, () =>
+    pooled(returning, 50, (at) => visit(count - 1 - at, (client) => receive(client, 70)))
+  )
 }
 
 const retained = async (run, count) => {
