@@ -8,7 +8,7 @@ import { isStored, matchOf, mergeMatch } from "../core/Match.js"
 import { topicHash } from "../core/topicHash.js"
 import type { Match, Subscriber, Subscription } from "../Subscriber.js"
 
-export const partCount = 1024
+export const partCount = 512
 
 /** The subscriptions to one filter, divided by the hash of the client id. */
 export type Parts = ReadonlyArray<ReadonlyMap<Subscriber, Subscription> | undefined>

@@ -6,8 +6,11 @@ import { isStored } from "../core/Match.js"
 import type { Subscriber, Subscription } from "../Subscriber.js"
 import { Crowd, partCount, partOf } from "./Crowd.js"
 
-/** A filter becomes crowded above this number of subscribers. Writing to that many sockets takes about half of the longest turn. */
-export const crowdedAbove = 2048
+/**
+ * A filter becomes crowded above this number of subscribers. The network gathers the output of up to 1,024 connections in a turn, so beyond
+ * that, a burst of messages that are delivered at once would cost one write for each message and subscriber.
+ */
+export const crowdedAbove = 1024
 /** A filter stays crowded down to this number, so that a few clients that come and go do not convert it again and again. */
 export const crowdedDownTo = crowdedAbove / 4
 
