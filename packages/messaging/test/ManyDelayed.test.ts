@@ -114,3 +114,14 @@ it("messages that are due in the same millisecond keep their order", () => {
   time.advance(2000)
   expect(published).toEqual(all)
 })
+
+it("they keep it after a correction of the clock too", () => {
+  const { published, schedule, start, time } = open()
+  time.setClock(aheadMs)
+  for (const topic of all) schedule(topic, 1000)
+  schedule("sooner", 500)
+  time.setClock(-aheadMs)
+  start()
+  time.advance(3000)
+  expect(published).toEqual(["sooner", ...all])
+})

@@ -30,9 +30,9 @@ export class DueQueue<V> {
     }
   }
 
-  /** In no order. The heap must not change meanwhile. */
-  *entries(): Generator<readonly [dueMs: number, value: V]> {
-    for (const [index, value] of this.values.entries()) yield [this.times[index] as number, value]
+  /** Takes out all entries, in their order. */
+  *drain(): Generator<readonly [dueMs: number, value: V]> {
+    for (let dueMs = this.nextMs(); dueMs !== undefined; dueMs = this.nextMs()) yield [dueMs, this.pop(dueMs) as V]
   }
 
   /** Takes out all that the owner would ignore. */

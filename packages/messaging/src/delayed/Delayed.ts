@@ -310,7 +310,7 @@ export class Delayed {
     const before = this.queue
     this.queue = new DueQueue()
     this.latestReceivedMs = nowMs
-    for (const [queuedMs, id] of before.entries()) {
+    for (const [queuedMs, id] of before.drain()) {
       const { dueMs = 0, receivedAtMs = 0 } = this.entriesById.get(id) ?? {}
       // A due time before the time of receipt was named by the publisher, and does not depend on the wrong clock.
       const isRight = receivedAtMs <= nowMs + toleranceMs || dueMs < receivedAtMs
