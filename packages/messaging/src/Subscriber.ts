@@ -81,6 +81,8 @@ export interface Subscriber {
   readonly joinsCrowds?: boolean
   /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without `joinsCrowds`, it is called inside `publish`. */
   deliver(message: Message, match: Match): void
+  /** Called in place of `deliver` if the message has expired while it waited for a crowd. */
+  dropExpired?(message: Message, match: Match): void
   /**
    * A message for a durable subscriber, committed in the log; called in offset order per source, online or not. Called again where the
    * log is read again for those who missed it: its feed knows which.

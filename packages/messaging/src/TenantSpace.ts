@@ -99,7 +99,9 @@ export class TenantSpace implements StreamReaders {
     this.rules = new PublishRules(options)
     this.recordRules = PublishRules.ofRecords(options)
     this.groups = new DurableGroups(this)
-    this.live = new LiveDeliveries(log.crowdSlices, this.counters, (publisher, queue) => streams.noteCongested(publisher, queue))
+    this.live = new LiveDeliveries(log.crowdSlices, time, this.counters, (publisher, queue) =>
+      streams.noteCongested(publisher, queue)
+    )
     log.readers = readersOf(this, this.live, (group, message) => this.dispatchToGroup(group, message))
     this.writes = new PublishWrites(log, retained, streams, this)
   }

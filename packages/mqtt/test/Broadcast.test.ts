@@ -203,3 +203,90 @@ it("a publisher that sends faster than the subscribers are served is paused unti
   world.settle()
   expect(queue.isCongested?.()).toBe(false)
 })
+
+it.each([0, 1] as const)(
+  "a client that returns without its right to subscribe gets no waiting message of QoS %i",
+  async (qos) => {
+    let isAllowed = true
+    const world = await MqttWorld.make({
+      sources: 1,
+      permissions: { publish: () => true, subscribe: (filter) => isAllowed || filter === "all/public" }
+    })
+    const clients = fleet(world, persistent).slice(0, 50)
+    for (const client of clients) client.subscribe("all/public", { qos: 1 })
+    for (const client of clients) client.cut()
+    const publisher = world.connect("publisher")
+    isAllowed = false
+    send(publisher, "all/secret", "secret", qos)
+    send(publisher, "all/public", "public", 1)
+    turn(world)
+    const returned = clients.map((_, at) => {
+      const client = world.client()
+      client.send({ cmd: "connect", clientId: `device-${at}`, keepalive: 0, ...persistent })
+      return client
+    })
+    turn(world)
+    world.settle()
+    world.advance(200)
+    world.settle()
+    expect(outcomes(returned)).toEqual(["public"])
+  }
+)
+
+it("a message of QoS 0 that expires while it waits is dropped [MQTT-3.3.2-5]", async () => {
+  const world = await makeWorld()
+  const clients = fleet(world)
+  const publisher = world.connect("publisher")
+  send(publisher, "all/news", "a", 0)
+  for (const messageExpiryInterval of [1, 10]) {
+    const [payload, properties] = [`${messageExpiryInterval} s`, { messageExpiryInterval }]
+    publisher.send({ cmd: "publish", topic: "all/news", payload, qos: 0, retain: false, dup: false, properties })
+  }
+  world.time.setClock(2000)
+  world.settle()
+  expect(outcomes(clients)).toEqual(["a,10 s"])
+})
+
+it("a returning client reads older messages while a later one is being delivered", async () => {
+  const world = await makeWorld()
+  fleet(world, persistent)
+  const reader = world.connect("reader", persistent)
+  reader.subscribe("few", { qos: 1 })
+  reader.cut()
+  const publisher = world.connect("publisher")
+  send(publisher, "few", "old")
+  world.settle()
+  const returned = world.client()
+  returned.send({ cmd: "connect", clientId: "reader", keepalive: 0, ...persistent })
+  const deliveries = spyOn("deliverLogged")
+  send(publisher, "all/news", "a")
+  send(publisher, "few", "new")
+  for (let turns = 0; turns < 3; turns++) turn(world)
+  expect(deliveries.mock.calls.length).toBeLessThan(count)
+  expect(payloads(returned)).toBe("old")
+  world.settle()
+  expect(payloads(returned)).toBe("new")
+})
+
+it("the messages that have waited behind it are given out in several turns", async () => {
+  const world = await makeWorld()
+  fleet(world, persistent)
+  const reader = world.connect("reader", persistent)
+  reader.subscribe("few", { qos: 1 })
+  reader.cut()
+  const { log } = world.tenant.space
+  const publishers = Array.from({ length: 40 }, (_, at) => world.connect(`publisher-${at}`))
+  send(publishers[0], "all/news", "a")
+  for (const [at, publisher] of publishers.entries()) {
+    if (at % 10 === 0) turn(world)
+    for (let sent = 0; sent < 75; sent++) send(publisher, "few", "b")
+  }
+  expect(log.dispatched(0)).toBe(0)
+  for (let turns = 0; turns < 10; turns++) {
+    const before = log.dispatched(0)
+    world.time.endTurn()
+    expect(log.dispatched(0) - before).toBeLessThanOrEqual(1501)
+  }
+  world.settle()
+  expect(publishers.flatMap((publisher) => publisher.take())).toHaveLength(3001)
+})

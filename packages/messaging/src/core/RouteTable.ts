@@ -216,6 +216,15 @@ export class RouteTable {
     return true
   }
 
+  /** Whether one of the subscriber's own (not shared) subscriptions matches the topic now. */
+  isSubscribed(subscriber: Subscriber, topic: string): boolean {
+    let isFound = false
+    this.filters.match(topic, ({ single, subscribers }) => {
+      isFound ||= single === subscriber || subscribers?.has(subscriber) === true
+    })
+    return isFound
+  }
+
   group(filter: string, name: string): SharedGroup | undefined {
     return this.filters.get(filter)?.groups?.get(name)
   }

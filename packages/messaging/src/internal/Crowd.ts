@@ -58,12 +58,16 @@ export class Crowd {
     return new Crowd(this.filters, this.loggedCount, 0, this.others)
   }
 
-  /** The most memory that it can keep alive beyond what `other` does, once the subscriptions have changed. */
-  bytesBeyond(other: Crowd): number {
-    if (other === this) return 0
-    const isSameSnapshot = this.filters.every((parts) => other.filters.includes(parts))
-    const snapshotBytes = isSameSnapshot ? 0 : 8 * partCount + subscriptionBytes * (this.loggedCount + this.liveCount)
-    return snapshotBytes + matchBytes * this.others.size
+  /** Returns the memory of what is not in `counted` yet, and adds it there. Snapshots share all parts that have not changed between them. */
+  countNewBytes(counted: WeakSet<object>): number {
+    const isNew = (held: object): boolean => !counted.has(held) && counted.add(held).has(held)
+    let bytes = isNew(this.others) ? matchBytes * this.others.size : 0
+    for (const parts of this.filters) {
+      if (!isNew(parts)) continue
+      bytes += 8 * partCount
+      for (const part of parts) if (part !== undefined && isNew(part)) bytes += subscriptionBytes * part.size
+    }
+    return bytes
   }
 
   matchOf(subscriber: Subscriber): Match | undefined {

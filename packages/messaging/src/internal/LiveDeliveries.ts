@@ -3,7 +3,7 @@
  *
  * Invariants
  * - A message does not overtake a waiting one of the same publisher or of the same topic.
- * - Nothing is dropped here. Publishers that fill the queue are paused, and at its limit the queue is worked off within the call.
+ * - Only a message that expires is dropped here. Publishers that fill the queue are paused, and at its limit the queue is worked off within the call.
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { isForPublisherItself, isLogged } from "../core/Match.js"
@@ -12,6 +12,7 @@ import type { Slices } from "../core/Slices.js"
 import type { Message } from "../Message.js"
 import type { SpaceCounters } from "../SpaceCounters.js"
 import type { Match, OpenPublish } from "../Subscriber.js"
+import type { Time } from "../Time.js"
 import { Crowd } from "./Crowd.js"
 import { CrowdPass } from "./CrowdPass.js"
 
@@ -20,6 +21,8 @@ interface Waiting {
   readonly crowd: Crowd
   /** Whether the members that get QoS 1 and 2 by way of the log get this message too. */
   readonly isForAll: boolean
+  /** False also if the message had no time left when it came, as with an interval of 0. It is treated as if it had not waited. */
+  readonly canExpire: boolean
   readonly sizeBytes: number
   publish: OpenPublish | undefined
   isDelivered: boolean
@@ -39,6 +42,8 @@ const addTo = (counts: Map<string, number>, key: string, by: number): void => {
 export class LiveDeliveries {
   private readonly queue = new Fifo<Waiting>()
   private sizeBytes = 0
+  /** The parts of snapshots whose memory an earlier message has been charged with. */
+  private readonly counted = new WeakSet<object>()
   private readonly countsByTopic = new Map<string, number>()
   private readonly countsByPublisher = new Map<string, number>()
   /** The message that was queued last, as it was given. */
@@ -48,6 +53,7 @@ export class LiveDeliveries {
 
   constructor(
     private readonly slices: Slices,
+    private readonly time: Pick<Time, "nowMs">,
     private readonly counters: SpaceCounters,
     private readonly noteCongested: (publisher: string, queue: { isCongested(): boolean }) => void
   ) {}
@@ -108,9 +114,17 @@ export class LiveDeliveries {
   }
 
   private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {
-    const crowdBytes = crowd.bytesBeyond(this.last?.waiting.crowd ?? crowd)
-    const sizeBytes = given.sizeBytes + waitingBytes + crowdBytes
-    const waiting: Waiting = { message: given.compact(), crowd, isForAll, sizeBytes, publish: undefined, isDelivered: false }
+    const crowdBytes = crowd.countNewBytes(this.counted)
+    const waiting: Waiting = {
+      message: given.compact(),
+      crowd,
+      isForAll,
+      canExpire: given.expiresAtMs !== 0 && !given.isExpired(this.time.nowMs()),
+      // The first snapshot shares its memory with the route table.
+      sizeBytes: given.sizeBytes + waitingBytes + (this.queue.length === 0 ? 0 : crowdBytes),
+      publish: undefined,
+      isDelivered: false
+    }
     this.queue.push(waiting)
     this.count(waiting, 1)
     this.last = { given, waiting }
@@ -124,8 +138,10 @@ export class LiveDeliveries {
   private nextPass(): CrowdPass<Waiting> | undefined {
     let next = this.queue.at(0)
     if (next === undefined) return undefined
-    const pass = new CrowdPass<Waiting>(next.crowd, ({ isForAll, message }, match) => {
+    const pass = new CrowdPass<Waiting>(next.crowd, ({ canExpire, isForAll, message }, match) => {
       if (!isForAll && isLogged(match)) return
+      // [MQTT-3.3.2-5]
+      if (canExpire && message.isExpired(this.time.nowMs())) return match.subscriber.dropExpired?.(message, match)
       this.counters.deliveries++
       match.subscriber.deliver(message, match)
     })

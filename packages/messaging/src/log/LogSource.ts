@@ -43,6 +43,9 @@ interface OwnBatch {
   givenCount: number
 }
 
+/** Many batches can commit during a pass. After this many messages, the next batch waits for another turn. */
+const givenAtOnceMax = 1000
+
 export class LogSource {
   private readonly writer: ShardWriter<PendingPublish>
   private readonly follower: ShardFollower
@@ -52,12 +55,13 @@ export class LogSource {
   private isGivingOut = false
   /** The crowds of the messages before this offset have got them. */
   private crowdsServedEnd = 0
+  private isTurnAwaited = false
   private readonly afterPass: Array<() => void> = []
 
   constructor(
     readonly source: number,
     readonly shard: Shard,
-    time: Time,
+    private readonly time: Time,
     run: (effect: Effect.Effect<void>) => void,
     private readonly reader: LogSourceReader,
     private readonly forwarded: ForwardedAppends = { pending: 0 },
@@ -82,10 +86,13 @@ export class LogSource {
     return this.follower.position
   }
 
-  /** Calls back when no crowd has got only a part of a message. `end` is where the committed messages begin that still wait for their turn. */
-  betweenPasses(callback: (end: number) => void): void {
+  /**
+   * Calls back when a read that begins at `from` can be given to feeds: at once, unless it begins with a message that a crowd is getting.
+   * `end` is where the committed messages begin that still wait for their turn.
+   */
+  whenReadable(from: number, callback: (end: number) => void): void {
     const call = () => callback(this.own[0]?.isCommitted === true ? this.dispatched : Number.POSITIVE_INFINITY)
-    if (this.isGivingOut) this.afterPass.push(call)
+    if (this.isGivingOut && from >= this.dispatched) this.afterPass.push(call)
     else call()
   }
 
@@ -145,7 +152,9 @@ export class LogSource {
   /** Returns the pass that has to come before the next message can be given out. */
   private giveOutUntilCrowd(): CrowdPass<PendingPublish> | undefined {
     const { own, follower, source } = this
+    const from = follower.position
     for (let batch = own[0]; batch?.isCommitted === true && batch.baseOffset <= follower.position; batch = own[0]) {
+      if (follower.position - from >= givenAtOnceMax) return void this.giveOutNextTurn()
       const { baseOffset, publishes } = batch
       while (batch.givenCount < publishes.length) {
         const publish = publishes[batch.givenCount] as PendingPublish
@@ -161,6 +170,15 @@ export class LogSource {
       own.shift()
     }
     return undefined
+  }
+
+  private giveOutNextTurn(): void {
+    if (this.isTurnAwaited) return
+    this.isTurnAwaited = true
+    this.time.afterTick(() => {
+      this.isTurnAwaited = false
+      this.giveOut()
+    })
   }
 
   /** Takes the committed messages from the offset on, for as long as they follow each other and are for the same crowd. */

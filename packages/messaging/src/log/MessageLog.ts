@@ -166,7 +166,7 @@ export class MessageLog {
   /** Like `read`, but it leaves out the messages that wait for a crowd. Feeds get those in their turn. */
   private readDispatched(...[source, from, bytesMax, wants, callback, isSearched]: Parameters<MessageLog["read"]>): void {
     const whenRead: ReadCallback = (entries, nextOffset, lostCount) =>
-      (this.sources[source] as LogSource).betweenPasses((end) => {
+      (this.sources[source] as LogSource).whenReadable(from, (end) => {
         const dispatched = nextOffset <= end ? entries : entries.filter(({ offset }) => offset < end)
         callback(dispatched, Math.min(nextOffset, end), lostCount)
       })

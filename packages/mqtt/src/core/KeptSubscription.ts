@@ -31,3 +31,10 @@ export const requestOf = (
   { noLocal, qos, retainAsPublished, subscriptionId }: SubscribeOptions,
   since: SubscribeRequest["since"]
 ): SubscribeRequest => ({ filter, group, qos, noLocal, retainAsPublished, subscriptionId, since })
+
+/** Finds an active subscription that the client wrote differently, and that has the same filter and group. */
+export const sameAs = (
+  { group, subscription: { filter } }: Kept,
+  keptByText: Iterable<readonly [text: string, kept: Kept]>
+): readonly [text: string, kept: Kept] | undefined =>
+  [...keptByText].find(([, other]) => !other.isResting && other.group === group && other.subscription.filter === filter)

@@ -19,29 +19,23 @@ import type { LogEntry, Match, Subscriber, Subscription } from "@effectmq/messag
 import type { ProtocolVersion, Will } from "../codec/Packets.js"
 import { Delivery, type Gate } from "./Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
-import { type Kept, requestOf, storedOf } from "./KeptSubscription.js"
+import { type Kept, requestOf, sameAs, storedOf } from "./KeptSubscription.js"
 import { Outbound, type Receiver } from "./Outbound.js"
+import { drop } from "./Outcomes.js"
 import { Replay, type ReplayStart } from "./Replay.js"
 import { droppingMax, type SessionContext, type SessionCounters, type SessionOutput } from "./SessionPorts.js"
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
-import type { StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
+import type { SessionIdentity, StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
 import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./SubscribeTarget.js"
 import { type SmallMap, withEntry } from "./SmallMap.js"
 import type { Timed } from "./TimerHeap.js"
 
 export type { Gate } from "./Delivery.js"
+export type { SessionIdentity } from "./SessionRecords.js"
 export type { SubscribeOptions, SubscribeTarget } from "./SubscribeTarget.js"
 
 /** Session Expiry Interval that never ends [MQTT5 3.1.2.11.2]. */
 export const neverExpires = 0xffffffff
-
-export interface SessionIdentity {
-  readonly clientId: string
-  readonly version: ProtocolVersion
-  readonly incarnation: number
-  readonly createdAtMs: number
-  readonly durable: boolean
-}
 
 const noSince: ReadonlyArray<number> = []
 const noGates: ReadonlyArray<Gate> = []
@@ -88,6 +82,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   private groups: Set<SharedGroup> | undefined
   /** A filter differs from what the client wrote (rewritten, exclusive), so that two texts may stand for one subscription. */
   private hasAliases = false
+  private hasLostRights = false
   /** Retained messages of QoS 2 that are on their way to subscriptions, by filter as written. */
   private replaysByText: Map<string, Replay> | undefined
 
@@ -119,13 +114,21 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   deliver(message: Message, match: Match): void {
     // Its subscriptions may still be about to leave.
-    if (this.ended) return
-    this.outbound.deliver(message, match)
+    if (!this.ended && !this.isRevoked(message, match)) this.outbound.deliver(message, match)
+  }
+
+  dropExpired(message: Message, { qos }: Match): void {
+    if (this.online) drop(this.context, this, message, Math.min(qos, message.qos) as QoS, "expired")
   }
 
   deliverLogged(entry: LogEntry, match: Match): void {
     if (match.group !== undefined) this.outbound.accept(entry, match)
-    else this.outbound.feed?.offer(entry, match)
+    else if (!this.isRevoked(entry.message, match)) this.outbound.feed?.offer(entry, match)
+  }
+
+  /** A match is found at the publish. While the message waits, the client can return and lose the right to that subscription. */
+  private isRevoked({ topic }: Message, { group }: Match): boolean {
+    return this.hasLostRights && group === undefined && !this.context.space.routes.isSubscribed(this, topic)
   }
 
   accept(entry: LogEntry, match: Match): void {
@@ -285,7 +288,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     const { filter } = kept.subscription
     const group = kept.group?.name
     if (isExclusive(text)) this.context.exclusiveByFilter.delete(filter)
-    const other = this.hasAliases ? this.sameAs(kept) : undefined
+    const other = this.hasAliases ? sameAs(kept, this.subscriptions) : undefined
     if (other === undefined) {
       if (this.durable && kept.group !== undefined) kept.left = this.context.space.leavingGroup(kept.group)
       this.context.space.unsubscribe(this, filter, group)
@@ -295,11 +298,6 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.context.space.subscribe(this, { ...subscription, group })
     if (isExclusive(otherText)) this.context.exclusiveByFilter.set(filter, this)
     return true
-  }
-
-  private sameAs({ group, subscription: { filter } }: Kept): readonly [text: string, kept: Kept] | undefined {
-    const isSame = (other: Kept) => !other.isResting && other.group === group && other.subscription.filter === filter
-    return [...(this.keptByFilter ?? [])].find(([, other]) => isSame(other))
   }
 
   /** Answers whether there was such a subscription. */
@@ -317,6 +315,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   rest(text: string): void {
     const kept = this.keptByFilter?.get(text)
     if (kept === undefined || kept.isResting) return
+    this.hasLostRights = true
     // What one client has to itself others may have meanwhile.
     if (isExclusive(text)) return void this.unsubscribe(text)
     kept.isResting = true

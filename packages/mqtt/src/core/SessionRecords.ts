@@ -29,6 +29,14 @@ import type { ProtocolVersion, Will } from "../codec/Packets.js"
 import { retainedSource } from "./Delivery.js"
 import type { StoredUse } from "./InboundQos2.js"
 
+export interface SessionIdentity {
+  readonly clientId: string
+  readonly version: ProtocolVersion
+  readonly incarnation: number
+  readonly createdAtMs: number
+  readonly durable: boolean
+}
+
 export interface StoredHeader {
   readonly version: ProtocolVersion
   /** Tells a session from earlier ones of the same client. */

@@ -127,7 +127,7 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
     mayRead: (topic) => mayReadPart(permissions, topic, filter),
     hasRoom: () => isAcknowledged && outbound.capacity > 0,
     deliver: (message) => {
-      if (!entry.noLocal || message.publisher !== clientId) session.deliver(message, match)
+      if (!entry.noLocal || message.publisher !== clientId) outbound.deliver(message, match)
     },
     ended: (reason) =>
       reason === "denied"

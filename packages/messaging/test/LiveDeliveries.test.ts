@@ -1,0 +1,71 @@
+/** The queue of messages for crowds counts the memory that their snapshots really keep alive. */
+import { expect, it } from "vitest"
+import { RouteTable } from "../src/core/RouteTable.js"
+import { Slices } from "../src/core/Slices.js"
+import { LiveDeliveries } from "../src/internal/LiveDeliveries.js"
+import { Message } from "../src/Message.js"
+import { SpaceCounters } from "../src/SpaceCounters.js"
+import type { Subscriber } from "../src/Subscriber.js"
+
+const count = 20_000
+const stepsPerTurn = 500
+
+const open = () => {
+  const routes = new RouteTable(1)
+  const counters = new SpaceCounters()
+  const paused = new Set<string>()
+  const live = new LiveDeliveries(
+    new Slices(() => {}, stepsPerTurn),
+    { nowMs: () => 0 },
+    counters,
+    (publisher) => void paused.add(publisher)
+  )
+  const subscribers = Array.from(
+    { length: count },
+    (_, at) =>
+      ({ clientId: `c${at}`, durable: false, online: true, joinsCrowds: true, deliver: () => {} }) as unknown as Subscriber
+  )
+  const subscribe = (filter: string, some = subscribers) => {
+    const subscription = {
+      filter,
+      qos: 0,
+      noLocal: false,
+      retainAsPublished: false,
+      subscriptionId: undefined,
+      since: []
+    } as const
+    for (const subscriber of some) routes.subscribe(subscriber, subscription)
+  }
+  const publish = (topic: string) => {
+    const message = new Message(topic, Buffer.alloc(1), 0, 1, 0, false, undefined, 0, 0, "publisher", undefined)
+    live.deliver(message, routes.routeWithCrowd(topic), true)
+  }
+  subscribe("a")
+  return { counters, paused, publish, subscribe, subscribers }
+}
+
+it("messages that alternate between two crowds do not force a delivery within the call", () => {
+  const { counters, publish, subscribe } = open()
+  subscribe("b")
+  for (let sent = 0; sent < 400; sent++) publish(sent % 2 === 0 ? "a" : "b")
+  expect(counters.deliveries).toBe(stepsPerTurn)
+})
+
+it("nor do messages between which single subscriptions change", () => {
+  const { counters, publish, subscribe, subscribers } = open()
+  for (let sent = 0; sent < 400; sent++) {
+    subscribe("a", [subscribers[sent]])
+    publish("a")
+  }
+  expect(counters.deliveries).toBe(stepsPerTurn)
+})
+
+it("snapshots that share nothing pause the publisher", () => {
+  const { paused, publish, subscribe } = open()
+  for (let sent = 0; sent < 4; sent++) {
+    expect(paused.size).toBe(0)
+    subscribe("a")
+    publish("a")
+  }
+  expect([...paused]).toEqual(["publisher"])
+})
