@@ -75,11 +75,11 @@ export interface Subscriber {
   /** False where its feed takes no part in what is being read from the log again; the log is not searched for it then. */
   readonly readsAgain?: boolean
   /**
-   * True if it may get a message some turns after `publish`, in steps with very many others. Such a subscriber must be the reader of its own
-   * feed, and neither this member nor `durable` may change.
+   * From `RouteTable.nextCrowdKey`. With it, the subscriber may get a message some turns after `publish`, in steps with very many others.
+   * It must then be the reader of its own feed, and neither this member nor `durable` may change.
    */
-  readonly joinsCrowds?: boolean
-  /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without `joinsCrowds`, it is called inside `publish`. */
+  readonly crowdKey?: number | undefined
+  /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without a `crowdKey`, it is called inside `publish`. */
   deliver(message: Message, match: Match): void
   /** Called in place of `deliver` if the message has expired while it waited for a crowd. */
   dropExpired?(message: Message, match: Match): void

@@ -11,7 +11,7 @@ it("while filters become crowded and empty again, and an earlier route stays as 
   const below = (limit: number) => (seed = (seed * 48_271) % 2_147_483_647) % limit
   const subscribers = Array.from(
     { length: 4000 },
-    (_, at) => ({ clientId: `c${at}`, durable: at % 2 === 0, joinsCrowds: at % 10 !== 0 }) as Subscriber
+    (_, at) => ({ clientId: `c${at}`, durable: at % 2 === 0, crowdKey: at % 10 === 0 ? undefined : 50 * at }) as Subscriber
   )
   const routes = new RouteTable(1)
   const qosByFilter = subscribers.map(() => new Map<string, number>())

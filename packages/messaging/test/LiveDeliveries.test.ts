@@ -22,8 +22,7 @@ const open = () => {
   )
   const subscribers = Array.from(
     { length: count },
-    (_, at) =>
-      ({ clientId: `c${at}`, durable: false, online: true, joinsCrowds: true, deliver: () => {} }) as unknown as Subscriber
+    (_, at) => ({ clientId: `c${at}`, durable: false, online: true, crowdKey: at, deliver: () => {} }) as unknown as Subscriber
   )
   const subscribe = (filter: string, some = subscribers) => {
     const subscription = {

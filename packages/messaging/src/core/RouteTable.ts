@@ -74,7 +74,7 @@ export interface Route {
   readonly live: ReadonlyArray<Match>
   /** Those of `direct` that QoS 1 and 2 reach by way of the log. */
   readonly logged: ReadonlyArray<Match>
-  /** Only `routeWithCrowd` sets it, if a matching filter has very many subscribers. It then has all those with `joinsCrowds`. */
+  /** Only `routeWithCrowd` sets it, if a matching filter has very many subscribers. It then has all those with a `crowdKey`. */
   readonly crowd?: Crowd | undefined
   readonly groups: ReadonlyArray<SharedGroup>
   readonly streams: ReadonlyArray<StreamBinding>
@@ -139,6 +139,7 @@ export class RouteTable {
   private count = 0
   private sysFilters = 0
   private crowdedFilters = 0
+  private lastCrowdKey = 0
   watcher: RouteWatcher | undefined = undefined
   /** Finds the other shard groups that have a match. `groups` are the matching shared subscriptions with members in this one. */
   elsewhere: ((topic: string, groups?: ReadonlyArray<SharedGroup>) => PeerMatches | undefined) | undefined = undefined
@@ -156,6 +157,11 @@ export class RouteTable {
   /** Whether anything is subscribed below `$SYS/`: what is told only to whoever listens needs not be made where nobody does. */
   get watchesSys(): boolean {
     return this.sysFilters > 0
+  }
+
+  /** Numbers the subscribers in the order of their creation. The numbers may repeat. */
+  nextCrowdKey(): number {
+    return (this.lastCrowdKey = (this.lastCrowdKey + 1) % 2 ** 30)
   }
 
   get hasCrowds(): boolean {
@@ -393,7 +399,7 @@ export class RouteTable {
       matches = mergeEntries(entries)
     }
     const crowd = this.crowdedFilters === 0 ? undefined : crowdOf(entries, matches)
-    if (crowd !== undefined) matches = matches.filter(({ subscriber }) => subscriber.joinsCrowds !== true)
+    if (crowd !== undefined) matches = matches.filter(({ subscriber }) => subscriber.crowdKey === undefined)
     for (const entry of entries) {
       if (entry.groups !== undefined) groups = [...groups, ...entry.groups.values()]
       if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
@@ -432,7 +438,7 @@ const crowdOf = (entries: ReadonlyArray<Entry>, matches: ReadonlyArray<Match>): 
     .flatMap(({ subscribers }) => (subscribers instanceof CrowdedFilter ? [subscribers.crowd()] : []))
     .filter(({ liveCount, loggedCount }) => liveCount + loggedCount > 0)
   if (crowds.length === 0) return undefined
-  const members = matches.filter(({ subscriber }) => subscriber.joinsCrowds === true)
+  const members = matches.filter(({ subscriber }) => subscriber.crowdKey !== undefined)
   return Crowd.of(crowds, members)
 }
 

@@ -5,15 +5,15 @@
  * Invariant: a crowd never changes. Each subscriber has one match in it, whatever the number of its overlapping subscriptions.
  */
 import { isStored, matchOf, mergeMatch } from "../core/Match.js"
-import { topicHash } from "../core/topicHash.js"
 import type { Match, Subscriber, Subscription } from "../Subscriber.js"
 
 export const partCount = 512
 
-/** The subscriptions to one filter, divided by the hash of the client id. */
+/** The subscriptions to one filter, divided by the keys of their subscribers. */
 export type Parts = ReadonlyArray<ReadonlyMap<Subscriber, Subscription> | undefined>
 
-export const partOf = ({ clientId }: Subscriber): number => topicHash(clientId) % partCount
+/** Subscribers that were created together lie together in memory. Keeping them in one part spares a pass most misses of the processor's caches. */
+export const partOf = ({ crowdKey = 0 }: Subscriber): number => (crowdKey >> 7) % partCount
 
 const subscriptionBytes = 40
 const matchBytes = 120

@@ -10,8 +10,10 @@ import type { Crowd } from "./Crowd.js"
 
 /** A step ends with the first connected member, so this is also the number of sockets that are written in one turn. */
 export const crowdStepsPerTurn = 500
-const offlineMembersPerStep = 16
-const messagesMax = 32
+/** The work of one step for offline members. A message is one unit, and reaching a member is `memberUnits`. */
+const stepUnits = 64
+const memberUnits = 7
+const messagesMax = 16
 const bytesMax = 64 * 1024
 
 export class CrowdPass<Item extends { readonly message: Message }> implements SlicedWork {
@@ -35,7 +37,7 @@ export class CrowdPass<Item extends { readonly message: Message }> implements Sl
   }
 
   step(): boolean {
-    for (let count = 0; count < offlineMembersPerStep; count++) {
+    for (let units = 0; units < stepUnits; units += memberUnits + this.items.length) {
       const next = this.matches.next()
       if (next.done === true) return false
       const match = next.value

@@ -32,7 +32,7 @@ export class CrowdedFilter {
   }
 
   get(subscriber: Subscriber): Subscription | undefined {
-    return (subscriber.joinsCrowds === true ? this.parts[partOf(subscriber)] : this.outsiders)?.get(subscriber)
+    return (subscriber.crowdKey !== undefined ? this.parts[partOf(subscriber)] : this.outsiders)?.get(subscriber)
   }
 
   has(subscriber: Subscriber): boolean {
@@ -40,7 +40,7 @@ export class CrowdedFilter {
   }
 
   set(subscriber: Subscriber, subscription: Subscription): void {
-    if (subscriber.joinsCrowds !== true) return void this.outsiders.set(subscriber, subscription)
+    if (subscriber.crowdKey === undefined) return void this.outsiders.set(subscriber, subscription)
     const part = this.partToChange(subscriber)
     this.count(subscriber, part.get(subscriber), -1)
     this.count(subscriber, subscription, 1)
@@ -48,7 +48,7 @@ export class CrowdedFilter {
   }
 
   delete(subscriber: Subscriber): boolean {
-    if (subscriber.joinsCrowds !== true) return this.outsiders.delete(subscriber)
+    if (subscriber.crowdKey === undefined) return this.outsiders.delete(subscriber)
     const subscription = this.get(subscriber)
     this.count(subscriber, subscription, -1)
     return subscription !== undefined && this.partToChange(subscriber).delete(subscriber)

@@ -62,8 +62,8 @@ export class LiveDeliveries {
   deliver(message: Message, route: Route, isForAll: boolean): number {
     const matches = isForAll ? route.direct : route.live
     if (route.crowd === undefined && (this.sizeBytes === 0 || !this.wouldOvertake(message))) return this.now(message, matches)
-    const outsiders = matches.filter(({ subscriber }) => subscriber.joinsCrowds !== true)
-    const members = matches.filter((match) => match.subscriber.joinsCrowds === true && !isForPublisherItself(match, message))
+    const outsiders = matches.filter(({ subscriber }) => subscriber.crowdKey === undefined)
+    const members = matches.filter((match) => match.subscriber.crowdKey !== undefined && !isForPublisherItself(match, message))
     const crowd = route.crowd ?? Crowd.of([], members)
     const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
     const outsiderCount = this.now(message, outsiders)

@@ -20,8 +20,8 @@ import type { LogEntry, Subscriber } from "../Subscriber.js"
 export interface FeedReader<M> {
   /** How many entries it takes now; 0 while nobody is connected. */
   readonly capacity: number
-  /** True only if the reader is a `Subscriber` that says the same. */
-  readonly joinsCrowds?: boolean
+  /** Only a reader that is itself a `Subscriber` may have it. */
+  readonly crowdKey?: number | undefined
   accept(entry: LogEntry, match: M): void
   /** The feed's `waitingCount` has changed by so much. */
   waitingChanged?(by: number): void
@@ -113,7 +113,7 @@ export class LogFeed<M> implements ReplayRider {
   }
 
   get crowdMember(): Subscriber | undefined {
-    return this.reader.joinsCrowds === true ? (this.reader as FeedReader<M> & Subscriber) : undefined
+    return this.reader.crowdKey !== undefined ? (this.reader as FeedReader<M> & Subscriber) : undefined
   }
 
   /** Entries for the reader that are in the log from the positions on, and not in the queue. */

@@ -45,6 +45,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   readonly durable: boolean
   readonly incarnation: number
   readonly createdAtMs: number
+  readonly crowdKey: number
   version: ProtocolVersion
   expirySeconds = 0
   /** 0 while connected. */
@@ -95,6 +96,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.incarnation = identity.incarnation
     this.createdAtMs = identity.createdAtMs
     this.durable = identity.durable
+    this.crowdKey = context.space.routes.nextCrowdKey()
     this.outbound = new Outbound(this, context)
   }
 
@@ -102,10 +104,6 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
 
   get online(): boolean {
     return this.outbound.output !== undefined
-  }
-
-  get joinsCrowds(): boolean {
-    return true
   }
 
   get capacity(): number {
