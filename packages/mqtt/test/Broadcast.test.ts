@@ -137,10 +137,11 @@ it("a restart counts the backlog of all sessions in several turns", async () => 
   world.settle()
   const restarted = await world.crash()
   const backlogs = () => Array.from(restarted.tenant.registry.values(), ({ outbound }) => outbound.feed?.waitingCount)
-  expect(new Set(backlogs())).not.toContain(3)
+  restarted.advance(250)
+  expect(new Set(backlogs())).toEqual(new Set([0, 1]))
   for (let rests = 0; rests < 5; rests++) {
     restarted.settle()
-    restarted.advance(2)
+    restarted.advance(250)
   }
   expect(backlogs().sort()).toEqual([...Array.from({ length: count - 1 }, () => 3), 5])
   expect(payloads(restarted.connect("device-0", persistent))).toBe("all/1,few,all/2,all/3,few")

@@ -12,7 +12,7 @@ import type { Time } from "../Time.js"
 const pieceBytesMax = 128 * 1024
 /** Between two pieces: clients that are there come first. */
 const restMs = 2
-/** The count of a longer log begins after a wait, so that its first pieces do not add to the turns in which the node opens its listeners. */
+/** The count of a longer log, or for a crowd, begins after a wait. It would otherwise add to the turns in which the node opens its listeners. */
 const shortLogOffsetsMax = 10_000
 const beginningMs = 250
 
@@ -68,7 +68,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
   }
   for (let source = 0; source < log.sourceCount; source++) {
     const [from, until] = [log.start(source), log.dispatched(source)]
-    if (until - from <= shortLogOffsetsMax) countFrom(source, from, until)
+    if (until - from <= shortLogOffsetsMax && !routes.hasCrowds) countFrom(source, from, until)
     else time.after(beginningMs, () => countFrom(source, from, until))
   }
 }
