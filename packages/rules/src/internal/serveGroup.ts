@@ -15,6 +15,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { CarriedReaders } from "@effectmq/schemas/rpc/PartitionCopies"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -94,10 +95,13 @@ const lazyPositions = (topic: string, engineName: string) =>
     const opening = inTurns(1)
     let positions: StreamPositions | undefined
     // A topic's id is the sequence of the event that created it, and this node's image may be behind the one that wrote the positions.
-    const forgetDeleted = () => {
+    const forgetDeleted = Effect.gen(function* () {
+      if (positions === undefined) return
       const { topicsByName, version } = metadata.image()
-      positions?.keepOnly(new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId)), version)
-    }
+      const topicIds = new Set<number>()
+      yield* visitInSteps(topicsByName.values(), ({ topicId }) => topicIds.add(topicId))
+      positions.keepOnly(topicIds, version)
+    })
     const open = Effect.gen(function* () {
       if (positions !== undefined) return positions
       const engine = all.find(({ name }) => name === engineName) ?? all[0]
@@ -107,7 +111,7 @@ const lazyPositions = (topic: string, engineName: string) =>
       )
       const opened = yield* StreamPositions.open(shard, systemTime)
       positions = opened
-      forgetDeleted()
+      yield* forgetDeleted
       return opened
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => positions?.flush()))
@@ -200,7 +204,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         running.set(key, { work, signature: signatureOf(share), fiber: yield* Effect.fork(run(work, share)) })
       }
       // Only now: a reader that ends saves its position.
-      if (wasTopicDeleted) for (const kept of [positions, witness]) kept.forgetDeleted()
+      if (wasTopicDeleted) for (const kept of [positions, witness]) yield* kept.forgetDeleted
       const used = new Set([...running.values()].map(({ work }) => work.job.settings.run))
       for (const ended of endedRuns.splice(0)) {
         if (used.has(ended)) endedRuns.push(ended)

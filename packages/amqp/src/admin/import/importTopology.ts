@@ -1,14 +1,13 @@
 /**
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
-import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { Binding } from "../../exchanges/Binding.js"
 import { tableFromJson } from "../../codec/JsonTable.js"
 import { isIgnoredPolicyKey } from "../../exchanges/Policies.js"
 import type { VirtualHost } from "../../exchanges/VirtualHost.js"
 import { AmqpPolicyTarget } from "@effectmq/schemas/admin/Amqp"
 import { type RabbitDefinitions, RabbitPolicy } from "@effectmq/schemas/admin/RabbitDefinitions"
-import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -154,7 +153,7 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       bindings,
       ({ destination, vhost }) => JSON.stringify([vhost, destination]),
       (group) =>
-        Effect.forEach(chunksOf(group, bindingsPerChange), (some) => Effect.zipRight(pause, bindSome(some)), { discard: true }),
+        Effect.forEach(slicesOf(group, bindingsPerChange), (some) => Effect.zipRight(pause, bindSome(some)), { discard: true }),
       bindingGroupsAtOnce
     )
   })
