@@ -1,5 +1,6 @@
 /**
- * The consumer groups of every tenant, opened at the start or with its first client. Offsets of topics that are deleted go with them.
+ * The consumer groups of every tenant, opened at the start or with its first client. Offsets of topics that are deleted go with them, and
+ * the groups of a tenant go with the tenant.
  */
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -8,6 +9,7 @@ import { forEachInSteps, nextTurn, repeatEvery } from "@effectmq/schemas/Ticks"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
+import { hasLiveOffsets, predatesTenant } from "../internal/groups/deletedTenants.js"
 import { deletedTopicTest } from "../internal/isOfDeletedTopic.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -52,6 +54,11 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
 
     const groupsByTenant = new Map<string, HostedCoordinator>()
     const opening = inTurns(1)
+    const run = yield* FiberSet.makeRuntime<never>()
+    /** Deleted tenants whose log has not been removed yet. */
+    const deleted = new Set<string>()
+    /** The tenants for which `open` was called, which therefore have a log. */
+    const logged = new Set<string>()
 
     /** Also those that do not serve yet. */
     const coordinatorsByTenant = new Map<string, GroupCoordinator>()
@@ -67,12 +74,46 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
       return forEachInSteps(groups, look)
     }
 
+    const close = (tenant: string) => {
+      const waiting = groupsByTenant.get(tenant)?.waiting ?? []
+      coordinatorsByTenant.get(tenant)?.close()
+      coordinatorsByTenant.delete(tenant)
+      groupsByTenant.delete(tenant)
+      for (const refuse of waiting) refuse()
+    }
+
+    const openLog = (tenant: string) =>
+      Effect.flatMap(engines.engine(options.current.engine), (engine) =>
+        engine.open({ tenant, topic: offsetsTopic, partition: 0 }, { durability: "fsync", cleanup: "compact" })
+      )
+
+    const removeIfDeleted = (tenant: string) =>
+      Effect.gen(function* () {
+        if (!deleted.has(tenant)) return
+        // It may have been half open when it was deleted.
+        close(tenant)
+        const engine = yield* engines.engine(options.current.engine)
+        const shard = yield* openLog(tenant)
+        if (!(yield* hasLiveOffsets(shard, metadata.image()))) yield* engine.remove(shard.id)
+        deleted.delete(tenant)
+      })
+
+    const remove = (tenant: string) =>
+      Effect.suspend(() => {
+        deleted.add(tenant)
+        return opening(removeIfDeleted(tenant))
+      }).pipe(Effect.catchAll((error) => Effect.logError("the groups of a deleted tenant cannot be removed", error)))
+
     const open = (tenant: string) =>
       Effect.gen(function* () {
+        logged.add(tenant)
+        yield* removeIfDeleted(tenant)
         if (groupsByTenant.has(tenant)) return
-        const engine = yield* engines.engine(options.current.engine)
-        const id = { tenant, topic: offsetsTopic, partition: 0 }
-        const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
+        if (!coordinatorsByTenant.has(tenant) && (yield* predatesTenant(yield* openLog(tenant), metadata.image()))) {
+          deleted.add(tenant)
+          yield* removeIfDeleted(tenant)
+        }
+        const shard = yield* openLog(tenant)
         const coordinator =
           coordinatorsByTenant.get(tenant) ??
           (yield* GroupCoordinator.open(shard, systemTime, options.current.groups, yield* topics.of(tenant)))
@@ -86,6 +127,12 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
       const gone = new Map<string, Set<string>>()
       for (const { name, tenant } of delta.topics.removed.values()) gone.set(tenant, (gone.get(tenant) ?? new Set()).add(name))
       for (const [tenant, topics] of gone) coordinatorsByTenant.get(tenant)?.forgetTopicsNamed(topics)
+      for (const tenant of delta.tenants.removed.keys()) {
+        if (!logged.delete(tenant)) continue
+        deleted.add(tenant)
+        close(tenant)
+        run(remove(tenant))
+      }
     })
     const stopListening = options.onChange(({ groups }) => {
       for (const coordinator of coordinatorsByTenant.values()) coordinator.configure(groups)
@@ -111,7 +158,11 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
       const stored = (yield* engine.list).filter(({ topic }) => topic === offsetsTopic)
       // Old metadata would make new topics look deleted.
       if (stored.length > 0) yield* Effect.retry(metadata.sync, Schedule.spaced(maintainIntervalMs))
-      for (const { tenant } of stored) yield* open(tenant)
+      for (const { tenant } of stored) {
+        const { tenantsById } = metadata.image()
+        const isDeleted = tenantsById.size > 0 && !tenantsById.has(tenant) && !tenants.has(tenant)
+        yield* isDeleted ? remove(tenant) : open(tenant)
+      }
     }).pipe(Effect.catchAll((error) => Effect.logError("stored consumer groups cannot be opened", error)))
     for (const tenant of tenants) yield* Effect.orDie(open(tenant))
     return { groupsByTenant, open, stored: yield* Effect.forkScoped(openStored) }
@@ -123,6 +174,10 @@ const make = (options: Live<GroupsOptions>) =>
     const topics = yield* Topics
     const run = yield* FiberSet.makeRuntime<never>()
     const tenants = new Set<string>()
+    const stopFollowing = metadata.onChange((delta) => {
+      for (const tenant of delta.tenants.removed.keys()) tenants.delete(tenant)
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
     const local = yield* register((group) => activate(group, options, tenants, topics), options.current.nodeId)
 
     const coordinatorsOf = (tenant: string) =>
@@ -132,7 +187,9 @@ const make = (options: Live<GroupsOptions>) =>
           const group = sharesPartitions(image) ? local.get(shardGroupOf(image, tenant, groupId)) : local.all()[0]
           const hosted = group?.groupsByTenant.get(tenant)
           // The tenant's first client came while the shard group was being activated. It asks again.
-          if (group !== undefined && hosted === undefined) run(Effect.ignoreLogged(group.open(tenant)))
+          // A late request of a deleted tenant opens nothing.
+          const isWanted = hosted === undefined && (tenants.has(tenant) || image.tenantsById.has(tenant))
+          if (group !== undefined && isWanted) run(Effect.ignoreLogged(group.open(tenant)))
           return hosted
         },
         () => local.all().flatMap(({ groupsByTenant }) => groupsByTenant.get(tenant) ?? [])

@@ -41,7 +41,7 @@ export const activatePartitions = (
   active: ActiveGroup,
   engineName: EngineName,
   limits: Live<ProducerLimits>,
-  metadata?: Pick<MetadataService, "image">
+  metadata?: Pick<MetadataService, "image" | "onChange">
 ) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
@@ -77,9 +77,14 @@ export const activatePartitions = (
     const stopFollowing = limits.onChange((now) => {
       for (const store of producersByTenant.values()) store.configure(now)
     })
+    // The shard of a deleted tenant stays. It holds only the mark of the used ids, which must never be given again.
+    const stopForgetting = metadata?.onChange(({ after, tenants }) => {
+      for (const tenant of tenants.removed.keys()) if (!after.tenantsById.has(tenant)) producersByTenant.delete(tenant)
+    })
     yield* Effect.addFinalizer(() =>
       Effect.gen(function* () {
         stopFollowing()
+        stopForgetting?.()
         for (const store of producersByTenant.values()) if (!active.isLost()) yield* runSteps(store.flushInSteps())
       })
     )

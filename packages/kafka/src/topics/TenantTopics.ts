@@ -152,6 +152,11 @@ export class TenantTopics {
   /** Keeps the list of topics up to date without sorting it again, and drops the producers of partitions that were deleted or have changed their group. */
   follow(delta: Delta): void {
     this.listed.follow(delta)
+    // A tenant that is deleted next never looks a topic up again.
+    if (delta.topics.removed.size > 0) {
+      this.foundIn = undefined
+      this.foundByName.clear()
+    }
     for (const topic of delta.topics.removed.values()) {
       if (topic.tenant !== this.tenant) continue
       for (const { producersByTenant } of this.groups.all()) producersByTenant.get(this.tenant)?.forgetUnopened(topic)

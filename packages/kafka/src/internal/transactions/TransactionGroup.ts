@@ -4,6 +4,7 @@
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/messaging/Time"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
@@ -11,6 +12,7 @@ import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
 import type { TransactionOptions } from "../../TransactionOptions.js"
@@ -34,6 +36,7 @@ export interface TransactionGroup {
 
 export interface TransactionGroupHost {
   readonly engine: EngineName
+  readonly metadata: Pick<MetadataService, "image" | "onChange" | "sync">
   options(): TransactionOptions
   newProducerId(tenant: string): Effect.Effect<number, unknown>
   deliver(tenant: string, transactionalId: string, prepared: Transaction, from: ActiveGroup): Effect.Effect<void>
@@ -46,7 +49,10 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const run = yield* FiberSet.makeRuntime<never>()
-    const openByTenant = new Map<string, TenantTransactions & { readonly log: CoordinatorLog }>()
+    const openByTenant = new Map<
+      string,
+      TenantTransactions & { readonly log: CoordinatorLog; readonly expiry: Fiber.Fiber<never> }
+    >()
     const opening = inTurns(1)
     let isLeaving = false
 
@@ -78,15 +84,14 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
           if (about?.kind === "transaction") coordinator.restore(about.transactionalId, value)
           else if (about !== undefined) pending.restore(about.groupId, about.producerId, value)
         })
-        const opened = { coordinator, pending, log }
-        openByTenant.set(tenant, opened)
-        if (isLeaving) coordinator.close()
-        else coordinator.start()
         const expire = Effect.sync(() => {
           const { idRetentionMs, timeoutMsMax } = host.options()
           pending.expire(systemTime.nowMs() - postponedMs() - Math.max(idRetentionMs, 7 * 86_400_000) - timeoutMsMax)
         })
-        run(Effect.forever(Effect.delay(expire, expiryMs)))
+        const opened = { coordinator, pending, log, expiry: run(Effect.forever(Effect.delay(expire, expiryMs))) }
+        openByTenant.set(tenant, opened)
+        if (isLeaving) coordinator.close()
+        else coordinator.start()
         return opened
       }).pipe(opening)
 
@@ -105,7 +110,35 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         Effect.tapError((error) => Effect.logError("stored transactions cannot be opened; retrying", error)),
         Effect.retry(Schedule.spaced(reopenMs))
       )
-    let stored: ReadonlySet<string> | undefined
+    let stored: Set<string> | undefined
+
+    const isDeleted = (tenant: string) => {
+      const { tenantsById } = host.metadata.image()
+      return tenantsById.size > 0 && !tenantsById.has(tenant)
+    }
+    const remove = (tenant: string) =>
+      Effect.gen(function* () {
+        const opened = openByTenant.get(tenant)
+        if (opened === undefined || isLeaving || !isDeleted(tenant)) return
+        openByTenant.delete(tenant)
+        stored?.delete(tenant)
+        opened.coordinator.close()
+        opened.log.flush()
+        yield* Fiber.interrupt(opened.expiry)
+        yield* (yield* engines.engine(host.engine)).remove({ tenant, topic: transactionsTopic, partition: 0 })
+      }).pipe(opening)
+    /** With old metadata, the log could be that of a later tenant of the same name, whose transactions would then never end. */
+    const removeIfDeleted = (tenant: string) =>
+      Effect.retry(host.metadata.sync, Schedule.spaced(reopenMs)).pipe(
+        Effect.zipRight(remove(tenant)),
+        Effect.catchAll((error) => Effect.logError("the transactions of a deleted tenant cannot be removed", error)),
+        Effect.when(() => openByTenant.has(tenant) && isDeleted(tenant))
+      )
+    const stopFollowing = host.metadata.onChange(({ tenants }) => {
+      for (const tenant of tenants.removed.keys()) run(removeIfDeleted(tenant))
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
+
     const openStored = Effect.gen(function* () {
       const engine = engines.all.find(({ name }) => name === host.engine)
       const ids = engine === undefined ? [] : yield* insist(engine.list)

@@ -144,6 +144,7 @@ const make = (live: Live<KafkaOptions>) =>
       (group) =>
         activateTransactions(group, {
           engine: live.current.engine,
+          metadata,
           options,
           newProducerId: (tenant) => Effect.flatMap(topics.of(tenant), ({ newProducerId }) => newProducerId),
           deliver: (...outcome) => deliverOutcome({ metadata, at }, ...outcome)

@@ -1,0 +1,42 @@
+/**
+ * Removes the stored groups of a deleted tenant, so that a new tenant of the same name does not find them.
+ *
+ * Invariant: a log with an offset that may still count is never removed, however old this node's metadata is and whatever the clocks say.
+ * A tenant has no topics when it is deleted, so its own log has no such offset.
+ */
+import { replayState } from "@effectmq/eventsource/replayState"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { inSteps } from "@effectmq/schemas/Ticks"
+import type { Shard } from "@effectmq/storage/Shard"
+import * as Effect from "effect/Effect"
+import { isOfDeletedTopic } from "../isOfDeletedTopic.js"
+import { GroupReplay } from "./GroupReplay.js"
+
+/** Whether all records are older than the tenant. That reveals a deletion which this shard group has missed. */
+export const predatesTenant = (shard: Shard, image: Image) =>
+  Effect.gen(function* () {
+    const { tenant } = shard.id
+    const createdAtMs = image.tenantsById.get(tenant)?.createdAtMs
+    if (tenant === defaultTenant || createdAtMs === undefined || shard.endOffset() === 0) return false
+    return (yield* shard.offsetForTimestamp(createdAtMs)) >= shard.endOffset()
+  })
+
+export const hasLiveOffsets = (shard: Shard, image: Image) =>
+  Effect.gen(function* () {
+    const replay = new GroupReplay()
+    yield* replayState(shard, (record) => replay.take(record))
+    return yield* inSteps(function* () {
+      for (const { offsets } of replay.groupsById.values()) {
+        for (const [topic, partitions] of offsets.topics()) {
+          for (const committed of partitions.values()) {
+            // A topic's id is the sequence of the event that created it, so a higher one is of a topic that the image does not have yet.
+            if ((committed.topicId ?? 0) > image.version || !isOfDeletedTopic(image, shard.id.tenant, topic, committed))
+              return true
+            yield
+          }
+        }
+      }
+      return false
+    })
+  })

@@ -1,0 +1,78 @@
+/**
+ * What Kafka's clients have left in a tenant goes with the tenant.
+ */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Effect from "effect/Effect"
+import { afterEach, expect, it, vi } from "vitest"
+import { encodeOffset, offsetKey } from "../src/groups/core/GroupRecords.js"
+import { type Fields, KafkaWorld, type WorldOptions } from "./support/KafkaWorld.js"
+
+let world: KafkaWorld
+afterEach(() => world.close())
+
+const tenant = "acme"
+const create = () => world.submit({ _tag: "CreateTenant", tenant, quota: {} })
+const join = { groupId: "g", memberId: "m", rebalanceTimeoutMs: 1000, topicPartitions: [], subscribedTopicNames: ["t"] }
+
+const startWithGroup = async (options: WorldOptions = {}) => {
+  world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" }, ...options })
+  await create()
+  const client = world.connect()
+  expect(await client.call("ConsumerGroupHeartbeat", 1, join)).toMatchObject({ errorCode: 0 })
+  return client
+}
+
+const groupIds = async () => (await world.connect().call("ListGroups", 0)).groups.map(({ groupId }: Fields) => groupId)
+
+const storedTopics = () =>
+  world.run(
+    Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")).pipe(
+      Effect.flatMap(({ list }) => list),
+      Effect.map((ids) => ids.filter((id) => id.tenant === tenant).map(({ topic }) => topic))
+    )
+  )
+
+it("the groups and transactions of a deleted tenant are removed, and its producer ids are not given again", async () => {
+  const client = await startWithGroup({ version: "0.8.1" })
+  const init = { transactionalId: "x", transactionTimeoutMs: 1000 }
+  const first = await client.call("InitProducerId", 1, init)
+  expect(first.errorCode).toBe(0)
+  await world.submit({ _tag: "DeleteTenant", tenant })
+  await vi.waitFor(async () => expect(await storedTopics()).toEqual(["__producers"]), { timeout: 20_000 })
+  await create()
+  expect(await groupIds()).toEqual([])
+  const second = await world.connect().call("InitProducerId", 1, init)
+  expect([second.producerEpoch, second.producerId > first.producerId]).toEqual([0, true])
+})
+
+it("a tenant that is created again at once has no groups, and can have new ones", async () => {
+  await startWithGroup()
+  await Promise.all([world.submit({ _tag: "DeleteTenant", tenant }), create()])
+  expect(await groupIds()).toEqual([])
+  await world.connect().call("ConsumerGroupHeartbeat", 1, { ...join, groupId: "new" })
+  expect(await groupIds()).toEqual(["new"])
+})
+
+it.each([
+  { topicId: 1, isKept: false },
+  { topicId: 1_000_000, isKept: true }
+])("a log from before the tenant is removed, unless it has an offset of a later topic: $topicId", async ({ isKept, topicId }) => {
+  world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" } })
+  const engine = await world.run(Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")))
+  const shard = await world.run(
+    engine.open({ tenant, topic: "__consumer_offsets", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+  )
+  const builder = new RecordBatchBuilder()
+  const committedMs = Date.now() - 1000
+  builder.append(
+    committedMs,
+    offsetKey("old", "t", 0),
+    encodeOffset({ offset: 1, leaderEpoch: -1, metadata: "", committedMs, topicId })
+  )
+  await new Promise((resolve) => shard.append(builder.finish(), resolve))
+  await create()
+  await groupIds()
+  const now = await world.run(engine.open(shard.id, { durability: "fsync", cleanup: "compact" }))
+  expect(now.endOffset() > 0).toBe(isKept)
+})
