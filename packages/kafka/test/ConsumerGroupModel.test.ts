@@ -3,17 +3,18 @@
  * some. Whatever happens, no two own a partition; once the faults end, all partitions have an owner.
  */
 import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { afterEach, expect, it } from "vitest"
 import type { JoinResult, SyncResult } from "../src/groups/core/GroupMessages.js"
 import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
 import { keysOf, readAssignment } from "../src/internal/groups/core/ConsumerProtocol.js"
 import type { HeartbeatRequest, HeartbeatResult, Refusal } from "../src/internal/groups/core/Heartbeat.js"
 import { type GroupTopic, partitionKey, sortedKeys } from "../src/internal/groups/core/PartitionKey.js"
+import { limits } from "../src/internal/limits.js"
 import { below } from "./support/randomMessage.js"
 import { subscriptionBytes } from "./support/subscriptionBytes.js"
+import { TurnTime } from "./support/TurnTime.js"
 
 const sessionTimeoutMs = 10_000
 const rebalanceTimeoutMs = 20_000
@@ -33,7 +34,7 @@ interface Member {
 }
 
 class World {
-  readonly time = new ManualTime()
+  readonly time = new TurnTime()
   shard = new ManualShard()
   coordinator!: GroupCoordinator
   list: ReadonlyArray<GroupTopic> = ["a", "b"].map((name, at) => ({ name, topicId: at + 1, partitions: 3 }))
@@ -49,8 +50,8 @@ class World {
     return this
   }
 
-  settle(): void {
-    while (this.time.pending + this.shard.waiting > 0) {
+  settle(isDone = () => false): void {
+    while (this.time.pending + this.shard.waiting > 0 && !isDone()) {
       this.time.endTick()
       this.shard.commit()
     }
@@ -61,7 +62,8 @@ class World {
     send((result) => {
       heard = result
     })
-    this.settle()
+    // An assignment in steps goes on during the next commands.
+    this.settle(() => heard !== undefined && this.coordinator.group("g")?.modern?.isAssigning === true)
     return heard
   }
 
@@ -133,7 +135,12 @@ const stateOf = ({ coordinator }: World) => {
   return state && [state.epochs, state.subscriptionsById, state.assignmentsById, state.sizeBytes]
 }
 
-it.each(Array.from({ length: 20 }, (_, seed) => seed))("no partition has two owners, and all get one: seed %i", async (seed) => {
+const usualLimits = { ...limits }
+afterEach(() => void Object.assign(limits, usualLimits))
+
+it.each(Array.from({ length: 60 }, (_, seed) => seed))("no partition has two owners, and all get one: seed %i", async (seed) => {
+  // From seed 20 on, every assignment takes several steps.
+  if (seed >= 20) Object.assign(limits, { assignmentFirstStepUnits: 0, assignmentStepUnits: seed % 20 })
   const random = new SeededRandom(seed)
   const world = await new World().restart()
   const members = (["dynamic", "dynamic", "static", "static", "classic", "classic"] as const).map((kind, at): Member => {

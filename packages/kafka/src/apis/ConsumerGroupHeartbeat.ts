@@ -10,7 +10,7 @@ import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { memberEpochs } from "../internal/groups/core/Heartbeat.js"
-import { isPartitionIndex, partitionKey } from "../internal/groups/core/PartitionKey.js"
+import { isPartitionIndex, type PartitionKey, partitionKey } from "../internal/groups/core/PartitionKey.js"
 import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
 import {
   accessRefusal,
@@ -20,6 +20,7 @@ import {
   topicPartitions
 } from "../internal/groups/heartbeats.js"
 import { matchTopics } from "../internal/groups/TopicPatterns.js"
+import { visitInTurns } from "../internal/turns.js"
 import { mayRead, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
@@ -44,28 +45,37 @@ const table = new ApiTable({
 
 type Request = RequestOf<typeof table>
 
+/** Work units of finding a topic and checking it. */
+const lookupUnits = 8
+
 /** Partitions of a deleted topic are left out: nobody waits for them. */
-const ownedOf = ({ topicPartitions }: Request, { client }: Call) =>
-  topicPartitions === null
-    ? undefined
-    : new Set(
-        topicPartitions.flatMap(({ partitions, topicId }) => {
-          const topic = client.topics.byUuid(topicId)
-          return topic === undefined ? [] : partitions.filter(isPartitionIndex).map((index) => partitionKey(topic.topicId, index))
-        })
-      )
+const ownedOf = ({ topicPartitions }: Request, call: Call) => {
+  if (topicPartitions === null) return Effect.succeed(undefined)
+  const owned = new Set<PartitionKey>()
+  const visit = visitInTurns(call, topicPartitions, ({ partitions, topicId }) => {
+    const topic = call.client.topics.byUuid(topicId)
+    if (topic !== undefined)
+      for (const index of partitions) if (isPartitionIndex(index)) owned.add(partitionKey(topic.topicId, index))
+    return lookupUnits + partitions.length
+  })
+  return Effect.as(visit, owned)
+}
 
 /** Matched again at each heartbeat, so that the member follows new topics and changes of its rights. */
 const matchedNamesOf = ({ groupId, memberEpoch, memberId, subscribedTopicRegex }: Request, call: Call) => {
   const { groups, topics } = call.client
   const pattern = subscribedTopicRegex ?? groups.group(groupId)?.modern?.state.subscriptionsById.get(memberId)?.pattern
-  if (!pattern || memberEpoch < 0) return Effect.succeed([])
-  return Effect.map(matchTopics(call, pattern), (names) => {
+  if (!pattern || memberEpoch < 0) return Effect.succeed<ReadonlyArray<string>>([])
+  return Effect.flatMap(matchTopics(call, pattern), (names) => {
     const looking = quietly(call.client)
-    return names.filter((name) => {
+    const readable: Array<string> = []
+    const visit = visitInTurns(call, names, (name) => {
       const topic = topics.get(name)
-      return topic !== undefined && mayRead(looking, topic)
+      if (topic !== undefined && mayRead(looking, topic)) readable.push(name)
+      return lookupUnits
     })
+    // Members that may read all matches share one list, which is compared by identity.
+    return Effect.map(visit, () => (readable.length === names.length ? names : readable))
   })
 }
 
@@ -77,10 +87,10 @@ export const consumerGroupHeartbeat = apiWith(table, Effect.all([Broker, Metadat
   const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "consumer")
   const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
   const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
-  return Effect.matchEffect(matchedNamesOf(request, call), {
+  return Effect.matchEffect(Effect.zip(ownedOf(request, call), matchedNamesOf(request, call)), {
     onFailure: (problem) =>
       Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)),
-    onSuccess: (matchedNames) =>
+    onSuccess: ([owned, matchedNames]) =>
       answerHeartbeat(
         call,
         groupId,
@@ -97,7 +107,7 @@ export const consumerGroupHeartbeat = apiWith(table, Effect.all([Broker, Metadat
           pattern: subscribedTopicRegex ?? undefined,
           matchedNames,
           assignor: request.serverAssignor ?? undefined,
-          owned: ownedOf(request, call)
+          owned
         },
         heartbeatIntervalMs
       )

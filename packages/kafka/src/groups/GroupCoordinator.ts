@@ -30,7 +30,8 @@ import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/gro
 import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
 import { limitNames } from "../internal/groups/core/limitNames.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
-import { OffsetTombstones, tombstonesPerWrite } from "../internal/groups/OffsetTombstones.js"
+import { OffsetRemoval } from "../internal/groups/OffsetRemoval.js"
+import { OffsetTombstones } from "../internal/groups/OffsetTombstones.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
@@ -72,6 +73,7 @@ export interface Group {
 interface Kept extends ConvertibleGroup {
   /** Those who wait for the newest write. */
   waiting: Array<() => void>
+  removal: OffsetRemoval | undefined
   armedMs: number
   disarm: (() => void) | undefined
 }
@@ -308,21 +310,15 @@ export class GroupCoordinator {
   /** Deletes offsets of a group, as far as none of its members reads their topic. */
   removeOffsets(group: Group, places: ReadonlyArray<OffsetPlace>, done: Done): void {
     const kept = group as Kept
-    const records = places.map(({ partition, topic }) => [offsetKey(kept.classic.groupId, topic, partition), undefined] as const)
-    if (kept.isStored && kept.classic.isDeserted && places.length === kept.offsets.places().length) {
-      records.push([groupKey(kept.classic.groupId), undefined])
+    const removesGroup = kept.isStored && kept.classic.isDeserted && places.length === kept.offsets.places().length
+    if (places.length === 0 && !removesGroup) return done(undefined)
+    const onRemoved = (removed: ReadonlyArray<OffsetPlace>) => {
+      for (const { partition, topic } of removed) kept.offsets.delete(topic, partition)
+      this.memory.countOffsets(kept)
     }
-    // In pieces: all of them may be more than a batch holds.
-    let failure: StorageError | undefined
-    for (let from = 0; from === 0 || from < records.length; from += tombstonesPerWrite) {
-      const to = from + tombstonesPerWrite
-      this.write(kept, records.slice(from, to), (error) => {
-        failure ??= error
-        if (error === undefined) for (const { partition, topic } of places.slice(from, to)) kept.offsets.delete(topic, partition)
-        this.memory.countOffsets(kept)
-        if (to >= records.length) done(failure)
-      })
-    }
+    const options = { groupId: kept.classic.groupId, places, removesGroup, onRemoved, isClosed: () => this.isClosed }
+    kept.removal = new OffsetRemoval(this.log, { ...options, done: this.beginWrite(kept, done) })
+    kept.removal.writePortion()
   }
 
   /** The topic is gone: one that is made later under its name is another. */
@@ -377,6 +373,7 @@ export class GroupCoordinator {
   close(): void {
     this.isClosed = true
     this.tombstones.stop()
+    this.modern.stop()
     for (const group of this.groupsById.values()) group.disarm?.()
     this.log.flush()
   }
@@ -416,6 +413,7 @@ export class GroupCoordinator {
       isStored: false,
       writes: 0,
       waiting: [],
+      removal: undefined,
       armedMs: Number.POSITIVE_INFINITY,
       disarm: undefined
     }
@@ -452,16 +450,21 @@ export class GroupCoordinator {
   }
 
   private write(group: Kept, records: ReadonlyArray<KeyedRecord>, done: Done): void {
-    if (records.length === 0) return done(undefined)
+    if (records.length === 0) done(undefined)
+    else this.log.write(records, this.beginWrite(group, done))
+  }
+
+  private beginWrite(group: Kept, done: Done): Done {
     const waiting: Array<() => void> = []
+    group.removal?.writeRest()
     group.writes++
     group.waiting = waiting
-    this.log.write(records, (error) => {
-      group.writes--
+    return (error) => {
+      if (--group.writes === 0) group.removal = undefined
       if (this.isClosed) return
       done(error)
       for (const callback of waiting.splice(0)) callback()
-    })
+    }
   }
 
   private arm(group: Kept): void {

@@ -44,6 +44,9 @@ export const limits = {
   upgradeElementsMax: 500_000,
   /** Of one run of an assignor, unless its members subscribe to very many topics. */
   assignorStepsMax: 5_000_000,
+  /** Units of `Pace` that an assignment takes within the heartbeat that causes it, and in each later step. */
+  assignmentFirstStepUnits: 50_000,
+  assignmentStepUnits: 8000,
   /** The default of `GroupCoordinatorLimits.bytesPerGroupMax`. */
   groupBytesMax: 32 * mebibyte
 } as const

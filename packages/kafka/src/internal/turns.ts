@@ -21,3 +21,14 @@ export const forEachInTurns = <A, B, E>(
   each: (item: A) => Effect.Effect<B, E>,
   concurrency = 1
 ): Effect.Effect<Array<B>, E> => Effect.forEach(items, (item) => Effect.flatMap(charge(call), () => each(item)), { concurrency })
+
+/** Calls `visit`, which returns its work units, for each item. It is for items that are too cheap for an Effect each. */
+export const visitInTurns = <A>(call: Call, items: ReadonlyArray<A>, visit: (item: A) => number): Effect.Effect<void> => {
+  const visitFrom = (first: number): Effect.Effect<void> => {
+    for (let at = first; at < items.length; at++) {
+      if (call.session.budget.charge(visit(items[at]))) return Effect.flatMap(nextTurn(call), () => visitFrom(at + 1))
+    }
+    return Effect.void
+  }
+  return Effect.suspend(() => visitFrom(0))
+}

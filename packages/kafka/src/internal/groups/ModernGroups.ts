@@ -60,7 +60,16 @@ const notStored = refusal(unavailable, "the group cannot be stored now")
 const firstEpoch = 1
 
 export class ModernGroups<Group extends ConvertibleGroup> {
+  /** The groups whose assignment is being computed. They take turns, one step in each turn of the event loop. */
+  private readonly assigning = new Set<Group>()
+  private isStepScheduled = false
+
   constructor(private readonly host: ModernHost<Group>) {}
+
+  /** Drops the unfinished assignments. The next coordinator begins them again. */
+  stop(): void {
+    this.assigning.clear()
+  }
 
   heartbeat(group: Group, request: HeartbeatRequest, answer: Answer<HeartbeatResult | Refusal>): void {
     const modern = this.modernFor(group, request)
@@ -98,6 +107,7 @@ export class ModernGroups<Group extends ConvertibleGroup> {
       (event) => modern?.state.current(event) ?? { ...event, value: undefined }
     )
     this.store(group, [...(modern?.takeEvents() ?? []), ...repeated])
+    if (modern?.isAssigning === true) this.scheduleStep(group)
     if (modern === undefined || modern.size === 0 || modern.state.classicCount < modern.size) return
     const stored = downgrade(modern)
     group.classic = ClassicGroup.restore(modern.groupId, this.host.limits, stored, this.host.uptimeMs())
@@ -119,6 +129,23 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     modern?.dissolve()
     group.modern = undefined
     this.store(group, modern?.takeEvents() ?? [])
+  }
+
+  private scheduleStep(group?: Group): void {
+    if (group !== undefined) this.assigning.add(group)
+    if (this.isStepScheduled || this.assigning.size === 0) return
+    this.isStepScheduled = true
+    this.host.time.afterTick(() => this.step())
+  }
+
+  private step(): void {
+    this.isStepScheduled = false
+    const [group] = this.assigning
+    this.assigning.delete(group)
+    const modern = group?.modern
+    modern?.continueAssignment(this.host.uptimeMs())
+    if (modern?.isAssigning === false) this.host.settle(group)
+    this.scheduleStep(modern?.isAssigning === true ? group : undefined)
   }
 
   private modernFor({ classic, modern, offsets, writes }: Group, { epoch, type }: HeartbeatRequest): ModernGroup | Refusal {

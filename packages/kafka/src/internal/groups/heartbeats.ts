@@ -7,8 +7,9 @@ import { ErrorCode } from "../../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, type Sent, string, struct, uuid } from "../../codec/Field.js"
 import { groupProblem } from "../../groups/groupRights.js"
 import { isRefusedByName, maySeeOffsets } from "../../topics/rights.js"
-import type { HeartbeatRequest } from "./core/Heartbeat.js"
-import { byTopic } from "./core/PartitionKey.js"
+import { nextTurn, visitInTurns } from "../turns.js"
+import type { HeartbeatRequest, HeartbeatResult, Refusal } from "./core/Heartbeat.js"
+import { indexOfKey, sortedKeys, topicIdOfKey } from "./core/PartitionKey.js"
 
 export const topicPartitions = array({ topicId: uuid, partitions: array(int32) })
 
@@ -26,6 +27,19 @@ type Response = Sent<typeof heartbeatResponse>
 
 /** Of a message that may quote what the client sent. */
 const messageCharactersMax = 1000
+const assignedKeyUnits = 4
+/** With so many topics and partitions, the coordinator's work and the encoding of the answer each begin a turn. */
+const largeEntriesMin = 5000
+
+const turnBefore = (call: Call, entries: number): Effect.Effect<void> =>
+  entries < largeEntriesMin ? Effect.void : nextTurn(call)
+
+const entriesOf = ({
+  matchedNames,
+  owned,
+  topicNames
+}: Pick<HeartbeatRequest, "matchedNames" | "owned" | "topicNames">): number =>
+  (matchedNames?.length ?? 0) + (owned?.size ?? 0) + (topicNames?.length ?? 0)
 
 export const refuseHeartbeat = (call: Call, groupId: string, errorCode: number, message: string): Response => {
   const reason = message.slice(0, messageCharactersMax)
@@ -49,33 +63,39 @@ export const accessRefusal = (call: Call, groupId: string, topicNames: ReadonlyA
     : refuseHeartbeat(call, groupId, ErrorCode.topicAuthorizationFailed, `not authorized to read the topic ${denied}`)
 }
 
+const responseOf = (call: Call, { assigned, epoch, memberId }: HeartbeatResult, intervalMs: number): Effect.Effect<Response> => {
+  const heartbeatIntervalMs = epoch < 0 ? 0 : intervalMs
+  const response = { errorCode: ErrorCode.none, memberId, memberEpoch: epoch, heartbeatIntervalMs, assignment: null }
+  if (assigned === undefined) return Effect.succeed(response)
+  const topicPartitions: Array<{ readonly topicId: string; readonly partitions: Array<number> }> = []
+  let lastId: number | undefined
+  const visit = visitInTurns(call, sortedKeys(assigned), (key) => {
+    const topicId = topicIdOfKey(key)
+    if (topicId === lastId) topicPartitions[topicPartitions.length - 1].partitions.push(indexOfKey(key))
+    else topicPartitions.push({ topicId: call.client.topics.uuidOf({ topicId }), partitions: [indexOfKey(key)] })
+    lastId = topicId
+    return assignedKeyUnits
+  })
+  return Effect.as(Effect.zipRight(visit, turnBefore(call, assigned.length)), { ...response, assignment: { topicPartitions } })
+}
+
 export const answerHeartbeat = (
   call: Call,
   groupId: string,
   given: Omit<HeartbeatRequest, "clientHost" | "clientId">,
   heartbeatIntervalMs: number
 ): Effect.Effect<Response> =>
-  Effect.async((resume) => {
+  Effect.async<HeartbeatResult | Refusal>((resume) => {
     const { client, clientId, session } = call
     const request = { ...given, clientId, clientHost: `/${session.connection.remoteAddress}` }
-    client.groups.modernHeartbeat(groupId, request, (result) => {
-      if ("error" in result)
-        return resume(Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode[result.error], result.message)))
-      const { assigned, epoch, memberId } = result
-      const topicPartitions = Array.from(byTopic(assigned ?? []), ([topicId, partitions]) => ({
-        topicId: client.topics.uuidOf({ topicId }),
-        partitions
-      }))
-      resume(
-        Effect.succeed({
-          errorCode: ErrorCode.none,
-          memberId,
-          memberEpoch: epoch,
-          heartbeatIntervalMs: epoch < 0 ? 0 : heartbeatIntervalMs,
-          assignment: assigned === undefined ? null : { topicPartitions }
-        })
-      )
-    })
+    client.groups.modernHeartbeat(groupId, request, (result) => resume(Effect.succeed(result)))
     // The connection pays for an assignment that its heartbeat has caused.
     session.budget.charge(0)
-  })
+  }).pipe(
+    (ask) => Effect.zipRight(turnBefore(call, entriesOf(given)), ask),
+    Effect.flatMap((result) =>
+      "error" in result
+        ? Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode[result.error], result.message))
+        : responseOf(call, result, heartbeatIntervalMs)
+    )
+  )

@@ -5,6 +5,7 @@
  */
 import { entryBytes } from "../../../groups/core/groupBytes.js"
 import type { MemberProtocol } from "../../../groups/core/GroupMessages.js"
+import { HolderCounts } from "./HolderCounts.js"
 import type { PartitionKey } from "./PartitionKey.js"
 
 export type ModernType = "consumer" | "share"
@@ -43,6 +44,7 @@ export interface Assignment {
   readonly assigned: Holdings
   /** It was told to give these up, and has not confirmed that. */
   readonly revoking: Holdings
+  /** Sorted. */
   readonly target: ReadonlyArray<PartitionKey>
 }
 
@@ -63,7 +65,7 @@ export const subscriptionBytes = (memberId: string, subscription: Subscription |
   if (subscription === undefined) return 0
   const { clientId, instanceId = "", matchedNames, pattern = "", protocols = [], rackId = "", topicNames } = subscription
   let bytes = 4 * entryBytes + memberId.length + clientId.length + instanceId.length + rackId.length + pattern.length
-  for (const name of [...topicNames, ...matchedNames]) bytes += nameBytes + name.length
+  for (const names of [topicNames, matchedNames]) for (const name of names) bytes += nameBytes + name.length
   for (const { metadata, name } of protocols) bytes += entryBytes + name.length + metadata.length
   return bytes
 }
@@ -79,14 +81,14 @@ export class GroupState {
   classicCount = 0
   sizeBytes = 0
   /** How many members hold a partition. In a consumer group that is one, unless only a part of a write reached the log. */
-  private readonly holdersByKey = new Map<PartitionKey, number>()
+  private readonly holders = new HolderCounts()
 
   assignmentOf(memberId: string): Assignment {
     return this.assignmentsById.get(memberId) ?? unassigned
   }
 
   isHeld(key: PartitionKey): boolean {
-    return this.holdersByKey.has(key)
+    return this.holders.has(key)
   }
 
   apply(event: GroupEvent): void {
@@ -115,18 +117,14 @@ export class GroupState {
   }
 
   private assign(memberId: string, after: Assignment | undefined): void {
-    this.count(this.assignmentOf(memberId), -1)
-    this.count(after ?? unassigned, 1)
+    const [before, next] = [this.assignmentOf(memberId), after ?? unassigned]
+    this.sizeBytes += assignmentBytes(next) - assignmentBytes(before)
+    for (const kind of ["assigned", "revoking"] as const) {
+      if (before[kind] === next[kind]) continue
+      for (const key of before[kind].keys()) this.holders.remove(key)
+      for (const key of next[kind].keys()) this.holders.add(key)
+    }
     if (after === undefined) this.assignmentsById.delete(memberId)
     else this.assignmentsById.set(memberId, after)
-  }
-
-  private count(assignment: Assignment, by: number): void {
-    this.sizeBytes += by * assignmentBytes(assignment)
-    for (const key of [...assignment.assigned.keys(), ...assignment.revoking.keys()]) {
-      const holders = (this.holdersByKey.get(key) ?? 0) + by
-      if (holders === 0) this.holdersByKey.delete(key)
-      else this.holdersByKey.set(key, holders)
-    }
   }
 }

@@ -4,11 +4,14 @@
  *
  * Invariants
  * - In a consumer group no partition is assigned to a member while another may still own it.
+ * - A large group computes its targets in steps (`continueAssignment`), and its members keep the old ones meanwhile. A run always ends, with
+ *   the targets of the epoch in which it began. Nothing of it is stored before that.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
 import type { GroupError, GroupLimits, MemberIdentity } from "../../../groups/core/GroupMessages.js"
 import { limits as fixedLimits } from "../../limits.js"
 import { limitNames } from "./limitNames.js"
+import { AssignmentRun, isSameTopic, type TopicsByName } from "./AssignmentRun.js"
 import { type Assignor, consumerAssignors, simple } from "./assignors.js"
 import {
   type Assignment,
@@ -41,12 +44,8 @@ export type ModernState = "empty" | "assigning" | "reconciling" | "stable"
 const promptMembersMax = 100
 const promptUnitsMax = 100_000
 const assignmentIntervalMs = 1000
-/** Work units, as of a connection's budget, for each partition and each topic of a member. */
-const entryUnits = 4
-const stepsPerUnit = 16
-
-const partitionsIn = (topics: ReadonlyArray<GroupTopic | undefined>): number =>
-  topics.reduce((sum, topic) => sum + (topic?.partitions ?? 0), 0)
+/** A heartbeat compares at most this many topics with those of the targets. It leaves more of them to a run. */
+const comparedTopicsMax = 10_000
 
 type ModernLimits = Pick<GroupLimits, "membersPerGroupMax" | "partitionsPerGroupMax">
 
@@ -65,8 +64,9 @@ export class ModernGroup {
   private readonly stepDueById = new Map<string, number>()
   private events: Array<GroupEvent> = []
   /** The subscribed topics as the targets know them, and the list that they were last compared with. */
-  private assignedTopics: ReadonlyMap<string, GroupTopic | undefined> | undefined
+  private assignedTopics: TopicsByName | undefined
   private comparedList: ReadonlyArray<GroupTopic> | undefined
+  private run: AssignmentRun | undefined
   private assignedAtMs = Number.NEGATIVE_INFINITY
   private assignedUnits = 0
   private untakenUnits = 0
@@ -104,6 +104,11 @@ export class ModernGroup {
 
   get size(): number {
     return this.state.subscriptionsById.size
+  }
+
+  /** Whether `continueAssignment` is to be called. */
+  get isAssigning(): boolean {
+    return this.run !== undefined
   }
 
   standing(): ModernState {
@@ -193,6 +198,7 @@ export class ModernGroup {
     if (former === undefined || !readsTheSame(former, subscription)) this.bump()
     if (formerId !== memberId) {
       const inherited = state.assignmentOf(formerId)
+      this.run?.rename(formerId, memberId)
       this.drop(formerId)
       this.emit({ kind: "assignment", memberId, value: { ...inherited, epoch: 0, previousEpoch: 0 } })
     }
@@ -210,7 +216,10 @@ export class ModernGroup {
       this.type === "share"
         ? reconcile(before, this.epochs.assignmentEpoch, new Set(), () => false)
         : reconcile(before, this.epochs.assignmentEpoch, owned, (key) => this.state.isHeld(key))
-    if (after.revoking.size > 0) {
+    // A member that has just moved towards a current target has kept only subscribed topics.
+    const isCurrent =
+      after !== before && this.epochs.epoch === this.epochs.assignmentEpoch && this.comparedList === this.topics.list()
+    if (after.revoking.size > 0 && !isCurrent) {
       const { matchedNames = [], topicNames = [] } = this.state.subscriptionsById.get(memberId) ?? {}
       const topicIds = new Set([...topicNames, ...matchedNames].map((name) => this.topics.get(name)?.topicId))
       after = revokeAlso(after, (key) => !topicIds.has(topicIdOfKey(key)))
@@ -272,6 +281,13 @@ export class ModernGroup {
     }
   }
 
+  /** Takes the next step of the assignment. The last one sets the targets. */
+  continueAssignment(nowMs: number): void {
+    const { run } = this
+    if (run?.outcome === undefined) run?.step()
+    else this.endAssignment(run, nowMs)
+  }
+
   touch(memberId: string, nowMs: number): void {
     this.sessionDueById.set(memberId, this.wake(nowMs + (this.state.subscriptionsById.get(memberId)?.sessionTimeoutMs ?? 0)))
   }
@@ -318,6 +334,7 @@ export class ModernGroup {
   private drop(memberId: string): void {
     this.emit({ kind: "subscription", memberId, value: undefined })
     this.emit({ kind: "assignment", memberId, value: undefined })
+    this.run?.forget(memberId)
     this.sessionDueById.delete(memberId)
     this.stepDueById.delete(memberId)
   }
@@ -329,54 +346,60 @@ export class ModernGroup {
   private haveTopicsChanged(): boolean {
     if (this.assignedTopics === undefined) return true
     if (this.comparedList === this.topics.list()) return false
-    for (const [name, before] of this.assignedTopics) {
-      const topic = this.topics.get(name)
-      if (topic?.topicId !== before?.topicId || topic?.partitions !== before?.partitions) return true
-    }
+    if (this.assignedTopics.size > comparedTopicsMax) return true
+    for (const [name, before] of this.assignedTopics) if (!isSameTopic(before, this.topics.get(name))) return true
     this.comparedList = this.topics.list()
     return false
   }
 
   /** After a restart the targets are computed again. The epoch only rises if that changes one. With too many partitions, the member that reads the most is removed instead. */
   private assign(nowMs: number): void {
-    const isBumped = this.epochs.epoch > this.epochs.assignmentEpoch
-    if (!isBumped && !this.haveTopicsChanged()) return
+    const { assignmentEpoch, epoch } = this.epochs
+    if (this.run !== undefined || (epoch === assignmentEpoch && !this.haveTopicsChanged())) return
     const isLarge = this.size > promptMembersMax || this.assignedUnits > promptUnitsMax
     if (isLarge && nowMs - this.assignedAtMs < assignmentIntervalMs) return
-    this.assignedAtMs = nowMs
-    const topicsByName = new Map([...this.topicNames()].map((name) => [name, this.topics.get(name)]))
-    const members = Array.from(this.state.subscriptionsById, ([memberId, { instanceId, matchedNames, topicNames }]) => ({
-      memberId,
-      instanceId,
-      topics: [...new Set([...topicNames, ...matchedNames])].flatMap((name) => topicsByName.get(name) ?? []),
-      current: this.state.assignmentOf(memberId).target
-    }))
-    const partitions = partitionsIn([...topicsByName.values()])
-    const entries = members.reduce((sum, { topics }) => sum + topics.length, topicsByName.size)
-    const assignor = this.type === "share" ? simple : (consumerAssignors.get(this.assignorName()) as Assignor)
-    // A run makes progress only with more steps than the members have topics.
-    const stepsMax = Math.max(fixedLimits.assignorStepsMax, 4 * entries)
-    const budget = { stepsLeft: stepsMax }
-    const targets = partitions > partitionsMaxOf(this.limits) ? undefined : assignor(members, budget)
-    const steps = stepsMax - budget.stepsLeft
-    this.assignedUnits = entryUnits * (entries + (targets === undefined ? 0 : partitions)) + Math.ceil(steps / stepsPerUnit)
-    this.untakenUnits += this.assignedUnits
-    // What is unfinished counts as changed.
-    this.assignedTopics = targets === undefined || budget.stepsLeft < 0 ? undefined : topicsByName
-    if (targets === undefined) {
-      const counts = members.map(({ topics }) => partitionsIn(topics))
-      return this.remove(members[counts.lastIndexOf(counts.reduce((most, count) => Math.max(most, count)))].memberId)
-    }
-    const changed = members.flatMap(({ current, memberId }, at) => {
-      const target = targets[at] ?? []
-      return isSameList(current, target) ? [] : [{ memberId, target }]
+    const run = new AssignmentRun(this.state, this.topics, {
+      assignor: this.type === "share" ? simple : (consumerAssignors.get(this.assignorName()) as Assignor),
+      epoch,
+      partitionsMax: partitionsMaxOf(this.limits),
+      assignedTopics: epoch === assignmentEpoch ? this.assignedTopics : undefined
     })
+    run.begin()
+    if (run.outcome !== undefined) {
+      this.untakenUnits += run.workUnits
+      return this.endAssignment(run, nowMs)
+    }
+    this.run = run
+    this.untakenUnits += fixedLimits.assignmentFirstStepUnits
+    // Members get the assignment's epoch meanwhile, and to a client 0 means that it has not joined.
+    if (assignmentEpoch === 0) this.emit({ kind: "epochs", value: { ...this.epochs, epoch: epoch + 1, assignmentEpoch: 1 } })
+  }
+
+  private endAssignment(run: AssignmentRun, nowMs: number): void {
+    const { options, outcome } = run
+    this.run = undefined
+    this.comparedList = run.list
+    if (outcome === "unchanged") return
+    this.assignedAtMs = nowMs
+    this.assignedUnits = run.workUnits
+    // What is unfinished counts as changed.
+    this.assignedTopics = outcome === "assigned" ? run.topicsByName : undefined
+    if (outcome === "tooManyPartitions") {
+      const memberId = run.largestReader()
+      return memberId === undefined ? undefined : this.remove(memberId)
+    }
+    const changed = [...run.targets()].filter(
+      ([memberId, target]) => !isSameList(this.state.assignmentOf(memberId).target, target)
+    )
+    const isBumped = options.epoch > this.epochs.assignmentEpoch
     if (!isBumped && changed.length === 0) return
     if (!isBumped) this.bump()
-    for (const { memberId, target } of changed) {
+    for (const [memberId, target] of changed) {
       this.emit({ kind: "assignment", memberId, value: { ...this.state.assignmentOf(memberId), target } })
     }
-    this.emit({ kind: "epochs", value: { ...this.epochs, assignmentEpoch: this.epochs.epoch } })
+    // The group epoch stays ahead by the changes since the snapshot.
+    const assignmentEpoch = isBumped ? options.epoch : this.epochs.assignmentEpoch + 1
+    this.emit({ kind: "epochs", value: { ...this.epochs, assignmentEpoch } })
   }
 
   private wake(atMs: number): number {

@@ -31,7 +31,27 @@ export const topicIdOfKey = (key: PartitionKey): number => Math.floor(key / part
 
 export const indexOfKey = (key: PartitionKey): number => key % partitionsPerTopic
 
-export const sortedKeys = (keys: Iterable<PartitionKey>): Array<PartitionKey> => [...keys].sort((left, right) => left - right)
+/** From this length on, a copy into a typed array is cheaper than calls of a comparator. */
+const typedSortLengthMin = 256
+
+export const sortedKeys = (keys: Iterable<PartitionKey>): Array<PartitionKey> => {
+  const list = [...keys]
+  if (list.every((key, at) => at === 0 || list[at - 1] <= key)) return list
+  if (list.length < typedSortLengthMin) return list.sort((left, right) => left - right)
+  const sorted = new Float64Array(list).sort()
+  for (let at = 0; at < list.length; at++) list[at] = sorted[at]
+  return list
+}
+
+export const isAmong = (sorted: ReadonlyArray<PartitionKey>, key: PartitionKey): boolean => {
+  let low = 0
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (sorted[middle] < key) low = middle + 1
+    else high = middle
+  }
+  return sorted[low] === key
+}
 
 /** Partition indexes by topic id, both rising. */
 export const byTopic = (keys: Iterable<PartitionKey>): Map<number, Array<number>> => {

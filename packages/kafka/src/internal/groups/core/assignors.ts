@@ -11,15 +11,11 @@
  * The work of each grows with the partitions plus the members' subscribed topics. Only `uniform`, where members subscribe differently, may
  * need more: it stops evening out when its steps are used up, and a later run on its result goes on from there.
  */
-import { type GroupTopic, type PartitionKey, partitionKey, sortedKeys, topicIdOfKey } from "./PartitionKey.js"
+import { Pace, type Paced } from "./Pace.js"
+import { type GroupTopic, type PartitionKey, partitionKey, topicIdOfKey } from "./PartitionKey.js"
+import { type Assignee, Seat, type TopicKeys } from "./Seat.js"
 
-export interface Assignee {
-  readonly memberId: string
-  readonly instanceId: string | undefined
-  readonly topics: ReadonlyArray<GroupTopic>
-  /** Its last target. */
-  readonly current: ReadonlyArray<PartitionKey>
-}
+export type { Assignee }
 
 /** A step is a look at one member. Below 0 after a run: the result is valid, but may be uneven. */
 export interface AssignorBudget {
@@ -27,13 +23,12 @@ export interface AssignorBudget {
 }
 
 /** Sorted partitions for each member, in the order of the members. */
-export type Assignor = (members: ReadonlyArray<Assignee>, budget?: AssignorBudget) => ReadonlyArray<ReadonlyArray<PartitionKey>>
+type Targets = ReadonlyArray<ReadonlyArray<PartitionKey>>
 
-interface Seat {
-  readonly member: Assignee
-  readonly index: number
-  load: number
-  readonly keysByTopic: Map<number, Array<PartitionKey>>
+export interface Assignor {
+  (members: ReadonlyArray<Assignee>, budget?: AssignorBudget): Targets
+  /** The result does not depend on where it pauses. */
+  inSteps(members: ReadonlyArray<Assignee>, budget: AssignorBudget, pace: Pace): Paced<Targets>
 }
 
 interface Subscribed {
@@ -41,31 +36,38 @@ interface Subscribed {
   readonly seats: Array<Seat>
 }
 
-/** Static members come first, and keep their place when they return under another id. */
-const nameOf = ({ member }: Seat): string => (member.instanceId === undefined ? `1${member.memberId}` : `0${member.instanceId}`)
+type TopicsById = ReadonlyMap<number, Subscribed>
 
-const assignor =
-  (fill: (topicsById: ReadonlyMap<number, Subscribed>, seats: ReadonlyArray<Seat>, budget: AssignorBudget) => void): Assignor =>
-  (members, budget = { stepsLeft: Number.POSITIVE_INFINITY }) => {
-    const seats = members.map((member, index): Seat => ({ member, index, load: 0, keysByTopic: new Map() }))
-    const ordered = seats.toSorted((left, right) => (nameOf(left) < nameOf(right) ? -1 : 1))
+/** Sorting a key, or looking at a member's load, costs this share of a unit. */
+const lightUnits = 1 / 4
+
+const assignor = (
+  fill: (topicsById: TopicsById, pace: Pace, seats: ReadonlyArray<Seat>, budget: AssignorBudget) => Paced
+): Assignor => {
+  function* inSteps(members: ReadonlyArray<Assignee>, budget: AssignorBudget, pace: Pace): Paced<Targets> {
+    const seats = members.map((member, index) => new Seat(member, index))
+    const ordered = seats.toSorted((left, right) => (left.name < right.name ? -1 : 1))
     const topicsById = new Map<number, Subscribed>()
     for (const seat of ordered) {
       for (const topic of seat.member.topics) {
         const known = topicsById.get(topic.topicId)
         if (known === undefined) topicsById.set(topic.topicId, { topic, seats: [seat] })
         else known.seats.push(seat)
+        if (pace.spend()) yield
       }
     }
-    fill(topicsById, ordered, budget)
-    return seats.map(({ keysByTopic }) => sortedKeys([...keysByTopic.values()].flat()))
+    yield* fill(topicsById, pace, ordered, budget)
+    const targets: Array<ReadonlyArray<PartitionKey>> = []
+    for (const seat of seats) {
+      targets.push(seat.target())
+      if (pace.spend(seat.load * lightUnits)) yield
+    }
+    return targets
   }
-
-const give = (seat: Seat, key: PartitionKey): void => {
-  const keys = seat.keysByTopic.get(topicIdOfKey(key))
-  if (keys === undefined) seat.keysByTopic.set(topicIdOfKey(key), [key])
-  else keys.push(key)
-  seat.load++
+  const atOnce = (members: ReadonlyArray<Assignee>, budget = { stepsLeft: Number.POSITIVE_INFINITY }) =>
+    // A pace without a limit never pauses.
+    inSteps(members, budget, new Pace()).next().value as Targets
+  return Object.assign(atOnce, { inSteps })
 }
 
 /** The subscribers of a topic. Topics with the same ones share a pool. */
@@ -98,7 +100,7 @@ class Pool {
 
 type PoolsByTopic = ReadonlyMap<number, Pool>
 
-const poolsOf = (topicsById: ReadonlyMap<number, Subscribed>, budget: AssignorBudget): PoolsByTopic => {
+function* poolsOf(topicsById: TopicsById, budget: AssignorBudget, pace: Pace): Paced<PoolsByTopic> {
   const poolsByMembers = new Map<string, Pool>()
   const poolsByTopic = new Map<number, Pool>()
   for (const [topicId, { seats }] of topicsById) {
@@ -106,32 +108,28 @@ const poolsOf = (topicsById: ReadonlyMap<number, Subscribed>, budget: AssignorBu
     const pool = poolsByMembers.get(members) ?? new Pool(seats, budget)
     poolsByMembers.set(members, pool)
     poolsByTopic.set(topicId, pool)
+    if (pace.spend(1 + seats.length * lightUnits)) yield
   }
   return poolsByTopic
 }
 
 /** Moves one partition to the least loaded member that can take it, if that evens them out. No subscriber has less than `floor`. */
 const unload = (giver: Seat, poolsByTopic: PoolsByTopic, floor: number): boolean => {
-  let best: { readonly taker: Seat; readonly topicId: number; readonly keys: Array<PartitionKey> } | undefined
-  for (const [topicId, keys] of giver.keysByTopic) {
-    const taker = (poolsByTopic.get(topicId) as Pool).leastLoaded()
-    if (taker.load < (best?.taker.load ?? giver.load - 1)) best = { taker, topicId, keys }
+  let best: { readonly taker: Seat; readonly topic: TopicKeys } | undefined
+  for (let topic = giver.first; topic !== undefined; topic = topic.next) {
+    const taker = (poolsByTopic.get(topic.topicId) as Pool).leastLoaded()
+    if (taker.load < (best?.taker.load ?? giver.load - 1)) best = { taker, topic }
     if (taker.load <= floor) break
   }
-  if (best === undefined) return false
-  give(best.taker, best.keys.pop() as PartitionKey)
-  giver.load--
-  // The topic goes to the back, so that the next move takes from another.
-  giver.keysByTopic.delete(best.topicId)
-  if (best.keys.length > 0) giver.keysByTopic.set(best.topicId, best.keys)
-  return true
+  best?.taker.give(giver.take(best.topic))
+  return best !== undefined
 }
 
 /** Each pass goes from the highest load down. The last moves nothing, so its pools are exact. */
-const balance = (poolsByTopic: PoolsByTopic, seats: ReadonlyArray<Seat>, budget: AssignorBudget): void => {
+function* balance(poolsByTopic: PoolsByTopic, seats: ReadonlyArray<Seat>, budget: AssignorBudget, pace: Pace): Paced {
   const subscribers = seats.filter(({ member }) => member.topics.length > 0)
   const all = new Pool(subscribers, budget)
-  const pools = new Set([all, ...poolsByTopic.values()])
+  const pools = new Set(poolsByTopic.values()).add(all)
   for (let hasMoved = subscribers.length > 0; hasMoved; ) {
     hasMoved = false
     for (const pool of pools) pool.reset()
@@ -143,22 +141,34 @@ const balance = (poolsByTopic: PoolsByTopic, seats: ReadonlyArray<Seat>, budget:
       if (givers.length === 0) level = waiting[waiting.length - 1].load
       if (level - all.leastLoaded().load < 2) break
       while (waiting.at(-1)?.load === level) givers.push((waiting.pop() as { readonly seat: Seat }).seat)
-      givers = givers.filter((giver) => budget.stepsLeft >= 0 && unload(giver, poolsByTopic, all.leastLoaded().load))
+      const unloaded: Array<Seat> = []
+      for (const giver of givers) {
+        const { stepsLeft } = budget
+        if (stepsLeft >= 0 && unload(giver, poolsByTopic, all.leastLoaded().load)) unloaded.push(giver)
+        if (pace.spend(1 + (stepsLeft - budget.stepsLeft) * lightUnits)) yield
+      }
+      givers = unloaded
       if (budget.stepsLeft < 0) return
       hasMoved ||= givers.length > 0
     }
   }
 }
 
-export const uniform = assignor((topicsById, seats, budget) => {
-  const poolsByTopic = poolsOf(topicsById, budget)
+export const uniform = assignor(function* (topicsById, pace, seats, budget) {
+  const poolsByTopic = yield* poolsOf(topicsById, budget, pace)
   const taken = new Set<PartitionKey>()
   for (const seat of seats) {
-    const endsByTopic = new Map(seat.member.topics.map(({ partitions, topicId }) => [topicId, partitionKey(topicId, partitions)]))
-    for (const key of seat.member.current) {
+    const { current, topics } = seat.member
+    const endsByTopic = new Map<number, PartitionKey>()
+    for (const { partitions, topicId } of current.length > 0 ? topics : []) {
+      endsByTopic.set(topicId, partitionKey(topicId, partitions))
+      if (pace.spend()) yield
+    }
+    for (const key of current) {
+      if (pace.spend()) yield
       if (key >= (endsByTopic.get(topicIdOfKey(key)) ?? 0) || taken.has(key)) continue
       taken.add(key)
-      give(seat, key)
+      seat.give(key)
     }
   }
   // Topics with few subscribers leave the least choice.
@@ -167,27 +177,31 @@ export const uniform = assignor((topicsById, seats, budget) => {
     const pool = poolsByTopic.get(topic.topicId) as Pool
     for (let index = 0; index < topic.partitions; index++) {
       const key = partitionKey(topic.topicId, index)
-      if (!taken.has(key)) give(budget.stepsLeft < 0 ? subscribers[key % subscribers.length] : pool.leastLoaded(), key)
+      const { stepsLeft } = budget
+      if (!taken.has(key)) (stepsLeft < 0 ? subscribers[key % subscribers.length] : pool.leastLoaded()).give(key)
+      if (pace.spend(1 + (stepsLeft - budget.stepsLeft) * lightUnits)) yield
     }
   }
-  balance(poolsByTopic, seats, budget)
+  yield* balance(poolsByTopic, seats, budget, pace)
 })
 
-export const range = assignor((topicsById) => {
+export const range = assignor(function* (topicsById, pace) {
   for (const { seats, topic } of topicsById.values()) {
     let index = 0
     seats.forEach((seat, at) => {
       const count = Math.floor(topic.partitions / seats.length) + Number(at < topic.partitions % seats.length)
-      for (const end = index + count; index < end; index++) give(seat, partitionKey(topic.topicId, index))
+      for (const end = index + count; index < end; index++) seat.give(partitionKey(topic.topicId, index))
     })
+    if (pace.spend(topic.partitions + seats.length * lightUnits)) yield
   }
 })
 
-export const simple = assignor((topicsById) => {
+export const simple = assignor(function* (topicsById, pace) {
   for (const { seats, topic } of topicsById.values()) {
     for (let turn = 0; turn < Math.max(seats.length, topic.partitions); turn++) {
       // Each topic begins with another member, so that the remainders spread.
-      give(seats[(turn + topic.topicId) % seats.length] as Seat, partitionKey(topic.topicId, turn % topic.partitions))
+      seats[(turn + topic.topicId) % seats.length].give(partitionKey(topic.topicId, turn % topic.partitions))
+      if (pace.spend()) yield
     }
   }
 })

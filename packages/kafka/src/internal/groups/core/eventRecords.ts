@@ -12,6 +12,7 @@ import {
   array,
   bool,
   bytes,
+  type Field,
   type Fields,
   int32,
   int64,
@@ -23,7 +24,7 @@ import {
 import { Struct } from "../../../codec/Struct.js"
 import { WireReader } from "../../../codec/WireReader.js"
 import { WireWriter } from "../../../codec/WireWriter.js"
-import type { GroupEvent, Holdings } from "./GroupState.js"
+import { type GroupEvent, type Holdings, noHoldings } from "./GroupState.js"
 
 /** Reads and writes one flexible struct, behind an int16. */
 export const recordCodec = <F extends Fields>(fields: F) => {
@@ -45,7 +46,27 @@ export const recordCodec = <F extends Fields>(fields: F) => {
   }
 }
 
-const holdings = array({ key: int64, sinceEpoch: int32 })
+const holdingList = array({ key: int64, sinceEpoch: int32 })
+
+/** The bytes of `holdingList`, written straight from the map: a member may hold 100,000 partitions. */
+const holdings: Field<Holdings, Holdings, false> = {
+  ...holdingList,
+  fallback: noHoldings,
+  wire: {
+    name: holdingList.wire.name,
+    zero: noHoldings,
+    read: (reader) => new Map(holdingList.wire.read(reader).map(({ key, sinceEpoch }) => [key, sinceEpoch])),
+    write: (writer, held) => {
+      writer.length32(held.size)
+      held.forEach((sinceEpoch, key) => {
+        writer.int64(key)
+        writer.uint32(sinceEpoch)
+        // No tagged fields.
+        writer.uint8(0)
+      })
+    }
+  }
+}
 
 const epochsFields = { isShare: bool, epoch: int32, assignmentEpoch: int32, sinceMs: int64 }
 const subscriptionFields = {
@@ -71,16 +92,10 @@ const assignments = recordCodec(assignmentFields)
 const firstKind = 1000
 const kinds = ["epochs", "subscription", "assignment"] as const
 
-const listOf = (held: Holdings) => Array.from(held, ([key, sinceEpoch]) => ({ key, sinceEpoch }))
-const mapOf = (list: ReadonlyArray<{ readonly key: number; readonly sinceEpoch: number }>): Holdings =>
-  new Map(list.map(({ key, sinceEpoch }) => [key, sinceEpoch]))
-
 const valueOf = (event: GroupEvent, sinceMs: number): Buffer | undefined => {
   if (event.value === undefined) return undefined
   if (event.kind === "epochs") return epochs.encode({ ...event.value, isShare: event.value.type === "share", sinceMs })
-  if (event.kind === "assignment") {
-    return assignments.encode({ ...event.value, assigned: listOf(event.value.assigned), revoking: listOf(event.value.revoking) })
-  }
+  if (event.kind === "assignment") return assignments.encode(event.value)
   const { assignor = null, instanceId = null, pattern = null, protocols = null, rackId = null } = event.value
   return subscriptions.encode({ ...event.value, assignor, instanceId, pattern, protocols, rackId })
 }
@@ -107,13 +122,7 @@ export const decodeEvent = (key: Uint8Array, value: Uint8Array | undefined): Sto
     const { isShare, sinceMs, ...rest } = epochs.decode(value)
     return { groupId, sinceMs, event: { kind, value: { ...rest, type: isShare ? "share" : "consumer" } } }
   }
-  if (kind === "assignment") {
-    const read = assignments.decode(value)
-    return {
-      groupId,
-      event: { kind, memberId, value: { ...read, assigned: mapOf(read.assigned), revoking: mapOf(read.revoking) } }
-    }
-  }
+  if (kind === "assignment") return { groupId, event: { kind, memberId, value: assignments.decode(value) } }
   const read = subscriptions.decode(value)
   const subscription = {
     ...read,

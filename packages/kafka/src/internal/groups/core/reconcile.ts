@@ -3,7 +3,7 @@
  * gets each new partition once nobody else holds it.
  */
 import { type Assignment, type Holdings, noHoldings } from "./GroupState.js"
-import type { PartitionKey } from "./PartitionKey.js"
+import { isAmong, type PartitionKey } from "./PartitionKey.js"
 
 export const isReconciled = ({ assigned, epoch, revoking, target }: Assignment, assignmentEpoch: number): boolean =>
   epoch === assignmentEpoch && revoking.size === 0 && assigned.size === target.length
@@ -11,6 +11,20 @@ export const isReconciled = ({ assigned, epoch, revoking, target }: Assignment, 
 /** A member that does not say what it owns may own all. */
 const ownsAny = (owned: ReadonlySet<PartitionKey> | undefined, holdings: Holdings): boolean =>
   holdings.size > 0 && (owned === undefined || [...holdings.keys()].some((key) => owned.has(key)))
+
+/** What is kept and what is lost. If nothing is lost, the map is not copied. */
+const split = (holdings: Holdings, isLost: (key: PartitionKey) => boolean): readonly [kept: Holdings, lost: Holdings] => {
+  if (![...holdings.keys()].some(isLost)) return [holdings, noHoldings]
+  const [kept, lost] = [new Map<PartitionKey, number>(), new Map<PartitionKey, number>()]
+  holdings.forEach((sinceEpoch, key) => void (isLost(key) ? lost : kept).set(key, sinceEpoch))
+  return [kept, lost]
+}
+
+const withKeys = (holdings: Holdings, keys: ReadonlyArray<PartitionKey>, sinceEpoch: number): Holdings => {
+  const all = new Map(holdings)
+  for (const key of keys) all.set(key, sinceEpoch)
+  return all
+}
 
 /** The same object where nothing changes. */
 export const reconcile = (
@@ -20,23 +34,21 @@ export const reconcile = (
   isHeld: (key: PartitionKey) => boolean
 ): Assignment => {
   if (isReconciled(before, assignmentEpoch) || ownsAny(owned, before.revoking)) return before
-  const target = new Set(before.target)
-  const assigned = new Map([...before.assigned].filter(([key]) => target.has(key)))
-  const revoking = new Map([...before.assigned].filter(([key]) => !target.has(key)))
-  if (ownsAny(owned, revoking)) return { ...before, assigned, revoking }
-  for (const key of target) {
-    if (!assigned.has(key) && (before.revoking.has(key) || !isHeld(key))) assigned.set(key, assignmentEpoch)
-  }
+  const { target } = before
+  const [kept, revoking] = split(before.assigned, (key) => !isAmong(target, key))
+  if (ownsAny(owned, revoking)) return { ...before, assigned: kept, revoking }
+  const gained =
+    kept.size === target.length ? [] : target.filter((key) => !kept.has(key) && (!isHeld(key) || before.revoking.has(key)))
+  const assigned = gained.length === 0 ? kept : withKeys(kept, gained, assignmentEpoch)
   const isSameEpoch = before.epoch === assignmentEpoch
   if (isSameEpoch && before.revoking.size + revoking.size === 0 && assigned.size === before.assigned.size) return before
   const previousEpoch = isSameEpoch ? before.previousEpoch : before.epoch
-  return { epoch: assignmentEpoch, previousEpoch, assigned, revoking: noHoldings, target: before.target }
+  return { epoch: assignmentEpoch, previousEpoch, assigned, revoking: noHoldings, target }
 }
 
 /** A member that is revoking does not move on, but is told at once to give up the topics that it no longer subscribes to. */
 export const revokeAlso = (before: Assignment, isUnwanted: (key: PartitionKey) => boolean): Assignment => {
-  const unwanted = [...before.assigned].filter(([key]) => isUnwanted(key))
-  if (unwanted.length === 0) return before
-  const assigned = new Map([...before.assigned].filter(([key]) => !isUnwanted(key)))
+  const [assigned, unwanted] = split(before.assigned, isUnwanted)
+  if (unwanted.size === 0) return before
   return { ...before, assigned, revoking: new Map([...before.revoking, ...unwanted]) }
 }
