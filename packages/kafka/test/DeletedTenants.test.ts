@@ -1,11 +1,13 @@
 /**
  * What Kafka's clients have left in a tenant goes with the tenant.
  */
+import { systemTime } from "@effectmq/messaging/Time"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { encodeOffset, offsetKey } from "../src/groups/core/GroupRecords.js"
+import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
 import { type Fields, KafkaWorld, type WorldOptions } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
@@ -76,3 +78,30 @@ it.each([
   const now = await world.run(engine.open(shard.id, { durability: "fsync", cleanup: "compact" }))
   expect(now.endOffset() > 0).toBe(isKept)
 })
+
+it.each(["classic", "consumer"])(
+  "a %s group with a member stays if the tenant was created by a clock that is ahead",
+  async (type) => {
+    world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" } })
+    const engine = await world.run(Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")))
+    const shard = await world.run(
+      engine.open({ tenant, topic: "__consumer_offsets", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+    )
+    await world.submit({ _tag: "CreateTenant", tenant, quota: {}, atMs: Date.now() + 3_600_000 })
+    const limits = { ...defaultGroupLimits, initialRebalanceDelayMs: 0 }
+    const former = await world.run(GroupCoordinator.open(shard, systemTime, limits))
+    const member = { instanceId: undefined, clientId: "c", clientHost: "/h", sessionTimeoutMs: 45_000, rebalanceTimeoutMs: 1000 }
+    if (type === "consumer") {
+      const request = { ...member, type: "consumer", memberId: "m", epoch: 0, isFull: true, topicNames: ["t"] } as const
+      await new Promise((resolve) => former.modernHeartbeat("g", { ...request, owned: new Set() }, resolve))
+    } else {
+      const protocols = [{ name: "leader", metadata: Buffer.alloc(0) }]
+      const request = { ...member, memberId: "", newMemberId: "m", protocolType: "connect", protocols }
+      await new Promise((resolve) => former.join("g", { ...request, takesMemberId: false, canSkipAssignment: false }, resolve))
+      const sync = { memberId: "m", instanceId: undefined, generation: 1, protocolType: undefined, protocolName: undefined }
+      await new Promise((resolve) => former.sync("g", { ...sync, assignments: new Map() }, resolve))
+    }
+    former.close()
+    expect(await groupIds()).toEqual(["g"])
+  }
+)

@@ -11,23 +11,38 @@ import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { isOfDeletedTopic } from "../isOfDeletedTopic.js"
-import { GroupReplay } from "./GroupReplay.js"
+import { GroupReplay, type ReplayedGroup } from "./GroupReplay.js"
 
-/** Whether all records are older than the tenant. That reveals a deletion which this shard group has missed. */
+const groupsIn = (shard: Shard) =>
+  Effect.suspend(() => {
+    const replay = new GroupReplay()
+    return Effect.as(
+      replayState(shard, (record) => replay.take(record)),
+      replay.groupsById
+    )
+  })
+
+const hasMembers = ({ classic, modern }: ReplayedGroup): boolean =>
+  (classic?.members.length ?? 0) + (modern?.subscriptionsById.size ?? 0) > 0
+
+/**
+ * Whether all records are older than the tenant. That reveals a deletion which this shard group has missed. The two times come from different
+ * clocks, so a log with members does not count: they may be those of this tenant, and still own their partitions.
+ */
 export const predatesTenant = (shard: Shard, image: Image) =>
   Effect.gen(function* () {
     const { tenant } = shard.id
     const createdAtMs = image.tenantsById.get(tenant)?.createdAtMs
     if (tenant === defaultTenant || createdAtMs === undefined || shard.endOffset() === 0) return false
-    return (yield* shard.offsetForTimestamp(createdAtMs)) >= shard.endOffset()
+    if ((yield* shard.offsetForTimestamp(createdAtMs)) < shard.endOffset()) return false
+    return ![...(yield* groupsIn(shard)).values()].some(hasMembers)
   })
 
 export const hasLiveOffsets = (shard: Shard, image: Image) =>
   Effect.gen(function* () {
-    const replay = new GroupReplay()
-    yield* replayState(shard, (record) => replay.take(record))
+    const groupsById = yield* groupsIn(shard)
     return yield* inSteps(function* () {
-      for (const { offsets } of replay.groupsById.values()) {
+      for (const { offsets } of groupsById.values()) {
         for (const [topic, partitions] of offsets.topics()) {
           for (const committed of partitions.values()) {
             // A topic's id is the sequence of the event that created it, so a higher one is of a topic that the image does not have yet.
