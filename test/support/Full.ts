@@ -127,6 +127,7 @@ export const longest = [
   "test/chaos/damagedFiles.test.ts",
   "test/chaos/damagedStores.test.ts",
   "test/chaos/debuggingCluster.test.ts",
+  "test/chaos/deletedTenants.test.ts",
   "test/chaos/disasterRecovery.test.ts",
   "test/chaos/encryption.test.ts",
   "test/chaos/formerLeader.test.ts",
