@@ -272,3 +272,16 @@ it("refuses the assignment of a classic group that has the memory for it, but do
   }
   expect([errorOf(8), errorOf(6)]).toEqual(["groupMaxSizeReached", undefined])
 })
+
+it("counts the framing of a classic group's record, so an assignment that only just fits without it is refused", async () => {
+  const world = await new World({ ...defaultGroupLimits, initialRebalanceDelayMs: 0 }).restart()
+  Object.assign(world.shard, { appendBytesMax: () => 10_000 })
+  const identity = { memberId: "m", instanceId: undefined }
+  const protocols = [{ name: "range", metadata: Buffer.alloc(0) }]
+  const join = { ...common, ...identity, memberId: "", newMemberId: "m", protocolType: "consumer", protocols }
+  const request = { ...join, takesMemberId: false, canSkipAssignment: false }
+  const { generation } = world.ask<JoinResult>((answer) => world.coordinator.join("g", request, answer)) as JoinResult
+  const assignments = new Map([["m", Buffer.alloc(9900)]])
+  const sync = { ...identity, generation, protocolType: undefined, protocolName: undefined, assignments }
+  expect(world.ask((answer) => world.coordinator.sync("g", sync, answer))).toMatchObject({ error: "groupMaxSizeReached" })
+})

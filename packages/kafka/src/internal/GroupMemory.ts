@@ -12,6 +12,10 @@ import type { ModernGroup } from "./groups/core/ModernGroup.js"
 import type { GroupCoordinatorLimits } from "./groups/GroupCoordinatorLimits.js"
 import { limits } from "./limits.js"
 
+/** The fixed fields of a stored classic group with the headers of its record and batch, and those of each member. */
+const groupFramingBytes = 128
+const memberFramingBytes = 24
+
 export interface CountedGroup {
   readonly classic: ClassicGroup
   readonly modern: ModernGroup | undefined
@@ -66,15 +70,16 @@ export class GroupMemory {
   }
 
   /** A classic group is stored as one record. If that were too large, the group would rebalance without end. */
-  allowsSync(group: CountedGroup, { assignments }: SyncRequest, recordBytesMax: number): boolean {
+  allowsSync(group: CountedGroup, { assignments, memberId: leaderId }: SyncRequest, recordBytesMax: number): boolean {
     if (assignments.size === 0) return true
-    const { members, protocolName } = group.classic
-    let [more, recordBytes] = [0, 0]
-    for (const { assignment, clientId, memberId, protocols } of members.all()) {
+    const { groupId, members, protocolName, protocolType = "" } = group.classic
+    let [more, recordBytes] = [0, groupFramingBytes + Buffer.byteLength(`${groupId}${protocolType}${protocolName}${leaderId}`)]
+    for (const { assignment, clientHost, clientId, instanceId = "", memberId, protocols } of members.all()) {
       const assignedBytes = assignments.get(memberId)?.length ?? 0
       const metadataBytes = protocols.find(({ name }) => name === protocolName)?.metadata.length ?? 0
       more += assignedBytes - assignment.length
-      recordBytes += memberId.length + clientId.length + metadataBytes + assignedBytes
+      recordBytes +=
+        memberFramingBytes + Buffer.byteLength(memberId + instanceId + clientId + clientHost) + metadataBytes + assignedBytes
     }
     return recordBytes <= recordBytesMax && this.allows(group.memberBytes, more)
   }
