@@ -211,9 +211,23 @@ export class KafkaConnection implements ConnectionHandler {
     return true
   }
 
+  private readRequest({ table }: ServedApi, version: number) {
+    const { reader } = this
+    try {
+      return table.readRequest(reader, version)
+    } catch (error) {
+      // A correct client can get here, because a group may have more topics than a heartbeat can list.
+      if (reader.elements > reader.elementsMax && table.name === "ConsumerGroupHeartbeat") {
+        const message = "a consumer's heartbeat lists too many topics and partitions; divide its topics among several groups"
+        this.log("warn", message, { elementsMax: reader.elementsMax })
+      }
+      throw error
+    }
+  }
+
   private handle(served: ServedApi, exchange: Exchange, frameBytes: number): void {
     const { reader, session } = this
-    const request = served.table.readRequest(reader, exchange.version)
+    const request = this.readRequest(served, exchange.version)
     this.trace("in", served.table, exchange.version, exchange.correlationId, request, frameBytes + 4)
     // An idle connection must not hold its last request.
     reader.reset(noBytes)
