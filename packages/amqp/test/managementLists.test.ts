@@ -83,7 +83,7 @@ it.each(["queues", "queue-range"])("converts the largest page of %s in steps", a
 it("keeps the earlier totals of queues in no table that grows with their number", async () => {
   let count = 0
   const topology = withQueues(300, () => flowOf(count))
-  const owners = new Set<object>([...topology.queuesByName.values()].flatMap((hosted) => [hosted, hosted.queue]))
+  const owners = new Set<WeakKey>([...topology.queuesByName.values()].flatMap((hosted) => [hosted, hosted.queue]))
   const set = vi.spyOn(WeakMap.prototype, "set")
   onTestFinished(() => set.mockRestore())
   await get(topology, "/amqp/details/queues")

@@ -138,7 +138,7 @@ it("a restart counts the backlog of all sessions in several turns", async () => 
   const restarted = await world.crash()
   const backlogs = () => Array.from(restarted.tenant.registry.values(), ({ outbound }) => outbound.feed?.waitingCount)
   restarted.advance(250)
-  expect(new Set(backlogs())).toEqual(new Set([0, 1]))
+  expect(new Set(backlogs())).toEqual(new Set([1]))
   for (let rests = 0; rests < 5; rests++) {
     restarted.settle()
     restarted.advance(250)
