@@ -1,7 +1,14 @@
 /** The wills of a group that fails over are published in steps. */
 import { soleOwnership } from "@effectmq/cluster/Ownership"
+import type { NodeLink } from "@effectmq/network/NodeTransport"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { expect, it, onTestFinished, vi } from "vitest"
+import { InboundLink } from "../src/internal/peers/InboundLink.js"
 import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
+import { PeerCounters, PeerGroup } from "../src/internal/peers/PeerGroup.js"
+import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
+import { decodeMessage, encodeMessage, type PeerMessage } from "../src/internal/peers/PeerMessages.js"
+import { PeerWills } from "../src/internal/peers/PeerWills.js"
 import { PublishGate } from "../src/internal/peers/PublishGate.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { Message } from "../src/Message.js"
@@ -57,10 +64,97 @@ it("the keeper publishes each will once, and that of a returning client first", 
 it("the keeper leaves the remaining wills to a group that returns", async () => {
   const { published, wills } = await afterLossOfGroup()
   wills.stopPublishing(1, () => {})
-  const reported = [...wills.handBack(1)].flatMap((word) => (word.is === "willsHandled" ? word.clientIds : []))
+  const reported = [...wills.handBack(1)].flatMap((word) => (word?.is === "willsHandled" ? word.clientIds : []))
   await eventually(() => expect(wills["backlogs"].size).toBe(0))
   expect(published).toEqual(reported)
   expect(reported.length).toBeLessThan(50)
+})
+
+/** The keeper of the wills of group 1, whose timers the test fires. `lose` makes the group go offline. */
+const keeperOf = (ids: ReadonlyArray<string>, delaySeconds: number) => {
+  const { space, time } = World.make()
+  const [lost, wills] = [0, 1].map(
+    () =>
+      new PeerWills(
+        space,
+        () => 2,
+        () => {}
+      )
+  ) as [PeerWills, PeerWills]
+  const published: Array<string> = []
+  const timers = new Set<() => void>()
+  space.delayed.mayPublish = () => true
+  space.publish = ({ publisher }) => published.push(publisher)
+  time.after = (_, task) => {
+    timers.add(task)
+    return () => void timers.delete(task)
+  }
+  for (const clientId of ids) lost.set(clientId, { message: messageOf(clientId), delaySeconds })
+  const lose = () => {
+    for (const word of lost.whole(2)) if (word.is === "wills") wills.learn(1, word.changes, true)
+    finishAtOnce(wills.publish(1, false, false))
+  }
+  lose()
+  countSteps()
+  return { lose, published, timers, wills }
+}
+
+it("the keeper stops the delays of a returning group in steps, and publishes none of those wills meanwhile", async () => {
+  const { published, timers, wills } = keeperOf(clientIds, 60)
+  wills.stopPublishing(1, () => {})
+  for (const fire of timers) fire()
+  wills.clientCame("c298", false)
+  wills.clientCame("c299", true)
+  expect(await mostInOneTurn(() => clientIds.length - timers.size, clientIds.length)).toBeLessThan(50)
+  expect([published, [...wills.handBack(1)]]).toEqual([[], []])
+})
+
+it("the keeper publishes each delayed will once if the group goes offline again before the old delays are stopped", async () => {
+  const { lose, published, timers, wills } = keeperOf(clientIds, 60)
+  wills.stopPublishing(1, () => {})
+  lose()
+  for (const _ of clientIds) await new Promise(setImmediate)
+  expect(timers.size).toBe(clientIds.length)
+  for (const fire of timers) fire()
+  expect(published).toEqual(clientIds)
+})
+
+const manyIds = Array.from({ length: 10_000 }, (_, at) => `c${at}`)
+
+/** Group 1 calls the keeper that has published its wills. */
+const calling = (wills: PeerWills) => {
+  const words: Array<PeerMessage> = []
+  const reported = () => words.flatMap((word) => (word.is === "willsHandled" ? word.clientIds : []))
+  const peers = {
+    isRestored: true,
+    start: "keeper",
+    namedTenants: [],
+    routeNumber: 0,
+    tenants: () => [{ wills }],
+    uptimeMs: () => words.length,
+    feedFor: () => ({ add() {}, remove() {} })
+  }
+  const link = { send: (frame: Uint8Array) => words.push(decodeMessage(frame)), close() {} }
+  const group = new PeerGroup(1, true, true, new PeerCounters(), () => {})
+  const inbound = new InboundLink(link as unknown as NodeLink, group, peers as unknown as PeerGroups)
+  inbound.onFrame(encodeMessage({ is: "hello", start: "caller", router: "router", tenants: [] }))
+  return { inbound, reported, words }
+}
+
+it("the keeper reports the published wills in steps, and then sends a welcome that names its delay", async () => {
+  const { reported, words } = calling(keeperOf(manyIds, 0).wills)
+  expect(await mostInOneTurn(() => reported().length, manyIds.length)).toBeLessThan(5000)
+  expect(reported()).toEqual(manyIds)
+  expect(words.at(-1)).toMatchObject({ is: "welcome", delayedMs: words.length - 1 })
+})
+
+it("a report that ends with its link is repeated in full on the next link", async () => {
+  const { wills } = keeperOf(manyIds, 0)
+  const first = calling(wills)
+  first.inbound.onClose()
+  const second = calling(wills)
+  await eventually(() => expect(second.words.at(-1)?.is).toBe("welcome"))
+  expect([first.words.at(-1)?.is, second.reported()]).toEqual(["willsHandled", manyIds])
 })
 
 const withHeldWills = () => {

@@ -90,14 +90,12 @@ export class HandledWills {
     else this.settled = done
   }
 
-  /** Returns the handled wills, and withdraws the other wills. */
-  report(): ReadonlyArray<readonly [clientId: string, connection: number]> {
-    const handled: Array<readonly [string, number]> = []
+  /** Visits one will in each step. Yields it if it is handled, and otherwise withdraws it and yields undefined. */
+  *report(): Generator<readonly [clientId: string, connection: number] | undefined> {
     for (const [clientId, entry] of this.entriesByClientId) {
-      if (entry.state === "handled") handled.push([clientId, entry.connection])
-      else entry.state = "withdrawn"
+      if (entry.state !== "handled") entry.state = "withdrawn"
+      yield entry.state === "handled" ? [clientId, entry.connection] : undefined
     }
-    return handled
   }
 
   /** The group needs no further report. Removes the records, one for each step. */

@@ -3,6 +3,7 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { Fifo } from "@effectmq/queues/core/Fifo"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import { forwardTenant, isForwardFrame } from "./ForwardFrame.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerGroups } from "./PeerGroups.js"
@@ -37,6 +38,7 @@ export class InboundLink implements NodeLinkHandler {
   /** The caller runs release 0.6.0 or older, which confirms routes for itself alone. */
   private isLegacy = false
   private isWelcomeBegun = false
+  private isHandBackBegun = false
   private isWelcome = false
   private isClosed = false
   private toldLive = 0
@@ -71,27 +73,41 @@ export class InboundLink implements NodeLinkHandler {
     if (this.feed === undefined || this.isWelcomeBegun || this.isClosed) return
     this.isWelcomeBegun = true
     const begunAtMs = peers.uptimeMs()
-    const sendLate = () => this.sendWelcome(Math.max(0, Math.round(peers.uptimeMs() - begunAtMs)))
+    const handBack = () => runInSteps(this.handBackWills(begunAtMs))
     let openCount = 1
     for (const { wills } of peers.tenants()) {
       openCount++
       wills.stopPublishing(group.groupId, () => {
-        if (--openCount === 0) peers.afterTick(sendLate)
+        if (--openCount === 0) peers.afterTick(handBack)
       })
     }
-    if (--openCount === 0) this.sendWelcome(0)
-    else peers.after(willsMsMax, sendLate)
+    if (--openCount === 0) handBack()
+    else peers.after(willsMsMax, handBack)
+  }
+
+  /** Reports the handled wills in steps, and then sends the welcome. The link closes if the group goes offline again, which ends the job. */
+  private *handBackWills(begunAtMs: number): Generator<void> {
+    const { group, peers } = this
+    if (this.isHandBackBegun || this.isClosed) return
+    this.isHandBackBegun = true
+    for (const { wills } of peers.tenants()) {
+      for (const word of wills.handBack(group.groupId)) {
+        if (word !== undefined) this.say(word)
+        yield
+        if (this.isClosed) return
+      }
+    }
+    this.sendWelcome(Math.max(0, Math.round(peers.uptimeMs() - begunAtMs)))
   }
 
   private sendWelcome(delayedMs: number): void {
     const { feed, group, peers } = this
     const { areWillsPublished, groupId, inbox, wasLost } = group
-    if (feed === undefined || this.isWelcome || this.isClosed) return
+    if (feed === undefined || this.isClosed) return
     inbox.rewind()
     this.isWelcome = true
     this.toldLive = inbox.liveValue
     this.toldFailed = inbox.lastFailed
-    for (const { wills } of peers.tenants()) for (const word of wills.handBack(groupId)) this.say(word)
     const reached = [...inbox.reached()]
     this.say({
       is: "welcome",

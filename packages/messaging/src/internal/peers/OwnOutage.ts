@@ -1,6 +1,7 @@
 /**
  * What the other groups did while this one was offline: its clients without a stored session have missed messages, and some wills were published.
  */
+import { LargeMap } from "../../core/LargeMap.js"
 import type { SpacePeers } from "../../SpacePeers.js"
 import type { Time } from "../../Time.js"
 
@@ -10,8 +11,8 @@ const sameOutageMs = 3_000
 export class OwnOutage {
   private endedAtMs = Number.NEGATIVE_INFINITY
   private areAllWillsHandled = false
-  /** By tenant and client id, the connection whose will was handled. An older release does not name the connection. */
-  private handledByTenant = new Map<string, Map<string, number | undefined>>()
+  /** By tenant and client id, the connection whose will was handled. It is null if an older release has not named it. */
+  private handledByTenant = new Map<string, Map<string, number | null>>()
 
   constructor(
     private readonly time: Time,
@@ -19,9 +20,9 @@ export class OwnOutage {
   ) {}
 
   willsHandled(tenant: string, clientIds: ReadonlyArray<string>, connections?: ReadonlyArray<number>): void {
-    const handled = this.handledByTenant.get(tenant) ?? new Map<string, number | undefined>()
+    const handled = this.handledByTenant.get(tenant) ?? new LargeMap<string, number | null>()
     this.handledByTenant.set(tenant, handled)
-    for (const [at, clientId] of clientIds.entries()) handled.set(clientId, connections?.[at])
+    for (const [at, clientId] of clientIds.entries()) handled.set(clientId, connections?.[at] ?? null)
   }
 
   /** Another group says that it went on without this one. Clients that connected while it delayed its report are not affected. */
@@ -44,9 +45,9 @@ export class OwnOutage {
       const handled = handledByTenant.get(tenant)
       if (!areAllWillsHandled && handled?.has(clientId) !== true) return false
       if (connection === undefined) return true
-      const reported = handled?.get(clientId)
+      const reported = handled?.get(clientId) ?? null
       // The number of a connection follows the clock, so a report without one covers the connections up to the end of the outage.
-      return reported === undefined ? connection <= endedAtMs : connection === reported
+      return reported === null ? connection <= endedAtMs : connection === reported
     }
   }
 

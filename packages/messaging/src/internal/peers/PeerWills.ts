@@ -27,6 +27,16 @@ export const noGroup = -1
 
 const willsPerWord = 100
 
+function* chunksOf<A>(items: Iterable<A>, length: number): Generator<ReadonlyArray<A>> {
+  let chunk: Array<A> = []
+  for (const item of items) {
+    if (chunk.push(item) < length) continue
+    yield chunk
+    chunk = []
+  }
+  if (chunk.length > 0) yield chunk
+}
+
 const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
   if (will === undefined) return [clientId, null, 0]
   const builder = new RecordBatchBuilder()
@@ -36,14 +46,25 @@ const changeOf = (clientId: string, will: KeptWill | undefined): WillChange => {
   return will.external === undefined ? [...change, will.user] : [...change, will.user, will.external]
 }
 
+/** The time from a group's going offline until it returns. */
+interface Absence {
+  /** The group is back, and publishes the rest of its wills itself. */
+  isOver: boolean
+}
+
 /** The will of an offline group's client, waiting for its delay to pass. */
 interface Due {
   /** The client's group, if no other group has this will. */
   readonly onlyCopyOf: number | undefined
+  readonly absence: Absence
   readonly connection: number
   readonly stop: () => void
   readonly publish: () => void
 }
+
+/** A will that was handed back counts as absent, although its timer may not have been stopped yet. */
+const isHandedBack = ({ absence, onlyCopyOf }: Pick<Due, "absence" | "onlyCopyOf">): boolean =>
+  onlyCopyOf !== undefined && absence.isOver
 
 type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean; readonly namesConnections: boolean }
 
@@ -53,8 +74,7 @@ interface Backlog {
   readonly isLowest: boolean
   readonly isMixed: boolean
   readonly wills: Map<string, LearnedWill>
-  /** The group is back, and publishes the rest itself. */
-  isHandedBack: boolean
+  readonly absence: Absence
 }
 
 /** Timers take no longer ones. */
@@ -72,6 +92,7 @@ export class PeerWills {
   /** By client id, the group that had the will before its change. */
   private readonly changed = new Map<string, number>()
   private readonly willsByGroup = new Map<number, Map<string, LearnedWill>>()
+  private readonly absencesByGroup = new Map<number, Absence>()
   private readonly backlogs = new Set<Backlog>()
   private readonly dueByClientId = new LargeMap<string, Due>()
   private readonly handledByGroup = new Map<number, HandledWills>()
@@ -154,7 +175,9 @@ export class PeerWills {
    * `isMixed` is true if the group may run release 0.6.0. Such a group learns only that all of its wills were published, and not which ones.
    */
   publish(groupId: number, isLowest: boolean, isMixed = true): Generator<void> {
-    const backlog = { groupId, isLowest, isMixed, wills: this.willsByGroup.get(groupId) ?? new Map(), isHandedBack: false }
+    const absence = this.absencesByGroup.get(groupId) ?? { isOver: false }
+    this.absencesByGroup.set(groupId, absence)
+    const backlog = { groupId, isLowest, isMixed, wills: this.willsByGroup.get(groupId) ?? new Map(), absence }
     this.willsByGroup.delete(groupId)
     this.backlogs.add(backlog)
     return this.workOff(backlog)
@@ -166,7 +189,7 @@ export class PeerWills {
   }
 
   /** Publishes a will of the backlog, or starts its delay. */
-  private begin({ groupId, isHandedBack, isLowest, isMixed, wills }: Backlog, clientId: string): void {
+  private begin({ absence, groupId, isLowest, isMixed, wills }: Backlog, clientId: string): void {
     const { space } = this
     const will = wills.get(clientId)
     if (will === undefined) return
@@ -174,12 +197,13 @@ export class PeerWills {
     const { message, delaySeconds, user, external, isOnlyCopy } = will
     if (!isOnlyCopy && !isLowest) return
     const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
-    if (onlyCopyOf !== undefined && isHandedBack) return
+    if (isHandedBack({ absence, onlyCopyOf })) return
     const connection = message.publishedAtMs
     const handled = this.handledOf(onlyCopyOf)
     if (handled !== undefined && !will.namesConnections) handled.namesConnections = false
     if (handled?.resume(clientId, connection) === true) return
     const publish = () => {
+      if (isHandedBack({ absence, onlyCopyOf })) return
       this.dueByClientId.delete(clientId)
       const attempt = this.handledOf(onlyCopyOf)?.begin(clientId, connection)
       this.publishOne(renewed(message, space.time.nowMs()), user, external, attempt)
@@ -187,37 +211,47 @@ export class PeerWills {
     if (delaySeconds === 0) publish()
     else {
       const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
-      this.dueByClientId.set(clientId, { onlyCopyOf, connection, stop, publish })
+      this.dropIfHandedBack(clientId)
+      this.dueByClientId.set(clientId, { absence, onlyCopyOf, connection, stop, publish })
     }
   }
 
   /** The group is back, so no further will of it is published here. `settled` is called once those that are being stored have an outcome. */
   stopPublishing(groupId: number, settled: () => void): void {
-    for (const backlog of this.backlogs) if (backlog.groupId === groupId) backlog.isHandedBack = true
-    for (const [clientId, { onlyCopyOf, stop }] of this.dueByClientId) {
-      if (onlyCopyOf !== groupId) continue
-      stop()
-      this.dueByClientId.delete(clientId)
+    const absence = this.absencesByGroup.get(groupId)
+    this.absencesByGroup.delete(groupId)
+    if (absence !== undefined) {
+      absence.isOver = true
+      runInSteps(this.dropHandedBack())
     }
     const handled = this.handledByGroup.get(groupId)
     if (handled === undefined) settled()
     else handled.whenSettled(settled)
   }
 
-  /** Follows `stopPublishing`. The group learns which wills are done, and takes over the others. */
-  *handBack(groupId: number): Generator<PeerMessage> {
+  private *dropHandedBack(): Generator<void> {
+    for (const clientId of this.dueByClientId.keys()) yield this.dropIfHandedBack(clientId)
+  }
+
+  private dropIfHandedBack(clientId: string): void {
+    const due = this.dueByClientId.get(clientId)
+    if (due === undefined || !isHandedBack(due)) return
+    due.stop()
+    this.dueByClientId.delete(clientId)
+  }
+
+  /**
+   * Follows `stopPublishing`. The group learns which wills are done, and takes over the others. A step that finds no handled will
+   * yields undefined. The caller must not continue once the group has gone offline again.
+   */
+  *handBack(groupId: number): Generator<PeerMessage | undefined> {
     const handled = this.handledByGroup.get(groupId)
-    const reported = handled?.report() ?? []
-    for (let at = 0; at < reported.length; at += willsPerWord) {
-      const part = reported.slice(at, at + willsPerWord)
+    if (handled === undefined) return
+    for (const visited of chunksOf(handled.report(), willsPerWord)) {
+      const part = visited.filter((will) => will !== undefined)
       const clientIds = part.map(([clientId]) => clientId)
-      const connections = part.map(([, connection]) => connection)
-      yield {
-        is: "willsHandled",
-        tenant: this.space.tenant,
-        clientIds,
-        ...(handled?.namesConnections === true ? { connections } : {})
-      }
+      const named = handled.namesConnections ? { connections: part.map(([, connection]) => connection) } : {}
+      yield part.length === 0 ? undefined : { is: "willsHandled", tenant: this.space.tenant, clientIds, ...named }
     }
   }
 
@@ -237,6 +271,7 @@ export class PeerWills {
   clientCame(clientId: string, startsNew: boolean): void {
     // A late will would overwrite what the client publishes now.
     for (const backlog of this.backlogs) this.begin(backlog, clientId)
+    this.dropIfHandedBack(clientId)
     const due = this.dueByClientId.get(clientId)
     if (due === undefined) return
     due.stop()
