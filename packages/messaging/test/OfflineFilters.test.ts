@@ -1,7 +1,7 @@
 /** The stored filters cover another group's persistent subscriptions after every write, so that a crash at any point loses no message. */
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { expect, it, vi } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { Barrier } from "../src/core/Barrier.js"
 import { storedKind } from "../src/core/OwnRoutes.js"
 import { PeerTable, RouteSource } from "../src/core/PeerTable.js"
@@ -122,6 +122,43 @@ it("after a restart, has the routes of an offline group before it joins, and dro
   offlineFilters.follow(groupThatIs(false, false))
   commitAll()
   expect([offlineFilters.table.size, [...offlineFilters.unknown]]).toEqual([0, [groupId]])
+})
+
+const manyFilters = Array.from({ length: 300 }, (_, index) => `devices/${index}`)
+
+/** This group is cut off while group 2 is offline. Each look at the clock takes a millisecond, so a step has a fixed number of filters. */
+const cutOff = () => {
+  const { commitAll, offlineFilters } = starting(manyFilters)
+  for (const group of [online, offline]) {
+    offlineFilters.follow(group)
+    commitAll()
+  }
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => clock.mockRestore())
+  offlineFilters.follow(groupThatIs(true, false))
+  return offlineFilters
+}
+
+it("when cut off itself, loads an offline group's routes in steps, and keeps every message for it until then", async () => {
+  const offlineFilters = cutOff()
+  const { table, unknown } = offlineFilters
+  offlineFilters.follow(groupThatIs(true, false))
+  for (let before = 0, turns = 0; turns < manyFilters.length; turns++) {
+    expect(table.size - before).toBeLessThan(50)
+    if (table.size < manyFilters.length) expect([...unknown]).toEqual([groupId])
+    before = table.size
+    await new Promise(setImmediate)
+  }
+  expect([table.size, [...unknown]]).toEqual([manyFilters.length, []])
+})
+
+it("stops loading when the offline group returns, and goes on keeping every message for it", async () => {
+  const offlineFilters = cutOff()
+  offlineFilters.follow(groupThatIs(false, false))
+  const added = vi.spyOn(offlineFilters.table, "set")
+  for (const _ of manyFilters) await new Promise(setImmediate)
+  expect([added.mock.calls.length, [...offlineFilters.unknown]]).toEqual([0, [groupId]])
 })
 
 it("removes all filters of a group that has left the cluster", () => {

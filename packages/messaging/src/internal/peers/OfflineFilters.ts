@@ -6,7 +6,7 @@
  *
  * Invariant: the filters in the store cover the group's stored subscriptions. Release 0.6.0 relies on that too, and reads the same records.
  */
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Barrier } from "../../core/Barrier.js"
 import type { LargeSet } from "../../core/LargeSet.js"
 import type { PeerTable } from "../../core/PeerTable.js"
@@ -50,7 +50,7 @@ export class OfflineFilters {
     const needsRoutes = !isSynced && !filters.has(everything)
     if (!needsRoutes || !this.stored.sourcesByGroup.has(groupId)) {
       this.forget(groupId)
-      if (needsRoutes) finishAtOnce(this.stored.route(groupId))
+      if (needsRoutes) runInSteps(this.load(groupId))
       else if (!isSynced) this.unknown.add(groupId)
     }
     if (!isOffline) this.run(groupId, this.removeAllBut(groupId, everything))
@@ -63,6 +63,14 @@ export class OfflineFilters {
     this.forget(groupId)
     this.store.setOutage(groupId, undefined)
     this.run(groupId, this.removeAllBut(groupId, undefined))
+  }
+
+  /** The group gets every message until its routes are complete. The steps wait for no write, because a group that is cut off finishes none. */
+  private *load(groupId: number): Generator<void> {
+    this.unknown.add(groupId)
+    if (!(yield* this.stored.route(groupId))) return
+    this.unknown.delete(groupId)
+    this.space.routes.invalidate()
   }
 
   private forget(groupId: number): void {

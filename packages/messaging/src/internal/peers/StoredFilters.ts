@@ -1,7 +1,7 @@
 /**
  * The stored filters of other groups, as memory holds them. There may be a million, so they are loaded in steps before the tenant joins.
  *
- * Invariant: while a group has a source, `table` holds exactly its filters.
+ * Invariant: once `route` has finished, and while the group has its source, `table` holds exactly the group's filters.
  */
 import { LargeSet } from "../../core/LargeSet.js"
 import { storedKind } from "../../core/OwnRoutes.js"
@@ -26,10 +26,14 @@ export class StoredFilters {
     for (const [groupId, filters] of this.filtersByGroup) if (!filters.has(everything)) yield* this.route(groupId)
   }
 
-  /** Adds the group's filters to the table, one in each step. */
-  *route(groupId: number): Generator<void> {
+  /** Adds the group's filters to the table, one in each step. Returns false if the source was retired meanwhile. */
+  *route(groupId: number): Generator<void, boolean> {
     const source = new RouteSource(groupId)
     this.sourcesByGroup.set(groupId, source)
-    for (const filter of this.of(groupId)) yield this.table.set(source, filter, storedKind)
+    for (const filter of this.of(groupId)) {
+      yield this.table.set(source, filter, storedKind)
+      if (source.isRetired) return false
+    }
+    return true
   }
 }
