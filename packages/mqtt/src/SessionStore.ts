@@ -90,7 +90,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     private storedReleased: ReadonlyArray<number> = []
   ) {
     this.releasing = [...storedReleased]
-    this.writers = shards.map((shard) => new SessionWriter(shard, time))
+    this.writers = shards.map((shard) => new SessionWriter(shard, time, shards.length))
   }
 
   headerChanged(session: Session): void {
@@ -142,7 +142,7 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
   }
 
   willChanged(clientId: string, origin: string, will: StoredWill | undefined, done?: () => void): void {
-    this.writerOf(clientId).putWill(origin, will, done)
+    this.writerOf(clientId).putWill(origin, will, done, clientId)
   }
 
   whenWritten(clientId: string, done: () => void): void {

@@ -2,7 +2,8 @@
  * Writes what has changed of persistent sessions into one shard of `__sessions`; what waited for it is told when it is durable.
  *
  * Invariants
- * - A gate opens when everything that was marked before it is durable, however often it takes.
+ * - A gate opens when everything that was marked of its client before it is durable, however often it takes.
+ * - A round is encoded in one turn of the event loop, so its size is limited. The remaining clients wait for the next rounds.
  * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
  *   is deleted in the last part, because filters that outlived it would become part of the client's next session. The other parts mark it as expired.
@@ -24,19 +25,7 @@ import {
   progressKey,
   subscriptionKey
 } from "./core/SessionRecords.js"
-
-interface Marks {
-  header: boolean
-  progress: boolean
-  filters: Set<string> | undefined
-  /** Filters whose records go with the session. */
-  ended: ReadonlyArray<string> | undefined
-}
-
-interface WillWrite {
-  readonly will: StoredWill | undefined
-  readonly done: (() => void) | undefined
-}
+import { type MarkedSession, type Marks, SessionChanges, type WillWrite } from "./internal/SessionChanges.js"
 
 interface Put {
   readonly key: string
@@ -60,73 +49,84 @@ interface SessionWrite {
 /** Far below the lowest limit of an engine. */
 const partBytes = 256 * 1024
 
+/** The sessions and wills that the writers of one tenant may encode in the same turn. Each takes about 3 µs. */
+const changesPerTurnMax = 8000
+
 /** A restart ends a session with these fields in its header at once. */
 const expired = { expirySeconds: 0, disconnectedAtMs: 1, will: undefined }
 
 /** What one round has written of a session, a will or something else. */
 type Write =
   | SessionWrite
-  | { readonly kind: "will"; readonly origin: string; readonly write: WillWrite }
+  | { readonly kind: "will"; readonly write: WillWrite }
   | { readonly kind: "put"; readonly done: (ok: boolean) => void }
 
 export class SessionWriter implements ChangedState<Write> {
-  private marked = new Map<Session, Marks>()
-  private willsByOrigin = new Map<string, WillWrite>()
+  private readonly changes = new SessionChanges()
   private puts: Array<Put> = []
   private readonly writer: StateWriter<Write>
+  private readonly changesPerRoundMax: number
+  /** Once `changes.takenCount` has reached it, rounds have taken everything that waited when the latest round began. */
+  private backlogEnd = 0
 
-  constructor(shard: Shard, time: Time) {
+  /** The writers of `shardCount` shards share the limit of a turn. */
+  constructor(shard: Shard, time: Time, shardCount = 1) {
     this.writer = new StateWriter(shard, time, this)
+    this.changesPerRoundMax = Math.ceil(changesPerTurnMax / shardCount)
   }
 
-  /** The sessions that wait for the next round. */
+  /** The sessions that wait for a round. */
   get markedCount(): number {
-    return this.marked.size
+    return this.changes.sessionCount
   }
 
   marks(session: Session): Marks {
-    let marks = this.marked.get(session)
-    if (marks === undefined) {
-      marks = { header: false, progress: false, filters: undefined, ended: undefined }
-      this.marked.set(session, marks)
-    }
+    const marks = this.changes.marks(session)
     this.writer.schedule()
     return marks
   }
 
-  /** The will is being published, or (undefined) that is over; `done` when that is durable. */
-  putWill(origin: string, will: StoredWill | undefined, done: (() => void) | undefined): void {
-    this.willsByOrigin.set(origin, { will, done })
+  /** The will is being published, or (undefined) that is over; `done` when that is durable. It shares a round with the client's sessions. */
+  putWill(origin: string, will: StoredWill | undefined, done: (() => void) | undefined, clientId = origin): void {
+    this.changes.putWill({ clientId, origin, will, done })
     this.writer.schedule()
   }
 
+  /** Does not wait for the backlog. A value that depends on sessions must be put after `whenWritten`. */
   put(key: string, value: Buffer, done: (ok: boolean) => void): void {
     this.puts.push({ key, value, done })
     this.writer.schedule()
   }
 
-  /** Called when everything marked until now is durable, or has failed once. */
+  /** Called when everything marked until now is durable, or as soon as a round has failed. */
   whenWritten(callback: (ok: boolean) => void): void {
-    this.writer.whenWritten(callback)
+    // The end is that of the next round's backlog, which includes what the round under way may yet put back.
+    let end: number | undefined
+    const roundEnded = (ok: boolean): void => {
+      end ??= this.backlogEnd
+      if (ok && this.changes.takenCount < end) this.writer.whenWritten(roundEnded)
+      else callback(ok)
+    }
+    this.writer.whenWritten(roundEnded)
   }
 
   // --- ChangedState
 
   get hasChanged(): boolean {
-    return this.marked.size > 0 || this.willsByOrigin.size > 0 || this.puts.length > 0
+    return this.changes.clientCount > 0 || this.puts.length > 0
   }
 
   *records(builder: RecordBatchBuilder, nowMs: number): Generator<Write> {
-    const { marked, puts, willsByOrigin } = this
-    this.marked = new Map()
-    this.willsByOrigin = new Map()
+    const { changes, puts } = this
+    this.backlogEnd = changes.takenCount + changes.clientCount
+    const { sessions, wills } = changes.take(this.changesPerRoundMax)
     this.puts = []
-    for (const [origin, write] of willsByOrigin) {
-      builder.append(nowMs, origin, write.will && encodeWill(write.will))
-      yield { kind: "will", origin, write }
+    for (const write of wills) {
+      builder.append(nowMs, write.origin, write.will && encodeWill(write.will))
+      yield { kind: "will", write }
     }
     const endsByClientId = new Map<string, SessionWrite>()
-    for (const [session, marks] of endedFirst(marked)) {
+    for (const [session, marks] of endedFirst(sessions)) {
       const gates = session.takeGates()
       const write: SessionWrite = { kind: "session", session, marks, gates, openParts: 1, isRefused: false, next: undefined }
       const before = endsByClientId.get(session.clientId)
@@ -153,18 +153,16 @@ export class SessionWriter implements ChangedState<Write> {
 
   /** Clients that wait for the write are told, others go on; the state is written again as soon as that works. */
   refused(writes: ReadonlyArray<Write>, error: StorageError): void {
-    const willsByOrigin = new Map<string, WillWrite>()
     const sessions: Array<SessionWrite> = []
     for (const write of writes) {
-      if (write.kind === "will") willsByOrigin.set(write.origin, write.write)
+      if (write.kind === "will") this.changes.putBackWill(write.write)
       if (write.kind !== "session") continue
       for (let one: SessionWrite | undefined = write; one !== undefined && !one.isRefused; one = one.next) {
         one.isRefused = true
         sessions.push(one)
-        this.marked.set(one.session, merge(one.marks, this.marked.get(one.session)))
+        this.changes.putBackMarks(one.session, one.marks)
       }
     }
-    this.willsByOrigin = new Map([...willsByOrigin, ...this.willsByOrigin])
     for (const write of writes) if (write.kind === "put") write.done(false)
     for (const { gates, session } of sessions) {
       if (gates.length === 0) continue
@@ -200,8 +198,7 @@ export class SessionWriter implements ChangedState<Write> {
   }
 }
 
-const endedFirst = (marked: ReadonlyMap<Session, Marks>): ReadonlyArray<readonly [Session, Marks]> => {
-  const all = [...marked]
+const endedFirst = (all: ReadonlyArray<MarkedSession>): ReadonlyArray<MarkedSession> => {
   const ended = all.filter(([, marks]) => marks.ended !== undefined)
   return ended.length === 0 ? all : [...ended, ...all.filter(([, marks]) => marks.ended === undefined)]
 }
@@ -209,16 +206,5 @@ const endedFirst = (marked: ReadonlyMap<Session, Marks>): ReadonlyArray<readonly
 const partWritten = (write: SessionWrite): void => {
   for (let one: SessionWrite | undefined = write; one !== undefined && --one.openParts === 0; one = one.next) {
     one.session.openGates(one.gates)
-  }
-}
-
-const merge = (before: Marks, marks: Marks | undefined): Marks => {
-  if (marks === undefined) return before
-  const filters = [...(before.filters ?? []), ...(marks.filters ?? [])]
-  return {
-    header: before.header || marks.header,
-    progress: before.progress || marks.progress,
-    filters: filters.length === 0 ? undefined : new Set(filters),
-    ended: marks.ended ?? before.ended
   }
 }

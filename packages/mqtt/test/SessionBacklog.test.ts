@@ -1,0 +1,107 @@
+/** Many changed sessions are written in rounds of limited size, and everything that waits for them waits for the right round. */
+import type { MessageLog } from "@effectmq/messaging/log/MessageLog"
+import type { Time } from "@effectmq/messaging/Time"
+import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import { StorageError } from "@effectmq/storage/StorageError"
+import { expect, it, vi } from "vitest"
+import type { Session } from "../src/core/Session.js"
+import { checkpointKey, headerKey } from "../src/core/SessionRecords.js"
+import { TenantSessionStore } from "../src/SessionStore.js"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const full = new StorageError({ reason: "full", message: "no space is left" })
+const clientIds = Array.from({ length: 20_000 }, (_, at) => `c${at}`)
+
+const setUp = async (shardCount = 1) => {
+  const world = await MqttWorld.make()
+  world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } })
+  const header = (world.tenant.registry.get("device") as Session).header()
+  const appends: Array<{ readonly batch: Buffer; readonly done: AppendCallback }> = []
+  const tasks: Array<() => void> = []
+  const append = (batch: Uint8Array, done: AppendCallback) => appends.push({ batch: Buffer.from(batch), done })
+  const time = {
+    nowMs: () => 1,
+    afterTick: (task: () => void) => tasks.push(task),
+    after: (_: number, task: () => void) => tasks.push(task)
+  }
+  const shards = Array.from({ length: shardCount }, () => ({ append, appendBytesMax: () => 1024 * 1024 }) as unknown as Shard)
+  const store = new TenantSessionStore(shards, time as unknown as Time, [0])
+  const stored = new Map<string, Buffer | undefined>()
+  const opened: Array<string> = []
+  const begin = () => {
+    while (tasks.length > 0) tasks.shift()?.()
+  }
+  /** Writes one round of each shard, and returns its keys. */
+  const round = (error?: StorageError) => {
+    begin()
+    const keys: Array<string> = []
+    for (const { batch, done } of appends.splice(0)) {
+      forEachRecord(batch, ({ key, value }) => {
+        keys.push(String(key))
+        if (error === undefined) stored.set(String(key), value)
+      })
+      done(error, 0)
+    }
+    return keys
+  }
+  const drain = () => {
+    const rounds: Array<ReadonlyArray<string>> = []
+    for (let keys = round(); keys.length > 0; keys = round()) rounds.push(keys)
+    return rounds
+  }
+  const session = (clientId: string) => {
+    const gates = { takeGates: () => ["gate"], openGates: () => opened.push(clientId), putBackGates() {}, storageFailed() {} }
+    return { clientId, header: () => header, ...gates } as unknown as Session
+  }
+  const changeAll = () => {
+    for (const clientId of clientIds) store.headerChanged(session(clientId))
+  }
+  return { begin, changeAll, drain, opened, round, session, store, stored }
+}
+
+it.each([1, 16])("limits each turn of %i shards, also on a full disk, and opens every gate once", async (shardCount) => {
+  const { changeAll, drain, opened, round, store, stored } = await setUp(shardCount)
+  changeAll()
+  for (const clientId of clientIds) store.willChanged(clientId, `will of ${clientId}`, undefined)
+  const refused = [round(full), round(full)]
+  expect(opened).toEqual([])
+  expect(Math.max(...[...refused, ...drain()].map(({ length }) => length))).toBeLessThanOrEqual(8000)
+  expect([stored.size, opened.sort()]).toEqual([2 * clientIds.length, [...clientIds].sort()])
+})
+
+it("writes a client's will, ended session and next session in one round, however many changes came between them", async () => {
+  const { changeAll, round, session, store, stored } = await setUp()
+  store.willChanged("device", "will", undefined)
+  changeAll()
+  store.ended(session("device"), [])
+  store.headerChanged(session("device"))
+  const keys = round().filter((key) => key === "will" || key === headerKey("device"))
+  expect(keys).toEqual(["will", headerKey("device"), headerKey("device")])
+  expect(stored.get(headerKey("device"))).toBeDefined()
+})
+
+it("writes the checkpoint only after the whole backlog, including a round that was under way and is refused", async () => {
+  const { begin, changeAll, drain, round, store } = await setUp()
+  changeAll()
+  begin()
+  store.save({ sourceCount: 1, told: () => 5 } as unknown as MessageLog)
+  round(full)
+  const rounds = drain()
+  expect([rounds.pop(), rounds.flat().length]).toEqual([[checkpointKey], clientIds.length])
+})
+
+it("a waiter does not wait for changes that keep coming, nor for the rest of the backlog after a failure", async () => {
+  const { changeAll, round, session, store } = await setUp()
+  const [written, failed] = [vi.fn(), vi.fn()]
+  changeAll()
+  store.whenWritten("device", written)
+  for (let turn = 0; turn < 3; turn++) {
+    expect(written).not.toHaveBeenCalled()
+    round()
+    for (const clientId of clientIds.slice(10_000)) store.headerChanged(session(`${turn}${clientId}`))
+  }
+  store.whenWritten("device", failed)
+  round(full)
+  expect([written.mock.calls.length, failed.mock.calls.length]).toEqual([1, 1])
+})
