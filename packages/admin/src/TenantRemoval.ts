@@ -31,7 +31,7 @@ export const clear = (name: string): Effect.Effect<void, never, ServedProtocols 
     const found = (yield* Messaging)
       .spaces()
       .filter(({ tenant }) => tenant === name)
-      .map((space) => ({ space, ids: [...space.delayed.ids()], cursor: space.retained.find("#") }))
+      .map((space) => ({ space, ids: space.delayed.snapshotIds(), cursor: space.retained.find("#") }))
     for (const { ids, space } of found) yield* visitInSteps(ids, (id) => space.delayed.cancel(id))
     for (const { cursor, space } of found)
       yield* visitInSteps(entriesOf(cursor), (entry) => entry && space.retained.delete(entry.message.topic))

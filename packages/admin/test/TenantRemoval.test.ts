@@ -21,7 +21,7 @@ const withTenant = (image: Image, name: string): Image => ({
 
 const spaceOf = (tenant: string, topics: Set<string>) => ({
   tenant,
-  delayed: { count: 0, ids: () => [] },
+  delayed: { count: 0, snapshotIds: () => [] },
   retained: {
     get count() {
       return topics.size

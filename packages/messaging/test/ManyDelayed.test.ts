@@ -125,3 +125,22 @@ it("they keep it after a correction of the clock too", () => {
   time.advance(3000)
   expect(published).toEqual(["sooner", ...all])
 })
+
+it("a snapshot reads each id only when it is reached, and leaves out later messages", () => {
+  const { delayed, schedule } = open()
+  const ids = all.map((topic) => schedule(topic, 1000))
+  let readCount = 0
+  for (const entry of delayed.entries()) {
+    const { id } = entry
+    const get = () => {
+      readCount++
+      return id
+    }
+    Object.defineProperty(entry, "id", { get })
+  }
+  const keys = vi.spyOn(delayed["entriesById"], "keys")
+  const snapshot = delayed.snapshotIds()
+  expect(readCount + keys.mock.calls.length).toBe(0)
+  schedule("later", 1000)
+  expect([...snapshot]).toEqual(ids)
+})

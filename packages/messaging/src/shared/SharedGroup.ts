@@ -112,7 +112,9 @@ export class SharedGroup implements MessageGroup {
   /** Earliest offset by source that a durable member is for: where a restored group begins of which nothing was stored. */
   get since(): ReadonlyArray<number> {
     const members = this.members.filter(({ subscriber }) => subscriber.durable)
-    return this.ledgers.map((_, source) => Math.min(...members.map(({ subscription }) => subscription.since[source] ?? 0)))
+    return this.ledgers.map((_, source) =>
+      members.reduce((least, { subscription }) => Math.min(least, subscription.since[source] ?? 0), Number.POSITIVE_INFINITY)
+    )
   }
 
   /** Looks again at what its members come to: one joined or left. */
