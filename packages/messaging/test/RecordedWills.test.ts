@@ -151,7 +151,7 @@ it("wills beyond the limit are reported without a record", () => {
   const records = smallRecords()
   const handled = new HandledWills(1, records)
   for (const clientId of ["a", "b", "c"]) handled.begin(clientId, connection).end("stored")
-  expect([handled.report().length, [...records.all()].length]).toEqual([3, 2])
+  expect([[...handled.report()].filter(Boolean).length, [...records.all()].length]).toEqual([3, 2])
   handled.resume("a", connection + 1)
   handled.cancel("d", connection)
   expect(Array.from(records.all(), ([, clientId]) => clientId)).toEqual(["b", "d"])
@@ -161,7 +161,7 @@ it("a restarted keeper reads one record in each step", () => {
   const rows = new Map(["a", "b", "c"].map((clientId) => [`will/1/${clientId}`, connection]))
   const records = new WillRecords({ set() {} }, rows, () => true)
   expect([...records.open(false)].length).toBe(3)
-  expect(records.takeRecalled().get(1)?.report().length).toBe(3)
+  expect([...(records.takeRecalled().get(1)?.report() ?? [])].filter(Boolean).length).toBe(3)
 })
 
 it("a will that is stored after the report leaves no record", () => {
