@@ -194,6 +194,11 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     writeRound()
   }
 
+  /** For a stop that is running out of time: the next round of each shard takes the whole backlog. */
+  liftRoundLimit(): void {
+    for (const writer of this.writers) writer.liftRoundLimit()
+  }
+
   private whenAllWritten(callback: (ok: boolean) => void): void {
     let open = this.writers.length
     let failed = false

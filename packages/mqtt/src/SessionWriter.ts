@@ -65,7 +65,7 @@ export class SessionWriter implements ChangedState<Write> {
   private readonly changes = new SessionChanges()
   private puts: Array<Put> = []
   private readonly writer: StateWriter<Write>
-  private readonly changesPerRoundMax: number
+  private changesPerRoundMax: number
   /** Once `changes.takenCount` has reached it, rounds have taken everything that waited when the latest round began. */
   private backlogEnd = 0
 
@@ -108,6 +108,11 @@ export class SessionWriter implements ChangedState<Write> {
       else callback(ok)
     }
     this.writer.whenWritten(roundEnded)
+  }
+
+  /** From now on, a round takes all changes, however long that turn is. */
+  liftRoundLimit(): void {
+    this.changesPerRoundMax = Number.POSITIVE_INFINITY
   }
 
   // --- ChangedState

@@ -13,6 +13,7 @@ import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
@@ -47,6 +48,9 @@ const willsTimeout = "5 seconds"
 
 /** How long the last progress may take to be written at stop. */
 const saveTimeout = "5 seconds"
+
+/** After this part of `saveTimeout`, the backlog is written in one round. On a slow disk, limited rounds would leave ends of sessions and wills unwritten. */
+const limitedRoundsTimeout = "2 seconds"
 
 /** A tenant with more sessions saves only those whose progress has moved or that have lost messages. The others read a little more of the log. */
 const savedSessionsMax = 50_000
@@ -231,11 +235,18 @@ export class TenantTable {
       { discard: true }
     )
   ).pipe(
+    (save) => Effect.acquireUseRelease(Effect.fork(this.liftRoundLimitsLater()), () => save, Fiber.interrupt),
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
     Timeouts.timeoutOption(saveTimeout),
     Effect.flatMap((saved) => (saved._tag === "None" ? Effect.logWarning("sessions could not be saved in time") : Effect.void))
   )
+
+  private liftRoundLimitsLater(): Effect.Effect<void> {
+    return Effect.map(Effect.interruptible(Effect.sleep(limitedRoundsTimeout)), () => {
+      for (const { store } of this.tenantsByName.values()) store.liftRoundLimit()
+    })
+  }
 
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
     return Effect.gen(this, function* () {

@@ -4,6 +4,10 @@ import type { Time } from "@effectmq/messaging/Time"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/TestClock"
+import * as TestContext from "effect/TestContext"
 import { expect, it, vi } from "vitest"
 import type { Session } from "../src/core/Session.js"
 import { checkpointKey, headerKey } from "../src/core/SessionRecords.js"
@@ -57,7 +61,7 @@ const setUp = async (shardCount = 1) => {
   const changeAll = () => {
     for (const clientId of clientIds) store.headerChanged(session(clientId))
   }
-  return { begin, changeAll, drain, opened, round, session, store, stored }
+  return { begin, changeAll, drain, opened, round, session, store, stored, world }
 }
 
 it.each([1, 16])("limits each turn of %i shards, also on a full disk, and opens every gate once", async (shardCount) => {
@@ -104,4 +108,23 @@ it("a waiter does not wait for changes that keep coming, nor for the rest of the
   store.whenWritten("device", failed)
   round(full)
   expect([written.mock.calls.length, failed.mock.calls.length]).toEqual([1, 1])
+})
+
+it("a stop writes the whole backlog within its time limit, although each round takes a second", async () => {
+  const { round, session, store, stored, world } = await setUp()
+  Object.assign(world.tenant, { store })
+  const manyIds = Array.from({ length: 60_000 }, (_, at) => `c${at}`)
+  for (const clientId of manyIds) store.headerChanged(session(clientId))
+  const sizes: Array<number> = []
+  await Effect.gen(function* () {
+    const saving = yield* Effect.fork(Effect.uninterruptible(world.tenants.saveAll))
+    yield* TestClock.adjust("500 millis")
+    while (saving.unsafePoll() === null) {
+      sizes.push(round().length)
+      yield* TestClock.adjust("1 second")
+    }
+    yield* Fiber.join(saving)
+  }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
+  const unwritten = manyIds.filter((clientId) => !stored.has(headerKey(clientId)))
+  expect([unwritten.length, sizes.slice(0, 2)]).toEqual([0, [8000, 8000]])
 })

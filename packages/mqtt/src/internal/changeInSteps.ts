@@ -1,6 +1,6 @@
 /**
- * Runs work that may change all persistent sessions, no faster than the journal writes them. The journal encodes everything that has changed
- * during one write in a single turn of the event loop, so a slow write would otherwise be followed by a long stall.
+ * Runs work that may change all persistent sessions, no faster than the journal writes them. Clients take turns in the journal,
+ * so a client that connects would otherwise wait behind all of these changes.
  */
 import type { Session } from "../core/Session.js"
 import type { SessionContext } from "../core/SessionPorts.js"
