@@ -41,6 +41,7 @@ it("a detach of AMQP 1.0 is answered when its auto-delete queue has seen the can
   const sent: Array<string | undefined> = []
   const peer = {
     budget: { memory: { give: () => {} } },
+    context: { options: {} },
     stalled: new Set(),
     send: (_: number, performative: Value) => sent.push(compositeOf(performative)?.kind),
     ...{ hold: () => {}, release: () => {}, resumeStalled: () => {} }
