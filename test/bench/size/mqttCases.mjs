@@ -94,6 +94,10 @@ const inParts = async (run, action, count) => {
     await inMemory(run, action, from, Math.min(count, from + visitsPerRequest))
 }
 
+/** Twelve sessions are spread over the nodes, so some of them were on the node that is killed. */
+const someSessionsArePresent = (visit, count) =>
+  Promise.all(range(Math.min(count - 1, 12)).map((at) => visit(at, (client) => assert(client.isSessionPresent))))
+
 const sessions = async (run, count) => {
   const topicOf = (at) => `devices/${at}/commands`
   const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
@@ -105,7 +109,7 @@ const sessions = async (run, count) => {
   await run.settleAndIdle("idle, with messages")
   await run.read("/metrics", "/sessions?contains=99&limit=50", "/subscriptions?contains=none", "/backlog", "/status")
   await openDashboard(run)
-  await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
+  await run.crash(() => someSessionsArePresent(visit, count))
   const last = `device-${count - 1}`
   await run.step("the backlog is counted", () =>
     retried(async () => assert.equal((await run.api("GET", `/sessions/${last}`)).queued, 1), 60)
@@ -136,7 +140,7 @@ const broadcast = async (run, count) => {
   })
   await run.step("10 more messages to all", () => publishMany(run, 10, () => "all").then(() => receiveAll(70)))
   await Promise.all(connected.map((client) => client.close()))
-  await run.crash(() => visit(0, (client) => assert(client.isSessionPresent)))
+  await run.crash(() => someSessionsArePresent(visit, count))
   await run.step("the backlog is counted", () =>
     retried(async () => assert.equal((await run.api("GET", `/sessions/device-${count - 1}`)).queued, 70), 60)
   )
