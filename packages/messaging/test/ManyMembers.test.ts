@@ -6,5 +6,6 @@ it("finds the earliest offsets among a million durable members", () => {
   const member = (durable: boolean, since: ReadonlyArray<number>) => ({ subscriber: { durable }, subscription: { since } })
   const members = [...new Array(1_000_000).fill(member(true, [7, 5])), member(true, [3, 9]), member(false, [0, 0])]
   const group = new SharedGroup("workers", "jobs", "random", () => 0, { sourceCount: 2 } as never, {} as never)
-  expect(Object.assign(group, { members }).since).toEqual([3, 5])
+  Object.assign(group, { members })
+  expect(group.since).toEqual([3, 5])
 })
