@@ -62,7 +62,7 @@ class World {
     send((result) => {
       heard = result
     })
-    // An assignment in steps goes on during the next commands.
+    // An unfinished assignment continues while the next commands run.
     this.settle(() => heard !== undefined && this.coordinator.group("g")?.modern?.isAssigning === true)
     return heard
   }

@@ -32,8 +32,8 @@ export const replacedBy = (topology: Topology, exchange: ExchangeDeclaration, { 
 /**
  * Yields after each binding, and gives up if a client deletes the transient exchange meanwhile.
  *
- * The bindings that stay never leave the topology, so they route throughout. Mirrors know no replacement. They are told that those bindings
- * go and come again, and must not route between two steps.
+ * The bindings that stay never leave the topology, so they route throughout. The protocol for mirrors has no message for a replacement.
+ * Mirrors are therefore told that those bindings are deleted and added again, and they must not route between two steps.
  */
 export function* replaceExchange(
   { policies, topology }: ExchangeHost,

@@ -42,7 +42,7 @@ export const limits = {
   classicMemberElementsMax: 250_000,
   /** Topics and partitions in all subscriptions and assignments of a classic group that is converted while it has members. */
   upgradeElementsMax: 500_000,
-  /** Of one run of an assignor, unless its members subscribe to very many topics. */
+  /** The limit on the steps of one run of an assignor. A run gets more if the members subscribe to very many topics. */
   assignorStepsMax: 5_000_000,
   /** Units of `Pace` that an assignment takes within the heartbeat that causes it, and in each later step. */
   assignmentFirstStepUnits: 50_000,

@@ -1,6 +1,6 @@
 /**
- * Finds the receivers of the entries that are read from a tenant's log: again for feeds that are behind, or because somebody else has
- * appended them.
+ * Finds the receivers of the entries that are read from a tenant's log. An entry is read for feeds that are behind, or because another
+ * writer has appended it.
  */
 import { groupsFor } from "../core/ChosenRoutes.js"
 import { isForPublisherItself } from "../core/Match.js"

@@ -57,7 +57,7 @@ const offsetsIn = ({ offsets }: Group, names: ReadonlySet<string> | undefined): 
 export class LagReader {
   /** All work so far, counted in committed offsets. */
   units = 0
-  /** The sum of the end offsets that were found. It stays the same from one pass to the next while nobody writes. */
+  /** The sum of the end offsets that were found. It stays the same from one pass to the next while no record is appended. */
   endOffsetSum = 0
   private turnEndUnits = unitsPerTurn
   private readonly seenByName = new Map<string, SeenTopic>()

@@ -12,7 +12,7 @@ export const isReconciled = ({ assigned, epoch, revoking, target }: Assignment, 
 const ownsAny = (owned: ReadonlySet<PartitionKey> | undefined, holdings: Holdings): boolean =>
   holdings.size > 0 && (owned === undefined || [...holdings.keys()].some((key) => owned.has(key)))
 
-/** What is kept and what is lost. If nothing is lost, the map is not copied. */
+/** Divides a member's partitions into those that it keeps and those that it loses. The map is copied only if it loses some. */
 const split = (holdings: Holdings, isLost: (key: PartitionKey) => boolean): readonly [kept: Holdings, lost: Holdings] => {
   if (![...holdings.keys()].some(isLost)) return [holdings, noHoldings]
   const [kept, lost] = [new Map<PartitionKey, number>(), new Map<PartitionKey, number>()]
