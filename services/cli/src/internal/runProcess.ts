@@ -53,7 +53,7 @@ const codeOfFailure = (cause: Cause.Cause<unknown>): number => {
   return first instanceof CliFailure ? exitCodes[first.kind] : exitCodes.failed
 }
 
-/** One Ctrl-C can arrive twice: from the terminal, and from npm, which passes it on. */
+/** One Ctrl-C can arrive twice: from the terminal, and from npm or the launcher, which pass it on. */
 const sameSignalMs = 500
 
 /** A broker reads its configuration again on SIGHUP, and can be stopped successfully from the very beginning. */
@@ -61,15 +61,22 @@ export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker 
   // This is the code if the event loop runs empty while the command still waits for something.
   process.exitCode = exitCodes.failed
   if (isBroker) ending = endings.serving
-  let stopped: { readonly atMs: number; readonly code: number; readonly message: string | undefined } | undefined
+  let stopped: { readonly code: number; readonly message: string | undefined } | undefined
   /** The code that the command has ended with. Its output may still be on its way. */
   let finalCode: number | undefined
   /** Not 0 if output that matters was lost. */
   let outputCode = 0
+  /** Whether a further signal is a new request, and not a duplicate of the one that began the stop. */
+  let isSignalNew = false
 
   const fiber = Effect.runFork(command)
   const stop = (code: number, message?: string) => {
-    stopped ??= { atMs: performance.now(), code, message }
+    if (stopped !== undefined) return
+    stopped = { code, message }
+    // The stop may block the event loop for longer than this. A duplicate that has waited meanwhile is delivered before the immediate.
+    setTimeout(() => setImmediate(() => (isSignalNew = true)), sameSignalMs).unref()
+    // A hang-up can arrive twice too, and must not kill a broker that has already removed its handler.
+    if (isBroker) process.on("SIGHUP", () => {})
     Effect.runFork(Fiber.interruptAsFork(fiber, fiber.id()))
   }
 
@@ -89,7 +96,7 @@ export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker 
     if (stopped === undefined)
       return ending.isStopSuccess ? stop(0) : stop(code, `stopped by ${signal} before the command had finished`)
     // The first signal asks for an orderly stop, and the second one does not wait for it.
-    if (performance.now() - stopped.atMs > sameSignalMs) process.exit(stopped.code || exitCodes.failed)
+    if (isSignalNew) process.exit(stopped.code || exitCodes.failed)
   }
   for (const signal of isBroker ? ["SIGINT", "SIGTERM"] : ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, onSignal)
 
