@@ -4,7 +4,7 @@
  * that for a script to be run where the package is installed, and warns of it.)
  *
  *     dist/effectmq.js   what npm links as `effectmq`
- *     dist/heapFlag.js   chooses the sizes of the heap before the broker starts
+ *     dist/launcher.js   starts a broker with the sizes of its heap; it imports heapFlag.js and lifeline.js
  *     dist/bundle/       the code, of other packages too, all but those of machine code
  *     dist/bundle/dashboard/   the page for operators
  *     dist/testing/      types of `effectmq/testing`
@@ -33,15 +33,11 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
   process.exit(1)
 }
-// Node reads the sizes of its heap only as it starts. From 22.15 on, it can start again under the same process id.
-if (process.argv[2] === "start" && process.execve !== undefined && process.platform !== "win32" && process.send === undefined) {
-  const { startFlags } = await import("./heapFlag.js")
-  const flags = startFlags([process.env.NODE_OPTIONS, ...process.execArgv].join(" "))
-  if (flags.length > 0) process.execve(process.execPath, [process.execPath, ...process.execArgv, ...flags, ...process.argv.slice(1)], process.env)
+if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === "broker") {
+  // Node 22 and later keep compiled code between runs.
+  module.enableCompileCache?.()
+  await import("./bundle/main.js")
 }
-// Node 22 and later keep compiled code between runs.
-module.enableCompileCache?.()
-await import("./bundle/main.js")
 `
 
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
@@ -69,6 +65,6 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   const libraryInputs = await bundleLibraries(target)
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
-  cpSync(join(made, "internal", "heapFlag.js"), join(target, "heapFlag.js"))
+  for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "internal", name), join(target, name))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

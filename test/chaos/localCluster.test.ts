@@ -2,7 +2,7 @@
  * `effectmq cluster local` as somebody who tries it out uses it: a node is killed, all are stopped and started again. Its ports are fixed,
  * so that it runs in a network namespace.
  */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -58,5 +58,11 @@ describe.runIf(NodeNetworks.isPermitted("effectmq cluster local"))("effectmq clu
     expect(await users(9654)).toEqual(["alice"])
     second.kill("SIGINT")
     expect(await second.exited).toBe(0)
+
+    const killed = local()
+    await serve(killed)
+    const pids = [1, 2, 3].map((node) => Number(readFileSync(join(folder, `node-${node}`, "lock.owner"), "utf8")))
+    killed.kill("SIGKILL")
+    await until(() => !pids.some((pid) => existsSync(`/proc/${pid}/exe`)), "the nodes end with the command")
   })
 })

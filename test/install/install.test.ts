@@ -12,6 +12,7 @@ import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
 import { checkBesideEffect4 } from "./checkBesideEffect4.js"
+import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
@@ -48,6 +49,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     await project.install(tarball("effectmq"), ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
     expect(project.mcpTools()).toContain("doctor")
+    await checkLauncher(project)
     await checkManual(project)
     await checkPromisedPaths(project)
     checkNotices(project)

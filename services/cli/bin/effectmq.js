@@ -37,6 +37,7 @@ if (!existsSync(from("../dist/main.js"))) {
 if (process.argv[2] === "--internal-heap-flag") {
   process.stdout.write((await import("../dist/internal/heapFlag.js")).startFlags(process.argv[3] ?? "").join(" "))
 } else {
+  if (process.argv[2] === "start") (await import("../dist/internal/lifeline.js")).watchLifeline()
   // Node 22 and later keep compiled code between runs.
   module.enableCompileCache?.()
   await import(bundleIsFresh() ? bundle.href : "../dist/main.js")

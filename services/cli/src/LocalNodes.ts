@@ -5,7 +5,7 @@
  *
  * Their secret is made at the first start and kept beside their data. They get it by their environment, which other users cannot read.
  */
-import { type ChildProcess, spawn } from "node:child_process"
+import type { ChildProcess } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { join } from "node:path"
 import process from "node:process"
@@ -13,6 +13,8 @@ import { createInterface } from "node:readline"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import type { CliFailure } from "./CliFailure.js"
+import { startFlags } from "./internal/heapFlag.js"
+import { spawnWithLifeline } from "./internal/lifeline.js"
 import { endings, setEnding } from "./internal/runProcess.js"
 import { stopChildren } from "./internal/stopChildren.js"
 import { failed } from "./CliFailure.js"
@@ -123,8 +125,10 @@ const stopTimeoutMs = 15_000
 const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: LocalNodes) =>
   Effect.acquireRelease(
     Effect.sync(() => {
+      // With these flags, the entry script needs no second process.
+      const flags = startFlags(process.env.NODE_OPTIONS ?? "")
       // A group of its own: Ctrl-C reaches this process alone, which then stops the nodes.
-      const child = spawn(process.execPath, [entry, ...argumentsOf(node, nodes, forAll)], {
+      const child = spawnWithLifeline([...flags, entry, ...argumentsOf(node, nodes, forAll)], {
         stdio: ["ignore", "pipe", "pipe"],
         detached: true,
         env: { ...process.env, EFFECTMQ_CLUSTER_SECRET: secret }

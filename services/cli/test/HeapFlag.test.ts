@@ -6,6 +6,7 @@ import { bin } from "./cliProcess.js"
 
 const gibibytes = (count: number) => count * 1024 ** 3
 const limit = (mebibytes: number) => `--max-old-space-size=${mebibytes}`
+const young = "--min-semi-space-size=4"
 
 it("gives a broker half of the memory where Node would give it less", () => {
   const flags = [1, 4, 7, 64].map((count) => heapFlag("", 1, gibibytes(count)))
@@ -14,7 +15,6 @@ it("gives a broker half of the memory where Node would give it less", () => {
 })
 
 it("keeps the young generation from shrinking, unless the machine is small or the user has sized it", () => {
-  const young = "--min-semi-space-size=4"
   expect([1, 4, 64].map((count) => startFlags("", gibibytes(count)))).toEqual([[], [young], [limit(32768), young]])
   expect(startFlags(limit(6000), gibibytes(64))).toEqual([young])
   expect(startFlags("--max_semi_space_size=2", gibibytes(64))).toEqual([limit(32768)])
@@ -25,11 +25,15 @@ it("asks for nothing more once Node has the flags, so that the installed command
 })
 
 it("divides that half among the processes, unless the user has set a limit", () => {
-  const own = ["--no-warnings", limit(32768)]
-  expect(sharedExecArgv(own, "", 4, gibibytes(64))).toEqual(["--no-warnings", limit(8192)])
-  expect(sharedExecArgv(own, "", 16, gibibytes(64))).toEqual(["--no-warnings"])
-  expect(sharedExecArgv([limit(100)], "", 4, gibibytes(64))).toEqual([limit(100)])
-  expect(sharedExecArgv([], limit(100), 4, gibibytes(64))).toEqual([])
+  const own = ["--no-warnings", limit(32768), young]
+  expect(sharedExecArgv(own, "", 4, gibibytes(64))).toEqual(["--no-warnings", young, limit(8192)])
+  expect(sharedExecArgv(own, "", 16, gibibytes(64))).toEqual(["--no-warnings", young])
+  expect(sharedExecArgv([limit(100)], "", 4, gibibytes(64))).toEqual([limit(100), young])
+  expect(sharedExecArgv([], limit(100), 4, gibibytes(64))).toEqual([young])
+})
+
+it("gives the processes both flags if their supervisor was started without any", () => {
+  expect(sharedExecArgv([], "", 4, gibibytes(64))).toEqual([limit(8192), young])
 })
 
 it("the command starts Node in its own process, with the limit and the arguments as they were given", () => {

@@ -8,6 +8,7 @@ import type { RunOptions } from "@effectmq/server/Main"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { failed, usage } from "../CliFailure.js"
+import { awaitKilledOwner } from "../internal/awaitKilledOwner.js"
 import * as Flags from "../internal/Flags.js"
 import { machineSize } from "../MachineSize.js"
 import { canReusePorts, claimPort } from "../PortClaims.js"
@@ -47,6 +48,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     }
     const { run } = yield* Effect.promise(() => import("@effectmq/server/Main"))
     const ownOf = (resolved: typeof settings) => (part === undefined ? resolved : settingsOfPart(resolved, part))
+    yield* awaitKilledOwner(ownOf(settings).settings["data.dir"])
     const readAgain = Effect.provide(Effect.map(loadSettings(options), ownOf), yield* Effect.context<FileSystem.FileSystem>())
     const serve = (more: RunOptions) =>
       Effect.mapError(run(ownOf(settings), { readAgain, ...more }), (error) => failed(error.message))

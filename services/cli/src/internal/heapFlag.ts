@@ -41,6 +41,6 @@ export const sharedExecArgv = (
   memoryBytes = availableMemoryBytes()
 ): Array<string> => {
   const given = execArgv.filter((flag) => flag !== heapFlag(nodeOptions, 1, memoryBytes))
-  const flag = heapFlag([nodeOptions, ...given].join(" "), processes, memoryBytes)
-  return flag === "" ? given : [...given, flag]
+  const options = [nodeOptions, ...given].join(" ")
+  return [...given, heapFlag(options, processes, memoryBytes), youngFlag(options, memoryBytes)].filter((flag) => flag !== "")
 }

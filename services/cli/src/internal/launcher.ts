@@ -1,0 +1,56 @@
+/**
+ * Gives the installed `effectmq start` the sizes of its heap, which Node reads only as it starts. From 22.15 on, Node can start again under
+ * the same process id. On an older Node and on Windows, the broker runs as a child, and this process stands in for it.
+ *
+ * The package ships this module and its two imports beside the entry script. They must not load anything of the broker.
+ */
+import { constants } from "node:os"
+import process from "node:process"
+import { availableMemoryBytes, heapFlag, startFlags } from "./heapFlag.js"
+import { spawnWithLifeline, watchLifeline } from "./lifeline.js"
+
+const isWindows = process.platform === "win32"
+
+/** The signals that the broker handles, and those that ask Node for a debugger, a report or a core dump. */
+const signals: ReadonlyArray<NodeJS.Signals> = isWindows
+  ? ["SIGINT", "SIGHUP"]
+  : ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGABRT", "SIGUSR1", "SIGUSR2"]
+
+/** Whether a second process would be useless, or would change what the command does. */
+const mustStaySingle = (nodeOptions: string, words: string): boolean =>
+  // This process only supervises, and passes the flags to the processes that it starts.
+  / --processes[ =]([2-9]|[1-9]\d+)\b/.test(words) ||
+  // A debugger or a preloaded module would run in both processes, and the parent would take its ports.
+  /(^|\s)(-r|--require|--import|--(experimental[-_])?loader|--inspect)\b/.test(nodeOptions) ||
+  // A child does not inherit the descriptor behind `--config <(...)`.
+  /\/(dev|proc\/self)\/fd\//.test(`${words} ${process.env["EFFECTMQ_CONFIG"]}`)
+
+const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
+  // A Windows console signals both processes, and `kill` would end the child abruptly. Elsewhere, `runProcess` ignores the duplicate.
+  for (const signal of signals) process.on(signal, () => isWindows || child.kill(signal))
+  const child = spawnWithLifeline(nodeArguments, { stdio: ["inherit", "inherit", "inherit"], env: process.env })
+  child.on("exit", (code, signal) => {
+    if (signal === null) process.exit(code)
+    process.removeAllListeners(signal)
+    process.kill(process.pid, signal)
+    // The first process of a container survives its own signals.
+    process.exit(128 + constants.signals[signal])
+  })
+}
+
+/** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
+export const launch = (memoryBytes = availableMemoryBytes()): "broker" | "parent" => {
+  watchLifeline()
+  const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
+  const flags = startFlags(nodeOptions, memoryBytes)
+  // An IPC channel would not reach the new process.
+  if (flags.length === 0 || process.send !== undefined) return "broker"
+  const nodeArguments = [...process.execArgv, ...flags, ...process.argv.slice(1)]
+  const { execve } = process as { execve?: (file: string, argv: ReadonlyArray<string>, env: NodeJS.ProcessEnv) => never }
+  if (execve !== undefined && !isWindows) execve(process.execPath, [process.execPath, ...nodeArguments], process.env)
+  // The size of the young generation alone is not worth a second process.
+  if (heapFlag(nodeOptions, 1, memoryBytes) === "" || mustStaySingle(nodeOptions, process.argv.slice(2).join(" ")))
+    return "broker"
+  runAsChild(nodeArguments)
+  return "parent"
+}
