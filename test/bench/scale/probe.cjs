@@ -78,7 +78,8 @@ const turns = {
     turns.immediate = setImmediate(turns.follow).unref()
   },
   start() {
-    turns.tracing = require("node:trace_events").createTracing({ categories: ["v8"] })
+    // Only the second category has the sweeping that V8 does outside a collection.
+    turns.tracing = require("node:trace_events").createTracing({ categories: ["v8", "disabled-by-default-v8.gc"] })
     // The first result is dropped, because Node's own start comes before its event loop.
     turns.restart(10)
   }

@@ -5,7 +5,9 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 
-const event = /\{"pid":\d+,"tid":(\d+),"ts":(\d+),"tts":\d+,"ph":"X","cat":"v8","name":"V8\.GC(\w+)","dur":(\d+),"tdur":(\d+)/g
+/** Sweeping is also a step of its own: V8 finishes it for the whole heap when it discards optimized code soon after a full collection. */
+const event =
+  /\{"pid":\d+,"tid":(\d+),"ts":(\d+),"tts":\d+,"ph":"X","cat":"(?:v8"|[^"]+"(?=,"name":"V8\.GC_MC_\w*SWEEP)),"name":"V8\.GC(\w+)","dur":(\d+),"tdur":(\d+)/g
 
 export class CollectorTrace {
   #readUntilUs = new Map()
