@@ -1,12 +1,6 @@
-import { expect, it, onTestFinished, vi } from "vitest"
+import { expect, it } from "vitest"
 import { ConnectionChanges } from "../src/internal/ConnectionChanges.js"
-
-/** Each look at the clock takes a millisecond, so a step has a fixed number of items. */
-const countSteps = () => {
-  let nowMs = 0
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
-  onTestFinished(() => clock.mockRestore())
-}
+import { slowClock } from "./slowClock.js"
 
 /** Lets the event loop turn until the count has reached the total. Returns the most that one turn has added. */
 const mostInOneTurn = async (count: () => number, total: number) => {
@@ -44,7 +38,7 @@ const withClients = () => {
   const host = {}
   const [stranger, last] = [new Client({ host: {} }), new Client({ host })]
   const clients = [...Array.from({ length: 198 }, () => new Client({ host })), stranger, last]
-  countSteps()
+  slowClock()
   return { changes: new ConnectionChanges(clients), clients, host, last, stranger }
 }
 

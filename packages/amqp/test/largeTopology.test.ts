@@ -30,16 +30,10 @@ import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
 import { QueueWorld } from "./QueueWorld.js"
+import { slowClock } from "./slowClock.js"
 
 const outcomeOf = <A>(begin: (done: Done<A>) => void) =>
   new Promise<A>((resolve, reject) => begin((error, value) => (error === undefined ? resolve(value as A) : reject(error))))
-
-/** Every look at the clock takes a millisecond, so that jobs in steps pause however fast the machine is. */
-const slowClock = () => {
-  let nowMs = performance.now()
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
-  onTestFinished(() => clock.mockRestore())
-}
 
 const start = async () => {
   const runtime = ManagedRuntime.make(

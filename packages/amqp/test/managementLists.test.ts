@@ -19,14 +19,13 @@ import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
 import { connectionRoutes } from "../src/internal/management/connectionRoutes.js"
 import { queueSums } from "../src/internal/management/queueRoutes.js"
 import { Host, ViewRequest } from "../src/internal/management/ViewRequest.js"
+import { slowClock } from "./slowClock.js"
 
 const settings = { "amqp.tenant": "default", "node.name": "first" } as Settings
 
 /** Counts calls in each turn of the event loop. Every look at the clock takes 20 ms, so that a job pauses wherever it may. */
 const countPerTurn = () => {
-  let nowMs = performance.now()
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => (nowMs += 20))
-  onTestFinished(() => clock.mockRestore())
+  slowClock(20)
   let [count, countMax] = [0, 0]
   const counted = <A>(value: A): A => {
     if (count === 0) setImmediate(() => (count = 0))

@@ -5,7 +5,7 @@ import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
 import type { Queue } from "@effectmq/queues/Queue"
 import { WritePressure } from "@effectmq/queues/WritePressure"
 import * as Effect from "effect/Effect"
-import { expect, it, onTestFinished, vi } from "vitest"
+import { expect, it, vi } from "vitest"
 import { emptyTable, text, tableOf } from "../src/codec/FieldTable.js"
 import * as Definitions from "../src/Definitions.js"
 import type { Definition } from "../src/exchanges/Definitions.js"
@@ -23,6 +23,7 @@ import * as Queues from "../src/Queues.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
 import { linkTo } from "./linkTo.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
+import { slowClock } from "./slowClock.js"
 
 const many = bindingsAtOnceMax + 1
 
@@ -257,9 +258,7 @@ it("drops the mirror of an older release when the home falls behind", async () =
 
 /** Returns a function that tells the highest number of changes in one turn. Every look at the clock takes a millisecond, so that jobs pause. */
 const watchChanges = ({ topology }: VirtualHost): (() => number) => {
-  let nowMs = performance.now()
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
-  onTestFinished(() => clock.mockRestore())
+  slowClock()
   const { watcher } = topology
   let [count, countMax] = [0, 0]
   topology.watcher = (...given) => {

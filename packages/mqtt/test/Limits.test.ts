@@ -1,13 +1,8 @@
 /** What a server may choose within the protocol: each limit at its limit, and one beyond. */
 import type * as mqtt from "mqtt-packet"
 import { describe, expect, it } from "vitest"
-import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
-
-const payloads = (client: WorldClient) =>
-  client
-    .take()
-    .filter(({ cmd }) => cmd === "publish")
-    .map(({ payload }) => String(payload))
+import { MqttWorld } from "./support/MqttWorld.js"
+import { payloads } from "./support/payloads.js"
 
 describe("client ids", () => {
   it.each([

@@ -2,15 +2,10 @@
 import { intersects } from "@effectmq/security/core/FilterRelation"
 import type { RightsChange, RightsLoss } from "@effectmq/security/Rights"
 import { describe, expect, it } from "vitest"
-import { MqttWorld, type WorldClient, type WorldOptions } from "./support/MqttWorld.js"
+import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
+import { payloads } from "./support/payloads.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } }
-
-const payloads = (client: WorldClient) =>
-  client
-    .take()
-    .filter(({ cmd }) => cmd === "publish")
-    .map(({ payload }) => String(payload))
 
 describe("a session belongs to its user", () => {
   const left = async (username: string | undefined) => {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest"
-import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
+import { MqttWorld } from "./support/MqttWorld.js"
+import { payloads } from "./support/payloads.js"
 
 const persistent = (seconds = 100) => ({ clean: false, properties: { sessionExpiryInterval: seconds } })
 const will = (delay = 0, more: object = {}) => ({
@@ -12,12 +13,6 @@ const will = (delay = 0, more: object = {}) => ({
     ...more
   }
 })
-const payloads = (client: WorldClient) =>
-  client
-    .take()
-    .filter(({ cmd }) => cmd === "publish")
-    .map(({ payload }) => String(payload))
-
 describe("wills", () => {
   const watch = async () => {
     const world = await MqttWorld.make()

@@ -1,13 +1,8 @@
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
+import { payloads } from "./support/payloads.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 100 } }
-const payloads = (client: WorldClient) =>
-  client
-    .take()
-    .filter(({ cmd }) => cmd === "publish")
-    .map(({ payload }) => String(payload))
-
 describe("SUBSCRIBE", () => {
   it("answers each filter, in order", async () => {
     const world = await MqttWorld.make({ permissions: { publish: () => true, subscribe: (filter) => filter !== "no" } })
