@@ -70,6 +70,8 @@ export interface Subscriber {
   readonly durable: boolean
   /** True while a client is connected. */
   readonly online: boolean
+  /** True if it passes itself to `TenantSpace.pumpGroups` after each change of `online`. Shared groups then skip it while it is offline. */
+  readonly announcesOnline?: boolean
   /** How many more QoS 1/2 messages it can take now; members of shared groups are chosen by it. */
   readonly capacity: number
   /** False where its feed takes no part in what is being read from the log again; the log is not searched for it then. */

@@ -250,8 +250,9 @@ export class TenantSpace implements StreamReaders {
   }
 
   /** A member of shared groups is connected, or is not any more. */
-  pumpGroups(groups: Iterable<SharedGroup>): void {
+  pumpGroups(groups: Iterable<SharedGroup>, member?: Subscriber): void {
     for (const group of groups) {
+      if (member !== undefined) group.onlineChanged(member)
       this.routes.watcher?.grouped(group)
       group.pump()
     }

@@ -15,6 +15,7 @@ import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
 import { matchOf } from "../core/Match.js"
 import { Returned } from "@effectmq/queues/core/Returned"
 import { topicHash } from "../core/topicHash.js"
+import { GroupMembers } from "../internal/GroupMembers.js"
 
 export type SharedStrategy = "round-robin" | "random" | "sticky" | "hash-client" | "hash-topic" | "local"
 
@@ -41,14 +42,8 @@ export interface GroupFeed {
   detach(): void
 }
 
-interface Member {
-  readonly subscriber: Subscriber
-  match: Match
-  subscription: Subscription
-}
-
 export class SharedGroup implements MessageGroup {
-  private readonly members: Array<Member> = []
+  private readonly members = new GroupMembers()
   /** By source. */
   private readonly ledgers: ReadonlyArray<OffsetLedger>
   /** By source: what is outstanding and waits for a member. */
@@ -62,6 +57,7 @@ export class SharedGroup implements MessageGroup {
   private readonly begun: ReadonlyArray<Map<number, Holder>>
   /** The positions in the last snapshot, unless that had places. */
   private idlePositions: ReadonlyArray<number> | undefined
+  private readonly earliest: Array<number>
   private next = 0
   private sticky: Subscriber | undefined
   /** Set by the tenant's space while the group is durable. */
@@ -82,74 +78,66 @@ export class SharedGroup implements MessageGroup {
     this.ledgers = Array.from({ length: log.sourceCount }, () => new OffsetLedger())
     this.returned = this.ledgers.map(() => new Returned(({ offset }) => offset))
     this.begun = Array.from({ length: log.sourceCount }, () => new Map())
+    this.earliest = this.ledgers.map(() => Number.POSITIVE_INFINITY)
   }
 
   get size(): number {
-    return this.members.length
+    return this.members.matches.length
   }
 
   get online(): boolean {
-    return this.members.some((member) => member.subscriber.online)
+    return this.onlineCount > 0
   }
 
   get onlineCount(): number {
-    let count = 0
-    for (const member of this.members) if (member.subscriber.online) count++
-    return count
+    return this.members.onlineCount
   }
 
+  /** The capacity of the next member that has any. The group may take more than that. */
   get capacity(): number {
-    if (this.fetchingCount > 0) return 0
-    let capacity = 0
-    for (const member of this.members) if (member.subscriber.online) capacity += member.subscriber.capacity
-    return capacity
+    const index = this.fetchingCount > 0 ? -1 : this.members.find(this.next)
+    return index === -1 ? 0 : this.members.matches[index].subscriber.capacity
   }
 
   get clientIds(): ReadonlyArray<string> {
-    return this.members.map((member) => member.subscriber.clientId)
+    return this.members.matches.map(({ subscriber }) => subscriber.clientId)
   }
 
-  /** Earliest offset by source that a durable member is for: where a restored group begins of which nothing was stored. */
+  /** Earliest offset by source that a durable member has joined for: where a restored group begins of which nothing was stored. */
   get since(): ReadonlyArray<number> {
-    const members = this.members.filter(({ subscriber }) => subscriber.durable)
-    return this.ledgers.map((_, source) =>
-      members.reduce((least, { subscription }) => Math.min(least, subscription.since[source] ?? 0), Number.POSITIVE_INFINITY)
-    )
+    return [...this.earliest]
   }
 
   /** Looks again at what its members come to: one joined or left. */
   refresh(): void {
-    this.durable ||= this.members.some((member) => member.subscriber.durable)
-    this.qos = this.members.reduce<QoS>((highest, { match }) => (match.qos > highest ? match.qos : highest), 0)
+    this.durable ||= this.members.hasDurable
+    this.qos = this.members.highestQos
   }
 
   /** Adds a member or replaces its subscription; answers whether it was one. */
   join(subscriber: Subscriber, subscription: Subscription): boolean {
-    const match = matchOf(subscriber, subscription, this)
-    const member = this.members.find((member) => member.subscriber === subscriber)
-    if (member === undefined) {
-      this.members.push({ subscriber, match, subscription })
-      return false
-    }
-    member.match = match
-    member.subscription = subscription
-    return true
+    const { earliest } = this
+    for (let source = 0; subscriber.durable && source < earliest.length; source++)
+      earliest[source] = Math.min(earliest[source], subscription.since[source] ?? 0)
+    return this.members.set(matchOf(subscriber, subscription, this))
   }
 
   /** Answers whether it was a member. What it holds it releases itself. */
   leave(subscriber: Subscriber): boolean {
-    const index = this.members.findIndex((member) => member.subscriber === subscriber)
-    if (index === -1) return false
-    this.members.splice(index, 1)
     if (this.sticky === subscriber) this.sticky = undefined
-    return true
+    return this.members.delete(subscriber)
+  }
+
+  /** See `Subscriber.announcesOnline`. */
+  onlineChanged(subscriber: Subscriber): void {
+    this.members.onlineChanged(subscriber)
   }
 
   /** Gives a message that is not in the log to one member; false where nobody is connected. */
   dispatch(message: Message): boolean {
     const member = this.pick(message)
     if (member === undefined) return false
-    member.subscriber.deliver(message, member.match)
+    member.subscriber.deliver(message, member)
     return true
   }
 
@@ -160,7 +148,7 @@ export class SharedGroup implements MessageGroup {
     const member = this.pick(entry.message)
     this.ledgers[source]?.hold(offset)
     if (member === undefined) this.giveBack(entry)
-    else member.subscriber.deliverLogged(entry, member.match)
+    else member.subscriber.deliverLogged(entry, member)
   }
 
   /** Whether the message was begun before a restart: the feed comes by it once. */
@@ -283,21 +271,12 @@ export class SharedGroup implements MessageGroup {
     this.feed?.pump()
   }
 
-  private pick(message: Message): Member | undefined {
-    const count = this.members.length
-    if (count === 0) return undefined
-    const first = this.firstChoice(message, count)
-    let queueing: Member | undefined
-    for (let step = 0; step < count; step++) {
-      const member = this.members[(first + step) % count] as Member
-      if (!member.subscriber.online) continue
-      if (member.subscriber.capacity > 0) return this.picked(member, first + step)
-      queueing ??= member
-    }
-    return queueing === undefined ? undefined : this.picked(queueing, first)
-  }
-
-  private picked(member: Member, index: number): Member {
+  private pick(message: Message): Match | undefined {
+    const { matches } = this.members
+    if (matches.length === 0) return undefined
+    const index = this.members.find(this.firstChoice(message, matches.length))
+    if (index === -1) return undefined
+    const member = matches[index]
     this.next = index + 1
     this.sticky = member.subscriber
     return member
@@ -310,10 +289,8 @@ export class SharedGroup implements MessageGroup {
         return this.next % count
       case "random":
         return Math.floor(this.random() * count)
-      case "sticky": {
-        const index = this.members.findIndex((member) => member.subscriber === this.sticky)
-        return index === -1 ? Math.floor(this.random() * count) : index
-      }
+      case "sticky":
+        return (this.sticky && this.members.indexOf(this.sticky)) ?? Math.floor(this.random() * count)
       case "hash-client":
         return topicHash(message.publisher) % count
       case "hash-topic":

@@ -106,6 +106,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     return this.outbound.output !== undefined
   }
 
+  get announcesOnline(): boolean {
+    return true
+  }
+
   get capacity(): number {
     return this.outbound.capacity
   }
@@ -171,12 +175,12 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** Messages may flow: what was not acknowledged is sent again. CONNACK is written before. */
   attach(output: SessionOutput, receiveMaximum: number): void {
     this.outbound.attach(output, Math.min(receiveMaximum, this.context.options.inflightMax))
-    this.context.space.pumpGroups(this.groups ?? [])
+    this.context.space.pumpGroups(this.groups ?? [], this)
   }
 
   detach(): void {
     this.outbound.detach()
-    this.context.space.pumpGroups(this.groups ?? [])
+    this.context.space.pumpGroups(this.groups ?? [], this)
   }
 
   /** The connection has room again. */
