@@ -43,3 +43,19 @@ it("publishes the will of a publisher that it disconnects after that publisher's
   gate.release()
   expect(published).toEqual(["online", "will"])
 })
+
+it("holds a will beyond its limit, so that no retry publishes it after the keeper has", () => {
+  const { space, time } = World.make()
+  const outage = new OwnOutage(time, () => [])
+  const gate = new PublishGate({ time, ownership: soleOwnership }, outage, () => {})
+  const payload = Buffer.alloc(1024 * 1024)
+  const clientIds = Array.from({ length: 70 }, (_, at) => `c${at}`)
+  const refused: Array<string> = []
+  const hold = (clientId: string, isWill: boolean) => {
+    const message = new Message("t", payload, 0, payload.length, 2, false, undefined, 0, 0, clientId, undefined)
+    gate.hold(space, message, { isWill, acknowledged: (_, error) => error && refused.push(clientId) }, 0)
+  }
+  for (const clientId of clientIds) hold(clientId, true)
+  hold("publisher", false)
+  expect([refused, gate.heldCount]).toEqual([["publisher"], clientIds.length])
+})

@@ -3,6 +3,8 @@ import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
 import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
+import { encodeMessage } from "../src/internal/peers/PeerMessages.js"
+import type { OutboundLink } from "../src/internal/peers/OutboundLink.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { Message } from "../src/Message.js"
 import type { Acknowledger } from "../src/Publish.js"
@@ -74,6 +76,48 @@ it("the returning group publishes a will that takes too long, and the keeper dro
   keeperGroups.gate.hold(keeper, willOf("own"), attempts[0], 0)
   keeperGroups.gate.release()
   expect([keeperGroups.gate.heldCount, attempts.length]).toEqual([0, 1])
+})
+
+/** The keeper sends a part of its report every six seconds, and has not come to the will yet. */
+const duringSlowReport = async () => {
+  const setUp = await whileStoring()
+  const ownGroups = setUp.ownPeers["peers"] as PeerGroups
+  const after = vi.spyOn(setUp.keeperGroups, "after").mockImplementation(() => {})
+  let uptimeMs = ownGroups.uptimeMs()
+  vi.spyOn(ownGroups, "uptimeMs").mockImplementation(() => uptimeMs)
+  await setUp.comeBack()
+  await eventually(() => expect(after).toHaveBeenCalled())
+  const wait = (ms: number) => {
+    uptimeMs += ms
+    ownGroups.tick()
+  }
+  const report = (partCount: number) => {
+    const part = encodeMessage({ is: "willsHandled", tenant: "default", clientIds: ["another"] })
+    for (let sent = 0; sent < partCount; sent++) {
+      wait(6000)
+      for (const link of ownGroups.outbound) (link as OutboundLink).onFrame(part)
+    }
+  }
+  return { ...setUp, report, wait }
+}
+
+it("the returning group waits for a report that takes longer than ten seconds", async () => {
+  const { answer, publishedByOwn, released, report } = await duringSlowReport()
+  report(5)
+  answer()
+  await released()
+  expect(publishedByOwn).toEqual([])
+})
+
+it.each([
+  ["falls silent", 2, 10_001],
+  ["never ends", 20, 1]
+])("the returning group publishes the will if the report %s", async (_, partCount, restMs) => {
+  const { publishedByOwn, report, wait } = await duringSlowReport()
+  report(partCount)
+  expect(publishedByOwn).toEqual([])
+  wait(restMs)
+  expect(publishedByOwn).toEqual(["own"])
 })
 
 it("a connection that begins while the keeper is storing keeps its own will", async () => {

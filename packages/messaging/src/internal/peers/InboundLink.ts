@@ -22,7 +22,7 @@ import {
 import type { RouteFeed } from "./RouteFeed.js"
 
 const retryMs = 1000
-/** How long a welcome waits for wills that are being stored. It must arrive before the caller gives up on it (`joinMsMax`). */
+/** How long a welcome waits for wills that are being stored. It must arrive before the caller gives up on it (`JoinDeadline`). */
 const willsMsMax = 5000
 /** A turn ends after this much of a whole table. A group in the same process applies all that it gets in one turn. */
 const tableBytesPerTurn = 32 * 1024

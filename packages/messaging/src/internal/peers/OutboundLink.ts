@@ -54,6 +54,7 @@ export class OutboundLink implements NodeLinkHandler {
       case "starting":
         return group.starting(message.start)
       case "willsHandled":
+        peers.joinDeadline.extend()
         return peers.outage.willsHandled(message.tenant, message.clientIds, message.connections)
       case "welcome":
         return this.welcomed(message)

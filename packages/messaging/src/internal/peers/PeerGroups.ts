@@ -14,6 +14,7 @@ import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { RetainedOwners } from "../../SpacePeers.js"
 import type { TenantSpace } from "../../TenantSpace.js"
+import { JoinDeadline } from "./JoinDeadline.js"
 import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
 import type { LogPositions } from "./LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
@@ -54,7 +55,6 @@ interface Waiter {
 
 /** How long a client waits for groups that are online and do not answer. */
 const tellMsMax = 10_000
-const joinMsMax = 10_000
 const restoreMsMax = 30_000
 
 function* oneAfterAnother(jobs: Iterable<Iterable<void>>): Generator<void> {
@@ -91,7 +91,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   private readonly waiters: Array<Waiter> = []
   /** Online groups whose routes this one has lacked since it was activated or came back. undefined while it is offline. */
   private missing: Set<number> | undefined
-  private missingUntilMs = Number.POSITIVE_INFINITY
+  readonly joinDeadline = new JoinDeadline(() => this.uptimeMs())
   private isOwnOffline = false
   private joining: Array<() => void> = []
 
@@ -167,7 +167,7 @@ export class PeerGroups implements TenantHost, RouterMember {
       group.outage = one.outage
       for (const tenant of this.tenants()) tenant.follow(group)
     }
-    if (isOwnOffline !== this.isOwnOffline) this.missingUntilMs = this.uptimeMs() + joinMsMax
+    if (isOwnOffline !== this.isOwnOffline) this.joinDeadline.restart()
     this.isOwnOffline = isOwnOffline
     for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
     const jobs = lost.flatMap(({ groupId }) =>
@@ -182,7 +182,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   /** Another group says that the cluster goes on without this one. */
   wasFenced(by: PeerGroup): void {
     this.missing?.add(by.groupId)
-    this.missingUntilMs = this.uptimeMs() + joinMsMax
+    this.joinDeadline.restart()
     this.gate.openUntilMs = 0
     this.unsync(by)
   }
@@ -330,7 +330,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.sendRoutes()
     this.flush()
     this.isRestored = true
-    this.missingUntilMs = this.uptimeMs() + joinMsMax
+    this.joinDeadline.restart()
     for (const { host } of this.groupsById.values()) host?.welcome()
     this.joining.push(done)
     this.look()
@@ -466,7 +466,7 @@ export class PeerGroups implements TenantHost, RouterMember {
       this.missing = new Set([...this.groupsById.values()].flatMap(({ groupId, isOffline }) => (isOffline ? [] : groupId)))
     }
     const { missing, waiters } = this
-    const isCertain = missing !== undefined && (missing.size === 0 || nowMs > this.missingUntilMs)
+    const isCertain = missing !== undefined && (missing.size === 0 || this.joinDeadline.isOver)
     const isOpen = this.gate.renew(isCertain && this.isRestored)
     if (isCertain && this.joining.length > 0) {
       const groups = [...missing].join(" ")

@@ -73,7 +73,9 @@ export class PublishGate implements OwnershipWaiter {
 
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
     const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
-    if (fault !== undefined || this.heldBytes > heldBytesMax) {
+    // A refused will of this group would stay in memory too, and its retry could come after the keeper's report is forgotten.
+    const isRetriedWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && message.qos > 0
+    if (fault !== undefined || (this.heldBytes > heldBytesMax && !isRetriedWill)) {
       const error = fault === undefined ? tooMuch : definiteError({ reason: "full", message: `this node ${fault}` })
       acknowledger?.acknowledged(token, error, 0, -1, -1)
       return
