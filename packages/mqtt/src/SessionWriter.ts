@@ -4,12 +4,14 @@
  * Invariants
  * - A gate opens when everything that was marked of its client before it is durable, however often it takes.
  * - A round is encoded in one turn of the event loop, so its size is limited. The remaining clients wait for the next rounds.
+ * - If the shard refuses a round, the clients that wait in the backlog get the error too, without waiting for their turn.
  * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
  *   is deleted in the last part, because filters that outlived it would become part of the client's next session. The other parts mark it as expired.
  * - A will that is being published is in the shard before the session that it was of is without it.
  */
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
+import { Slices } from "@effectmq/messaging/core/Slices"
 import type { Time } from "@effectmq/messaging/Time"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -26,6 +28,7 @@ import {
   subscriptionKey
 } from "./core/SessionRecords.js"
 import { type MarkedSession, type Marks, SessionChanges, type WillWrite } from "./internal/SessionChanges.js"
+import { sessionSet } from "./internal/sessionSet.js"
 
 interface Put {
   readonly key: string
@@ -51,6 +54,10 @@ const partBytes = 256 * 1024
 
 /** The sessions and wills that the writers of one tenant may encode in the same turn. Each takes about 3 µs. */
 const changesPerTurnMax = 8000
+/** Code that is not optimized yet takes several times as long. So the limit begins here, and doubles after each round that has reached it. */
+const changesPerTurnAtFirst = 1000
+/** The clients in the backlog that the writers of one tenant may disconnect in the same turn. */
+const failuresPerTurnMax = 1000
 
 /** A restart ends a session with these fields in its header at once. */
 const expired = { expirySeconds: 0, disconnectedAtMs: 1, will: undefined }
@@ -65,14 +72,26 @@ export class SessionWriter implements ChangedState<Write> {
   private readonly changes = new SessionChanges()
   private puts: Array<Put> = []
   private readonly writer: StateWriter<Write>
-  private changesPerRoundMax: number
+  private readonly changesPerRoundMax: number
+  private roundLimit: number
+  /** The sessions that were marked while they had a client and the backlog was longer than a round. */
+  private readonly connectedInBacklog = sessionSet()
+  private readonly slices: Slices
+  /** The error of the latest refusal, while the backlog is being told of it. */
+  private refusal: StorageError | undefined
   /** Once `changes.takenCount` has reached it, rounds have taken everything that waited when the latest round began. */
   private backlogEnd = 0
 
   /** The writers of `shardCount` shards share the limit of a turn. */
-  constructor(shard: Shard, time: Time, shardCount = 1) {
+  constructor(
+    shard: Shard,
+    private readonly time: Time,
+    shardCount = 1
+  ) {
     this.writer = new StateWriter(shard, time, this)
     this.changesPerRoundMax = Math.ceil(changesPerTurnMax / shardCount)
+    this.roundLimit = Math.ceil(changesPerTurnAtFirst / shardCount)
+    this.slices = new Slices((task) => time.afterTick(task), Math.ceil(failuresPerTurnMax / shardCount))
   }
 
   /** The sessions that wait for a round. */
@@ -82,6 +101,7 @@ export class SessionWriter implements ChangedState<Write> {
 
   marks(session: Session): Marks {
     const marks = this.changes.marks(session)
+    if (this.changes.clientCount > this.roundLimit && session.client !== undefined) this.connectedInBacklog.add(session)
     this.writer.schedule()
     return marks
   }
@@ -112,7 +132,7 @@ export class SessionWriter implements ChangedState<Write> {
 
   /** From now on, a round takes all changes, however long that turn is. */
   liftRoundLimit(): void {
-    this.changesPerRoundMax = Number.POSITIVE_INFINITY
+    this.roundLimit = Number.POSITIVE_INFINITY
   }
 
   // --- ChangedState
@@ -124,7 +144,9 @@ export class SessionWriter implements ChangedState<Write> {
   *records(builder: RecordBatchBuilder, nowMs: number): Generator<Write> {
     const { changes, puts } = this
     this.backlogEnd = changes.takenCount + changes.clientCount
-    const { sessions, wills } = changes.take(this.changesPerRoundMax)
+    const { sessions, wills } = changes.take(this.roundLimit)
+    if (changes.clientCount > 0) this.roundLimit = Math.min(2 * this.roundLimit, this.changesPerRoundMax)
+    if (this.connectedInBacklog.size > 0) for (const [session] of sessions) this.connectedInBacklog.delete(session)
     this.puts = []
     for (const write of wills) {
       builder.append(nowMs, write.origin, write.will && encodeWill(write.will))
@@ -169,11 +191,28 @@ export class SessionWriter implements ChangedState<Write> {
       }
     }
     for (const write of writes) if (write.kind === "put") write.done(false)
-    for (const { gates, session } of sessions) {
-      if (gates.length === 0) continue
-      session.putBackGates(gates)
-      session.storageFailed(error.message)
+    for (const { gates, session } of sessions) failIfWaiting(session, gates, error)
+    // A batch that is too large says nothing about the others.
+    if (error.reason !== "too-large" && this.connectedInBacklog.size > 0) this.failBacklog(error)
+  }
+
+  /** Runs in steps, and only while the writer rests after a refusal. The next refusal continues it. */
+  private failBacklog(error: StorageError): void {
+    const isRunning = this.refusal !== undefined
+    this.refusal = error
+    if (isRunning) return
+    const sessions = this.connectedInBacklog[Symbol.iterator]()
+    const step = (): boolean => {
+      const next = sessions.next()
+      if (next.done === true || !this.writer.isResting) {
+        this.refusal = undefined
+        return false
+      }
+      failIfWaiting(next.value, next.value.takeGates(), this.refusal ?? error)
+      this.connectedInBacklog.delete(next.value)
+      return true
     }
+    this.time.afterTick(() => this.slices.run({ step }))
   }
 
   private *encode(builder: RecordBatchBuilder, write: SessionWrite, nowMs: number): Generator<Write> {
@@ -201,6 +240,12 @@ export class SessionWriter implements ChangedState<Write> {
     }
     yield write
   }
+}
+
+const failIfWaiting = (session: Session, gates: ReadonlyArray<Gate>, error: StorageError): void => {
+  if (gates.length === 0) return
+  session.putBackGates(gates)
+  session.storageFailed(error.message)
 }
 
 const endedFirst = (all: ReadonlyArray<MarkedSession>): ReadonlyArray<MarkedSession> => {

@@ -1,8 +1,6 @@
 /** Many changed sessions are written in rounds of limited size, and everything that waits for them waits for the right round. */
 import type { MessageLog } from "@effectmq/messaging/log/MessageLog"
-import type { Time } from "@effectmq/messaging/Time"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -12,30 +10,15 @@ import { expect, it, vi } from "vitest"
 import type { Session } from "../src/core/Session.js"
 import { checkpointKey, headerKey } from "../src/core/SessionRecords.js"
 import { TenantSessionStore } from "../src/SessionStore.js"
-import { MqttWorld } from "./support/MqttWorld.js"
+import { full, manualRounds } from "./support/manualRounds.js"
 
-const full = new StorageError({ reason: "full", message: "no space is left" })
 const clientIds = Array.from({ length: 20_000 }, (_, at) => `c${at}`)
 
 const setUp = async (shardCount = 1) => {
-  const world = await MqttWorld.make()
-  world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } })
-  const header = (world.tenant.registry.get("device") as Session).header()
-  const appends: Array<{ readonly batch: Buffer; readonly done: AppendCallback }> = []
-  const tasks: Array<() => void> = []
-  const append = (batch: Uint8Array, done: AppendCallback) => appends.push({ batch: Buffer.from(batch), done })
-  const time = {
-    nowMs: () => 1,
-    afterTick: (task: () => void) => tasks.push(task),
-    after: (_: number, task: () => void) => tasks.push(task)
-  }
-  const shards = Array.from({ length: shardCount }, () => ({ append, appendBytesMax: () => 1024 * 1024 }) as unknown as Shard)
-  const store = new TenantSessionStore(shards, time as unknown as Time, [0])
+  const { appends, begin, session: sessionOf, shard, time, world } = await manualRounds(1024 * 1024)
+  const store = new TenantSessionStore(new Array(shardCount).fill(shard), time, [0])
   const stored = new Map<string, Buffer | undefined>()
   const opened: Array<string> = []
-  const begin = () => {
-    while (tasks.length > 0) tasks.shift()?.()
-  }
   /** Writes one round of each shard, and returns its keys. */
   const round = (error?: StorageError) => {
     begin()
@@ -54,14 +37,12 @@ const setUp = async (shardCount = 1) => {
     for (let keys = round(); keys.length > 0; keys = round()) rounds.push(keys)
     return rounds
   }
-  const session = (clientId: string) => {
-    const gates = { takeGates: () => ["gate"], openGates: () => opened.push(clientId), putBackGates() {}, storageFailed() {} }
-    return { clientId, header: () => header, ...gates } as unknown as Session
-  }
+  const session = (clientId: string, more?: Partial<Session>) =>
+    sessionOf(clientId, { openGates: () => void opened.push(clientId), ...more })
   const changeAll = () => {
     for (const clientId of clientIds) store.headerChanged(session(clientId))
   }
-  return { begin, changeAll, drain, opened, round, session, store, stored, world }
+  return { begin, changeAll, drain, opened, round, session, store, stored, time, world }
 }
 
 it.each([1, 16])("limits each turn of %i shards, also on a full disk, and opens every gate once", async (shardCount) => {
@@ -72,6 +53,43 @@ it.each([1, 16])("limits each turn of %i shards, also on a full disk, and opens 
   expect(opened).toEqual([])
   expect(Math.max(...[...refused, ...drain()].map(({ length }) => length))).toBeLessThanOrEqual(8000)
   expect([stored.size, opened.sort()]).toEqual([2 * clientIds.length, [...clientIds].sort()])
+})
+
+it("begins with small rounds, because their code is not optimized yet", async () => {
+  const { changeAll, drain } = await setUp()
+  changeAll()
+  expect(drain().map(({ length }) => length)).toEqual([1000, 2000, 4000, 8000, 5000])
+})
+
+/** Clients that wait behind the whole backlog. The last one is connected, but waits for nothing. */
+const behindBacklog = async () => {
+  const { changeAll, session, store, ...rest } = await setUp()
+  const failed: Array<string> = []
+  changeAll()
+  const connect = (clientId: string, more?: Partial<Session>) =>
+    store.headerChanged(session(clientId, { client: {} as never, storageFailed: () => void failed.push(clientId), ...more }))
+  const waiting = Array.from({ length: 2500 }, (_, at) => `waiting${at}`)
+  for (const clientId of waiting) connect(clientId)
+  connect("idle", { takeGates: () => [] })
+  return { ...rest, failed, waiting }
+}
+
+it("a refusal reaches the clients that wait behind the backlog, in steps and before the next round", async () => {
+  const { drain, failed, opened, round, time, waiting } = await behindBacklog()
+  round(full)
+  time.endTurn()
+  expect(failed.length).toBeLessThanOrEqual(1000)
+  time.endTick()
+  expect(failed).toEqual(waiting)
+  drain()
+  expect(opened.filter((clientId) => clientId.startsWith("waiting"))).toEqual(waiting)
+})
+
+it("a batch that is too large disconnects no client of the backlog", async () => {
+  const { failed, round, time } = await behindBacklog()
+  round(new StorageError({ reason: "too-large", message: "the batch is too large" }))
+  time.endTick()
+  expect(failed).toEqual([])
 })
 
 it("writes a client's will, ended session and next session in one round, however many changes came between them", async () => {
@@ -96,8 +114,11 @@ it("writes the checkpoint only after the whole backlog, including a round that w
 })
 
 it("a waiter does not wait for changes that keep coming, nor for the rest of the backlog after a failure", async () => {
-  const { changeAll, round, session, store } = await setUp()
+  const { changeAll, drain, round, session, store } = await setUp()
   const [written, failed] = [vi.fn(), vi.fn()]
+  // The rounds reach their full size.
+  changeAll()
+  drain()
   changeAll()
   store.whenWritten("device", written)
   for (let turn = 0; turn < 3; turn++) {
@@ -126,5 +147,5 @@ it("a stop writes the whole backlog within its time limit, although each round t
     yield* Fiber.join(saving)
   }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
   const unwritten = manyIds.filter((clientId) => !stored.has(headerKey(clientId)))
-  expect([unwritten.length, sizes.slice(0, 2)]).toEqual([0, [8000, 8000]])
+  expect([unwritten.length, sizes.slice(0, 2)]).toEqual([0, [1000, 2000]])
 })

@@ -1,34 +1,18 @@
 /** The end of a session deletes the keys of the client's next session, so it must never be the last thing that is written. */
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import type { Time } from "@effectmq/messaging/Time"
-import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, vi } from "vitest"
-import type { Session } from "../src/core/Session.js"
 import { decodeHeader, headerKey } from "../src/core/SessionRecords.js"
 import { SessionWriter } from "../src/SessionWriter.js"
-import { MqttWorld } from "./support/MqttWorld.js"
-
-const full = new StorageError({ reason: "full", message: "no space is left" })
+import { full, manualRounds } from "./support/manualRounds.js"
 
 const setUp = async () => {
-  const world = await MqttWorld.make()
-  world.connect("device", { clean: false, properties: { sessionExpiryInterval: 100 } })
-  const header = (world.tenant.registry.get("device") as Session).header()
-  const appends: Array<{ readonly batch: Buffer; readonly done: AppendCallback }> = []
-  const tasks: Array<() => void> = []
-  const append = (batch: Uint8Array, done: AppendCallback) => appends.push({ batch: Buffer.from(batch), done })
-  const time = {
-    nowMs: () => 1,
-    afterTick: (task: () => void) => tasks.push(task),
-    after: (_: number, task: () => void) => tasks.push(task)
-  }
   // With this limit, every session has a batch of its own.
-  const writer = new SessionWriter({ append, appendBytesMax: () => 8 } as unknown as Shard, time as unknown as Time)
+  const { appends, begin, session, shard, time } = await manualRounds(8)
+  const writer = new SessionWriter(shard, time)
   let storedHeader: Buffer | undefined
   /** Writes one round. `isStored` decides for each of its batches. */
   const round = (isStored: (index: number) => boolean) => {
-    while (tasks.length > 0) tasks.shift()?.()
+    begin()
     for (const [index, { batch, done }] of appends.splice(0).entries()) {
       forEachRecord(batch, ({ key, value }) => {
         if (isStored(index) && String(key) === headerKey("device")) storedHeader = value
@@ -36,11 +20,12 @@ const setUp = async () => {
       done(isStored(index) ? undefined : full, 0)
     }
   }
-  const session = () => {
-    const gates = { takeGates: () => ["gate"], openGates: vi.fn(), putBackGates: () => {}, storageFailed: () => {} }
-    return { clientId: "device", header: () => header, ...gates } as unknown as Session
+  return {
+    round,
+    session: () => session("device", { openGates: vi.fn() }),
+    writer,
+    stored: () => storedHeader && decodeHeader(storedHeader)
   }
-  return { round, session, writer, stored: () => storedHeader && decodeHeader(storedHeader) }
 }
 
 it.each([
