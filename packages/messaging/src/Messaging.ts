@@ -478,6 +478,7 @@ const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, Ten
     "Messages that no member of a shared subscription could take",
     ({ counters }) => counters.sharedDropped
   )
+  counter("broadcast_dropped", "QoS 0 messages dropped at a full broadcast queue", ({ counters }) => counters.broadcastDropped)
   gauge("subscriptions", "Current subscriptions", ({ routes }) => routes.subscriptionCount)
   // Without owners, every group has all of them.
   const counts = ({ peers }: TenantSpace) => peers?.retained !== undefined || group.isFirst()

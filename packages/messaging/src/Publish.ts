@@ -62,6 +62,8 @@ export class PendingPublish implements LogEntry {
   destinations: Destinations | undefined = undefined
   /** This runs before an error is reported to the publisher. It returns true if some destinations have stored the message. */
   onFailed: (() => boolean) | undefined = undefined
+  /** Called when the last append is done, whatever the outcome. */
+  onSettled: (() => void) | undefined = undefined
 
   constructor(
     readonly message: Message,
@@ -89,6 +91,7 @@ export class PendingPublish implements LogEntry {
   done(error: StorageError | undefined): void {
     if (this.error === undefined || error?.isOutcomeUnknown === true) this.error = error
     if (--this.waiting !== 0) return
+    this.onSettled?.()
     const { acknowledger } = this
     // The entry may be kept for long, its publisher need not.
     this.acknowledger = undefined

@@ -6,4 +6,5 @@ export class SpaceCounters {
   unmatched = 0
   logged = 0
   sharedDropped = 0
+  broadcastDropped = 0
 }

@@ -18,6 +18,8 @@ import type { GroupStore } from "./shared/GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
 import { DurableGroups } from "./shared/DurableGroups.js"
 import { isForPublisherItself } from "./core/Match.js"
+import type { Crowd } from "./internal/Crowd.js"
+import { CrowdSnapshots } from "./internal/CrowdSnapshots.js"
 import { LiveDeliveries } from "./internal/LiveDeliveries.js"
 import { readersOf } from "./internal/logReaders.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
@@ -60,6 +62,9 @@ const hasOtherReceivers = ({ crowd, groups, logged, peers }: Route): boolean =>
 /** Holds what a group has given out without the log. */
 const nobody: Holder = { clientId: "", incarnation: 0, handOut: 0 }
 
+/** A delivery that is put off is dropped without notice if its publish fails. Its snapshot counts as released after this time. */
+const putOffMsMax = 60_000
+
 export class TenantSpace implements StreamReaders {
   readonly counters = new SpaceCounters()
   private readonly groups: DurableGroups
@@ -81,6 +86,8 @@ export class TenantSpace implements StreamReaders {
   private readonly feedLimits: FeedLimits
   private readonly writes: PublishWrites
   private readonly live: LiveDeliveries
+  /** The snapshots of the messages that wait for storage, or for their turn in the log. */
+  private readonly snapshots: CrowdSnapshots
   private readonly chosenRoutes = new ChosenRoutes()
 
   constructor(
@@ -99,8 +106,13 @@ export class TenantSpace implements StreamReaders {
     this.rules = new PublishRules(options)
     this.recordRules = PublishRules.ofRecords(options)
     this.groups = new DurableGroups(this)
-    this.live = new LiveDeliveries(log.crowdSlices, time, this.counters, (publisher, queue) =>
-      streams.noteCongested(publisher, queue)
+    this.snapshots = new CrowdSnapshots(routes)
+    this.live = new LiveDeliveries(
+      log.crowdSlices,
+      time,
+      this.counters,
+      (publisher, queue) => streams.noteCongested(publisher, queue),
+      new CrowdSnapshots(routes)
     )
     log.readers = readersOf(this, this.live, (group, message) => this.dispatchToGroup(group, message))
     this.writes = new PublishWrites(log, retained, streams, this)
@@ -289,7 +301,7 @@ export class TenantSpace implements StreamReaders {
    */
   restored(originsInLog: ReadonlySet<string>, isBegun: (holder: Holder) => boolean): void {
     this.groups.restore(isBegun)
-    this.delayed.start((message, acknowledger) => void this.publish(message, acknowledger), originsInLog)
+    this.delayed.start((message, acknowledger) => this.publishDue(message, acknowledger), originsInLog)
     this.streams.start(this)
     countBacklog(this.routes, this.log, this.time)
   }
@@ -369,13 +381,25 @@ export class TenantSpace implements StreamReaders {
     return true
   }
 
+  /** Delayed messages that fill the queue of a crowd are paused like a publisher. */
+  private publishDue(message: Message, acknowledger: Acknowledger): void {
+    this.publish(message, acknowledger)
+    const congestion = this.live.congestion()
+    if (congestion === undefined) return
+    if (this.live.isWaiting(message) || this.routes.routeWithCrowd(message.topic).crowd !== undefined)
+      this.delayed.pausedBy = congestion
+  }
+
   /** QoS 2 that a restart may find not to have been received: what is not stored is given to nobody before that is certain. */
-  private publishTwoPhased(message: Message, route: Route, acknowledger: Acknowledger, token: number): number {
+  private publishTwoPhased(message: Message, found: Route, acknowledger: Acknowledger, token: number): number {
+    const route = this.snapshots.limitRoute(found)
     const liveCount = route.live.filter((match) => !isForPublisherItself(match, message)).length + (route.crowd?.liveCount ?? 0)
     const groups = route.groups.filter((group) => group.feed === undefined || group.qos === 0)
     const counted = liveCount + groups.filter(({ online }) => online).length
     if (liveCount > 0 || groups.length > 0) {
+      const release = route.crowd && this.holdUntilDelivery(message, route.crowd)
       acknowledger.deliverLater?.(token, () => {
+        release?.()
         this.live.deliver(message, route, false)
         for (const group of groups) this.dispatchToGroup(group, message)
       })
@@ -383,14 +407,26 @@ export class TenantSpace implements StreamReaders {
     return this.publishStored(message, route, counted, acknowledger, token, false)
   }
 
+  /** Returns the function that ends the hold. The publisher is paused now, because it can be paused only while it publishes. */
+  private holdUntilDelivery({ publisher }: Message, crowd: Crowd): () => void {
+    this.live.pauseIfCongested(publisher)
+    const hold = this.snapshots.hold(crowd)
+    const stop = this.time.after(putOffMsMax, () => this.snapshots.release(hold))
+    return () => {
+      stop()
+      this.snapshots.release(hold)
+    }
+  }
+
   private publishStored(
     message: Message,
-    route: Route,
+    found: Route,
     live: number,
     acknowledger: Acknowledger | undefined,
     token: number,
     dispatches = true
   ): number {
+    const route = found.crowd === undefined ? found : this.snapshots.limitRoute(found)
     const { peers } = route
     let matched = live + route.streams.length + (peers === undefined ? 0 : peers.count)
     const destinations = peers?.destinations(message) ?? (this.peers?.isAlone === false ? noDestinations : undefined)
@@ -420,12 +456,14 @@ export class TenantSpace implements StreamReaders {
     const publish = new PendingPublish(message, route, matched, acknowledger, token)
     // Held up by one until everything has been handed in, so that it cannot be done too early.
     publish.waiting = 1
+    if (route.crowd !== undefined)
+      publish.onSettled = this.snapshots.release.bind(this.snapshots, this.snapshots.hold(route.crowd))
     if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
     publish.destinations = destinations
     if (message.retain) this.peers?.retained?.noteLive(message)
     if (logged) this.counters.logged++
-    // While it waits behind another pass, the message keeps a snapshot of its crowd alive. Its offset is set when its own pass begins.
+    // The publisher is paused while its message waits behind another pass. The offset is set when its own pass begins.
     if (logged && route.crowd !== undefined && this.log.crowdSlices.pendingCount > 0)
       this.streams.noteCongested(message.publisher, { isCongested: () => publish.offset < 0 && publish.waiting > 0 })
     this.writes.write(publish, logged)

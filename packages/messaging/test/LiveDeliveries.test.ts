@@ -2,6 +2,7 @@
 import { expect, it } from "vitest"
 import { RouteTable } from "../src/core/RouteTable.js"
 import { Slices } from "../src/core/Slices.js"
+import { CrowdSnapshots } from "../src/internal/CrowdSnapshots.js"
 import { LiveDeliveries } from "../src/internal/LiveDeliveries.js"
 import { Message } from "../src/Message.js"
 import { SpaceCounters } from "../src/SpaceCounters.js"
@@ -18,7 +19,8 @@ const open = () => {
     new Slices(() => {}, stepsPerTurn),
     { nowMs: () => 0 },
     counters,
-    (publisher) => void paused.add(publisher)
+    (publisher) => void paused.add(publisher),
+    new CrowdSnapshots(routes)
   )
   const subscribers = Array.from(
     { length: count },

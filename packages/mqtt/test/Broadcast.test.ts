@@ -1,7 +1,10 @@
 /** A message for very many subscribers is delivered in steps, and nothing is lost, repeated or reordered between them. */
+import { headerName } from "@effectmq/schemas/record/Headers"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Session } from "../src/core/Session.js"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
+import { payloads } from "./support/payloads.js"
 
 const count = 2100
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const
@@ -19,13 +22,7 @@ let nextId = 0
 const send = (client: WorldClient, topic: string, payload: string, qos: 0 | 1 | 2 = 1) =>
   client.send({ cmd: "publish", topic, payload, qos, retain: false, dup: false, messageId: 1 + (nextId++ % 60_000) })
 
-const payloads = (client: WorldClient): string =>
-  client
-    .take()
-    .flatMap((packet) => (packet.cmd === "publish" ? [String(packet.payload)] : []))
-    .join()
-
-const outcomes = (clients: ReadonlyArray<WorldClient>) => [...new Set(clients.map(payloads))]
+const outcomes = (clients: ReadonlyArray<WorldClient>) => [...new Set(clients.map((client) => payloads(client).join()))]
 
 /** Ends the tick, and commits what it has appended. The tasks that this schedules wait for the next call. */
 const turn = (world: MqttWorld) => {
@@ -85,7 +82,7 @@ it("a message does not overtake it after most subscribers have left, and one for
   expect(world.tenant.space.routes.hasCrowds).toBe(false)
   send(second, "all/news", "b", 0)
   send(third, "own", "c", 0)
-  expect(payloads(third)).toBe("c")
+  expect(payloads(third)).toEqual(["c"])
   world.settle()
   expect(outcomes(clients)).toEqual(["a,b"])
 })
@@ -144,7 +141,7 @@ it("a restart counts the backlog of all sessions in several turns", async () => 
     restarted.advance(250)
   }
   expect(backlogs().sort()).toEqual([...Array.from({ length: count - 1 }, () => 3), 5])
-  expect(payloads(restarted.connect("device-0", persistent))).toBe("all/1,few,all/2,all/3,few")
+  expect(payloads(restarted.connect("device-0", persistent))).toEqual(["all/1", "few", "all/2", "all/3", "few"])
 })
 
 it("clients that leave and return between the steps get every message once", async () => {
@@ -173,7 +170,7 @@ it("reading the log for returning clients does not visit the other subscribers, 
   send(world.connect("publisher"), "all/news", "a")
   world.settle()
   const deliveries = spyOn("deliverLogged")
-  expect(payloads(world.connect("device-0", persistent))).toBe("a")
+  expect(payloads(world.connect("device-0", persistent))).toEqual(["a"])
   expect(deliveries).toHaveBeenCalledTimes(1)
   const returned = Array.from({ length: count - 1 }, (_, at) => {
     const client = world.client()
@@ -264,9 +261,9 @@ it("a returning client reads older messages while a later one is being delivered
   send(publisher, "few", "new")
   for (let turns = 0; turns < 3; turns++) turn(world)
   expect(deliveries.mock.calls.length).toBeLessThan(count)
-  expect(payloads(returned)).toBe("old")
+  expect(payloads(returned)).toEqual(["old"])
   world.settle()
-  expect(payloads(returned)).toBe("new")
+  expect(payloads(returned)).toEqual(["new"])
 })
 
 it("the messages that have waited behind it are given out in several turns", async () => {
@@ -290,4 +287,48 @@ it("the messages that have waited behind it are given out in several turns", asy
   }
   world.settle()
   expect(publishers.flatMap((publisher) => publisher.take())).toHaveLength(3001)
+})
+
+/** Appends to the log as another writer does. */
+const appendElsewhere = (world: MqttWorld, ...topics: ReadonlyArray<string>) => {
+  const builder = new RecordBatchBuilder()
+  for (const topic of topics) builder.append(1, topic, Buffer.from(topic), [{ name: headerName.qos, value: "1" }])
+  world.shard("__mqtt/0").append(builder.finish(), () => {})
+}
+
+it("records of another writer are delivered in steps, once and in order, also to clients that return meanwhile", async () => {
+  const world = await makeWorld()
+  const clients = fleet(world, persistent)
+  const [first] = clients.splice(0, 1)
+  first.subscribe("few", { qos: 1 })
+  for (const client of clients.splice(-100)) client.cut()
+  const publisher = world.connect("publisher")
+  const deliveries = spyOn("deliverLogged")
+  appendElsewhere(world, "all/1", "all/2", "few", "all/3")
+  send(publisher, "all/4", "all/4")
+  turn(world)
+  expect(deliveries.mock.calls.length).toBeGreaterThan(0)
+  expect(deliveries.mock.calls.length).toBeLessThan(count)
+  for (let at = count - 100; at < count; at++) {
+    if (at % 20 === 0) turn(world)
+    clients.push(world.client())
+    clients.at(-1)?.send({ cmd: "connect", clientId: `device-${at}`, keepalive: 0, ...persistent })
+  }
+  world.settle()
+  world.advance(200)
+  world.settle()
+  expect([outcomes([first]), outcomes(clients)]).toEqual([["all/1,all/2,few,all/3,all/4"], ["all/1,all/2,all/3,all/4"]])
+})
+
+it("a crash in the middle of another writer's record loses it for no session", async () => {
+  const world = await makeWorld()
+  fleet(world, persistent)
+  appendElsewhere(world, "all/1")
+  turn(world)
+  for (const session of world.tenant.registry.values()) session.progressMoved()
+  world.save()
+  turn(world)
+  expect(world.tenant.space.log.dispatched(0)).toBe(0)
+  const restarted = await world.crash()
+  expect(outcomes(Array.from({ length: count }, (_, at) => restarted.connect(`device-${at}`, persistent)))).toEqual(["all/1"])
 })

@@ -78,6 +78,9 @@ export const exchangePublisher = "\u0000amqp"
 /** How long a publish that failed waits for its next try. */
 const retryMs = 1000
 
+/** How often a pause checks whether the receivers have caught up. */
+const pauseCheckMs = 10
+
 /** Of messages that are tried again by choice: how many at most, and their share of the limits. */
 const retriedMax = 10_000
 const retriedShare = 0.1
@@ -124,6 +127,8 @@ export class Delayed {
   private isCatchingUp = false
   /** While this is true, protocols refuse delayed messages from clients. `schedule` ignores it, because dead letters and retries must wait. */
   isHeapFull: () => boolean = () => false
+  /** The owner sets it during a publish whose receivers are behind. Due messages stay here for as long as it is congested. */
+  pausedBy: { isCongested(): boolean } | undefined
 
   private constructor(
     private readonly shard: Shard,
@@ -303,7 +308,8 @@ export class Delayed {
     const recheckMs = !mayChange ? undefined : this.time.nowMs() + recheckPostponedMs
     const nextMs = recheckMs === undefined ? dueMs : Math.min(recheckMs, dueMs ?? recheckMs)
     if ((this.publish ?? this.publishToExchange) === undefined || nextMs === undefined) return
-    this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
+    const delayMs = nextMs - this.time.nowMs()
+    this.stopTimer = this.time.after(this.pausedBy === undefined ? delayMs : Math.max(delayMs, pauseCheckMs), () => this.fire())
   }
 
   private hasFutureStamps(): boolean {
@@ -324,11 +330,13 @@ export class Delayed {
   }
 
   private fire(): void {
+    if (this.pausedBy?.isCongested() === true) return this.arm()
+    this.pausedBy = undefined
     const nowMs = this.time.nowMs()
     if (this.jobs.isEmpty && this.hasFutureStamps()) this.jobs.add(this.restartFutureDelays(nowMs))
     this.jobs.run(firedPerTurnMax)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty; count++) {
+    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty && this.pausedBy === undefined; count++) {
       const id = pop()
       if (id === undefined) break
       const entry = this.entriesById.get(id)

@@ -21,6 +21,9 @@ const matchBytes = 120
 const noMatches: ReadonlyMap<Subscriber, Match> = new Map()
 
 export class Crowd {
+  /** True if it has no snapshot, so that it may resolve to subscriptions that are newer than its message. See `CrowdSnapshots`. */
+  readonly isLate: boolean = false
+
   constructor(
     private readonly filters: ReadonlyArray<Parts>,
     /** The members that get QoS 1 and 2 by way of the log. Both counts are too high if members subscribe to several of the filters. */
@@ -51,6 +54,11 @@ export class Crowd {
       count(isLogged, 1)
     }
     return new Crowd(filters, counts.logged, counts.live, new Map(others.map((match) => [match.subscriber, match])))
+  }
+
+  /** Returns the crowd to which a pass that begins now delivers. */
+  resolve(): Crowd {
+    return this
   }
 
   /** The same crowd for a message of QoS 1 or 2 that only its logged members are to get. */

@@ -19,18 +19,22 @@ const bytesMax = 64 * 1024
 export class CrowdPass<Item extends { readonly message: Message }> implements SlicedWork {
   readonly items: Array<Item> = []
   private sizeBytes = 0
+  private readonly crowd: Crowd
   private readonly matches: Iterator<Match>
 
   constructor(
-    private readonly crowd: Crowd,
+    crowd: Crowd,
     private readonly deliver: (item: Item, match: Match) => void
   ) {
-    this.matches = crowd.matches()
+    this.crowd = crowd.resolve()
+    this.matches = this.crowd.matches()
   }
 
   /** Returns false if the item is for other receivers, or if the pass is full. It must not be called after the first step. */
   add(item: Item, crowd: Crowd | undefined): boolean {
-    if (crowd !== this.crowd || this.items.length >= messagesMax || this.sizeBytes >= bytesMax) return false
+    if (this.items.length >= messagesMax || this.sizeBytes >= bytesMax) return false
+    // The first item is the one that the pass was made for. A late crowd may resolve to another object each time.
+    if (this.items.length > 0 && crowd?.resolve() !== this.crowd) return false
     this.items.push(item)
     this.sizeBytes += item.message.sizeBytes
     return true

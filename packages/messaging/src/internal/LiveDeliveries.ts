@@ -3,7 +3,8 @@
  *
  * Invariants
  * - A message does not overtake a waiting one of the same publisher or of the same topic.
- * - Only a message that expires is dropped here. Publishers that fill the queue are paused, and at its limit the queue is worked off within the call.
+ * - Publishers that fill the queue are paused. If other sources fill it all the same, new messages of QoS 0 are dropped.
+ * - A message of QoS 1 or 2 is dropped only if it expires. As a last resort, the queue is worked off within the call.
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { isForPublisherItself, isLogged } from "../core/Match.js"
@@ -15,10 +16,16 @@ import type { Match, OpenPublish } from "../Subscriber.js"
 import type { Time } from "../Time.js"
 import { Crowd } from "./Crowd.js"
 import { CrowdPass } from "./CrowdPass.js"
+import type { CrowdSnapshots, SnapshotHold } from "./CrowdSnapshots.js"
+
+export interface Congestion {
+  isCongested(): boolean
+}
 
 interface Waiting {
   readonly message: Message
   readonly crowd: Crowd
+  readonly snapshot: SnapshotHold
   /** Whether the members that get QoS 1 and 2 by way of the log get this message too. */
   readonly isForAll: boolean
   /** False also if the message had no time left when it came, as with an interval of 0. It is treated as if it had not waited. */
@@ -31,7 +38,8 @@ interface Waiting {
 /** An estimate of the memory of a waiting message beyond its `sizeBytes` and its crowd. */
 const waitingBytes = 512
 const congestedBytes = 2 * 1024 * 1024
-const bytesMax = 256 * 1024 * 1024
+const droppingBytes = 256 * 1024 * 1024
+const bytesMax = 2 * droppingBytes
 
 const addTo = (counts: Map<string, number>, key: string, by: number): void => {
   const count = (counts.get(key) ?? 0) + by
@@ -42,8 +50,6 @@ const addTo = (counts: Map<string, number>, key: string, by: number): void => {
 export class LiveDeliveries {
   private readonly queue = new Fifo<Waiting>()
   private sizeBytes = 0
-  /** The parts of snapshots whose memory an earlier message has been charged with. */
-  private readonly counted = new WeakSet<object>()
   private readonly countsByTopic = new Map<string, number>()
   private readonly countsByPublisher = new Map<string, number>()
   /** The message that was queued last, as it was given. */
@@ -55,7 +61,8 @@ export class LiveDeliveries {
     private readonly slices: Slices,
     private readonly time: Pick<Time, "nowMs">,
     private readonly counters: SpaceCounters,
-    private readonly noteCongested: (publisher: string, queue: { isCongested(): boolean }) => void
+    private readonly noteCongested: (publisher: string, queue: Congestion) => void,
+    private readonly snapshots: CrowdSnapshots
   ) {}
 
   /** Returns the number of receivers. `isForAll` is for QoS 0, which also the logged subscribers get this way. */
@@ -67,8 +74,22 @@ export class LiveDeliveries {
     const crowd = route.crowd ?? Crowd.of([], members)
     const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
     const outsiderCount = this.now(message, outsiders)
-    if (memberCount > 0) this.enqueue(message, crowd, isForAll)
+    if (memberCount === 0) return outsiderCount
+    if (message.qos === 0 && this.sizeBytes >= droppingBytes) this.counters.broadcastDropped++
+    else this.enqueue(message, this.snapshots.limit(message.topic, crowd), isForAll)
     return memberCount + outsiderCount
+  }
+
+  /** Defined if publishers should wait. It lasts until the messages that wait now are delivered, so a flood of others starves no publisher. */
+  congestion(): Congestion | undefined {
+    if (this.sizeBytes <= congestedBytes) return undefined
+    const last = this.queue.at(this.queue.size - 1) as Waiting
+    return { isCongested: () => !last.isDelivered }
+  }
+
+  pauseIfCongested(publisher: string): void {
+    const congestion = this.congestion()
+    if (congestion !== undefined) this.noteCongested(publisher, congestion)
   }
 
   /** Whether the last call of `deliver` has left this message waiting. */
@@ -114,21 +135,22 @@ export class LiveDeliveries {
   }
 
   private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {
-    const crowdBytes = crowd.countNewBytes(this.counted)
+    const snapshot = this.snapshots.hold(crowd)
     const waiting: Waiting = {
       message: given.compact(),
       crowd,
+      snapshot,
       isForAll,
       canExpire: given.expiresAtMs !== 0 && !given.isExpired(this.time.nowMs()),
       // The first snapshot shares its memory with the route table.
-      sizeBytes: given.sizeBytes + waitingBytes + (this.queue.length === 0 ? 0 : crowdBytes),
+      sizeBytes: given.sizeBytes + waitingBytes + (this.queue.length === 0 ? 0 : snapshot.sizeBytes),
       publish: undefined,
       isDelivered: false
     }
     this.queue.push(waiting)
     this.count(waiting, 1)
     this.last = { given, waiting }
-    if (this.sizeBytes > congestedBytes) this.noteCongested(given.publisher, { isCongested: () => !waiting.isDelivered })
+    this.pauseIfCongested(given.publisher)
     // A delivery can cause a publish, which must not continue the pass that is in the middle of that delivery.
     if (this.isStepping) return
     while (this.sizeBytes > bytesMax) this.step()
@@ -154,6 +176,7 @@ export class LiveDeliveries {
     for (const waiting of items) {
       this.queue.shift()
       this.count(waiting, -1)
+      this.snapshots.release(waiting.snapshot)
       waiting.isDelivered = true
       if (this.last?.waiting === waiting) this.last = undefined
     }

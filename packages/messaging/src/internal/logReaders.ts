@@ -52,13 +52,13 @@ export const readersOf = (
       for (const group of groupsFor(message, route.groups, space.peers?.nodeId)) group.feed?.offer(entry, group)
     },
 
-    /** Subscribers get the message as if it had been published here. The log is past it already, so feeds cannot get it in steps. */
-    appendedElsewhere(entry) {
+    routeOf: ({ message }) => routes.routeWithCrowd(message.topic),
+
+    /** Subscribers get the message as if it had been published here. The log has given it to the logged members of the crowd already. */
+    appendedElsewhere(entry, route = routes.routeWithCrowd(entry.message.topic)) {
       const { message } = entry
-      const route = routes.routeWithCrowd(message.topic)
       live.deliver(message, route, false)
       for (const match of route.logged) deliver(entry, match)
-      for (const match of route.crowd?.matches() ?? []) deliver(entry, match)
       for (const group of route.groups) {
         if (group.feed !== undefined) group.feed.offer(entry, group)
         else dispatchToGroup(group, message)

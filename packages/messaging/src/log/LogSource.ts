@@ -7,15 +7,17 @@
  * - Everything is given out in offset order, once; `dispatched` is one past the last.
  * - A crowd gets a message in steps, before `dispatched` passes it. A feed whose turn has not come thus never claims to be past the message.
  */
+import { Fifo } from "@effectmq/queues/core/Fifo"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { withinReserve } from "@effectmq/storage/withinReserve"
 import type * as Effect from "effect/Effect"
 import { isLogged } from "../core/Match.js"
+import type { Route } from "../core/RouteTable.js"
 import { Slices } from "../core/Slices.js"
 import type { Crowd } from "../internal/Crowd.js"
-import { CrowdPass, crowdStepsPerTurn } from "../internal/CrowdPass.js"
+import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../internal/CrowdPass.js"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
 import { ShardFollower } from "@effectmq/topics/ShardFollower"
@@ -27,7 +29,9 @@ export interface LogSourceReader {
   /** A message that was published here. */
   published(publish: PendingPublish): void
   /** A message that somebody else has appended. */
-  appendedElsewhere(entry: LogEntry): void
+  appendedElsewhere(entry: LogEntry, route?: Route): void
+  /** The route of such a message. The logged members of its crowd get the message before `appendedElsewhere` is called. */
+  routeOf?(entry: LogEntry): Route | undefined
 }
 
 /** Counts the uncommitted messages that other shard groups will read from the log. While there are any, appends must be synced. */
@@ -43,6 +47,14 @@ interface OwnBatch {
   givenCount: number
 }
 
+/** A message that somebody else has appended, from its read until it is given out. */
+interface ForeignEntry extends LogEntry {
+  /** Set when the pass for its crowd begins. */
+  route: Route | undefined
+}
+
+type Pass = CrowdPass<PendingPublish> | CrowdPass<ForeignEntry>
+
 /** Many batches can commit during a pass. After this many messages, the next batch waits for another turn. */
 const givenAtOnceMax = 1000
 
@@ -51,6 +63,8 @@ export class LogSource {
   private readonly follower: ShardFollower
   /** In offset order. */
   private readonly own: Array<OwnBatch> = []
+  /** The rest of the last read, in offset order. It comes before `own`, and nothing more is read until it is given out. */
+  private readonly foreign = new Fifo<ForeignEntry>()
   /** True while messages are given out, or while a crowd gets some. */
   private isGivingOut = false
   /** The crowds of the messages before this offset have got them. */
@@ -77,13 +91,16 @@ export class LogSource {
       }
     )
     this.follower = new ShardFollower(shard, time, run, shard.endOffset(), {
-      limit: () => Math.min(this.own[0]?.baseOffset ?? Number.POSITIVE_INFINITY, shard.committedOffset()),
+      limit: () =>
+        this.foreign.size > 0
+          ? this.follower.position
+          : Math.min(this.own[0]?.baseOffset ?? Number.POSITIVE_INFINITY, shard.committedOffset()),
       take: (batches, from, until) => this.take(batches, from, until)
     })
   }
 
   get dispatched(): number {
-    return this.follower.position
+    return this.foreign.size > 0 ? (this.foreign.peek() as ForeignEntry).offset : this.follower.position
   }
 
   /**
@@ -91,7 +108,8 @@ export class LogSource {
    * `end` is where the committed messages begin that still wait for their turn.
    */
   whenReadable(from: number, callback: (end: number) => void): void {
-    const call = () => callback(this.own[0]?.isCommitted === true ? this.dispatched : Number.POSITIVE_INFINITY)
+    const call = () =>
+      callback(this.foreign.size > 0 || this.own[0]?.isCommitted === true ? this.dispatched : Number.POSITIVE_INFINITY)
     if (this.isGivingOut && from >= this.dispatched) this.afterPass.push(call)
     else call()
   }
@@ -133,7 +151,7 @@ export class LogSource {
   private giveOut(): void {
     if (this.isGivingOut) return
     this.isGivingOut = true
-    let pass: CrowdPass<PendingPublish> | undefined
+    let pass: Pass | undefined
     try {
       for (pass = this.giveOutUntilCrowd(); this.afterPass.length > 0; pass = this.giveOutUntilCrowd()) this.afterPass.shift()?.()
     } finally {
@@ -141,7 +159,7 @@ export class LogSource {
     }
     if (pass === undefined) return this.follower.wake()
     this.isGivingOut = true
-    const end = (pass.items.at(-1) as PendingPublish).offset + 1
+    const end = (pass.items.at(-1) as LogEntry).offset + 1
     pass.run(this.slices, () => {
       this.crowdsServedEnd = end
       this.isGivingOut = false
@@ -150,7 +168,9 @@ export class LogSource {
   }
 
   /** Returns the pass that has to come before the next message can be given out. */
-  private giveOutUntilCrowd(): CrowdPass<PendingPublish> | undefined {
+  private giveOutUntilCrowd(): Pass | undefined {
+    const foreignPass = this.foreign.size > 0 ? this.giveOutForeign() : undefined
+    if (foreignPass !== undefined) return foreignPass
     const { own, follower, source } = this
     const from = follower.position
     for (let batch = own[0]; batch?.isCommitted === true && batch.baseOffset <= follower.position; batch = own[0]) {
@@ -170,6 +190,28 @@ export class LogSource {
       own.shift()
     }
     return undefined
+  }
+
+  private giveOutForeign(): CrowdPass<ForeignEntry> | undefined {
+    const { foreign, reader } = this
+    for (let entry = foreign.peek(); entry !== undefined; entry = foreign.peek()) {
+      const route = entry.route ?? reader.routeOf?.(entry)
+      if (entry.route === undefined && route?.crowd !== undefined && route.crowd.loggedCount > 0)
+        return this.foreignPass(route.crowd)
+      foreign.shift()
+      reader.appendedElsewhere(entry, route)
+    }
+    return undefined
+  }
+
+  private foreignPass(crowd: Crowd): CrowdPass<ForeignEntry> {
+    const pass = new CrowdPass<ForeignEntry>(crowd, deliverIfDue)
+    for (const entry of this.foreign.values()) {
+      const route = this.reader.routeOf?.(entry)
+      if (!pass.add(entry, route?.crowd)) break
+      entry.route = route
+    }
+    return pass
   }
 
   private giveOutNextTurn(): void {
@@ -200,15 +242,16 @@ export class LogSource {
     const { source } = this
     for (const batch of batches) {
       readMessages(batch, undefined, (message, offset) => {
-        if (offset >= from && offset < until) this.reader.appendedElsewhere({ message, source, offset })
+        if (offset >= from && offset < until) this.foreign.push({ message, source, offset, route: undefined })
       })
     }
     this.giveOut()
   }
 }
 
-const deliverIfLogged = (entry: LogEntry, match: Match): void => {
-  if (isLogged(match)) match.subscriber.deliverLogged(entry, match)
+const deliverIfLogged = (publish: PendingPublish, match: Match): void => {
+  if (publish.route.crowd?.isLate === true) deliverIfDue(publish, match)
+  else if (isLogged(match)) match.subscriber.deliverLogged(publish, match)
 }
 
 const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0

@@ -11,6 +11,7 @@ import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { Slices } from "../core/Slices.js"
+import type { Route } from "../core/RouteTable.js"
 import { crowdStepsPerTurn } from "../internal/CrowdPass.js"
 import { SessionHolds } from "../internal/SessionHolds.js"
 import { Arrivals } from "./Arrivals.js"
@@ -47,7 +48,9 @@ export type ReadCallback = (entries: ReadonlyArray<LogEntry>, nextOffset: number
 /** Who gets what is read from the log. */
 export interface LogReaders {
   /** A message that somebody else has appended has committed. */
-  appendedElsewhere(entry: LogEntry): void
+  appendedElsewhere(entry: LogEntry, route?: Route): void
+  /** The route of such a message. The log gives the message to the route's crowd in steps, and then calls `appendedElsewhere`. */
+  routeOf?(entry: LogEntry): Route
   /** Whether a feed that is behind may want messages of the topic. */
   wantsAgain(topic: string): boolean
   /** The entry is read again for the feeds that are behind. */
@@ -98,7 +101,8 @@ export class MessageLog {
   ) {
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
-      appendedElsewhere: (entry: LogEntry) => this.readers.appendedElsewhere(entry)
+      appendedElsewhere: (entry: LogEntry, route?: Route) => this.readers.appendedElsewhere(entry, route),
+      routeOf: (entry: LogEntry) => this.readers.routeOf?.(entry)
     }
     this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader, forwarded, this.crowdSlices))
     const replayed = {

@@ -1,0 +1,70 @@
+/**
+ * Limits the memory of the snapshots that waiting messages keep alive. If subscriptions change between messages, each message has a snapshot
+ * of its own. Wills and messages from other nodes cannot be paused, so at the limit a message waits without a snapshot. It then goes to
+ * the subscribers at the time of its turn, like a message that is read from the log.
+ *
+ * Invariant: memory is released in the order of the holds. A part of a snapshot is charged to its first holder, and later ones share it.
+ */
+import { Fifo } from "@effectmq/queues/core/Fifo"
+import type { Route, RouteTable } from "../core/RouteTable.js"
+import { Crowd } from "./Crowd.js"
+
+const snapshotBytesMax = 32 * 1024 * 1024
+/** The first snapshot of a large fleet shares its memory with the route table, and must not reach the limit by itself. */
+const chargeBytesMax = snapshotBytesMax / 4
+
+export interface SnapshotHold {
+  readonly sizeBytes: number
+  isReleased: boolean
+}
+
+/** Keeps only the counts of a snapshot. */
+class LateCrowd extends Crowd {
+  override readonly isLate = true
+
+  constructor(
+    private readonly routes: RouteTable,
+    private readonly topic: string,
+    { liveCount, loggedCount }: Crowd
+  ) {
+    super([], loggedCount, liveCount)
+  }
+
+  override resolve(): Crowd {
+    const { crowd, direct } = this.routes.routeWithCrowd(this.topic)
+    if (crowd !== undefined) return crowd
+    const members = direct.filter(({ subscriber }) => subscriber.crowdKey !== undefined)
+    return Crowd.of([], members)
+  }
+}
+
+export class CrowdSnapshots {
+  private sizeBytes = 0
+  private readonly counted = new WeakSet<object>()
+  private readonly holds = new Fifo<SnapshotHold>()
+
+  constructor(private readonly routes: RouteTable) {}
+
+  /** Returns the crowd that a waiting message may keep. */
+  limit(topic: string, crowd: Crowd): Crowd {
+    return this.sizeBytes < snapshotBytesMax ? crowd : new LateCrowd(this.routes, topic, crowd)
+  }
+
+  limitRoute(route: Route): Route {
+    const crowd = route.crowd && this.limit(route.topic, route.crowd)
+    return crowd === route.crowd ? route : { ...route, crowd, received: undefined }
+  }
+
+  hold(crowd: Crowd): SnapshotHold {
+    const hold = { sizeBytes: Math.min(crowd.countNewBytes(this.counted), chargeBytesMax), isReleased: false }
+    this.sizeBytes += hold.sizeBytes
+    this.holds.push(hold)
+    return hold
+  }
+
+  /** It may be called more than once. */
+  release(hold: SnapshotHold): void {
+    hold.isReleased = true
+    while (this.holds.peek()?.isReleased === true) this.sizeBytes -= (this.holds.shift() as SnapshotHold).sizeBytes
+  }
+}
