@@ -47,7 +47,7 @@ interface OwnBatch {
   givenCount: number
 }
 
-/** A message that somebody else has appended, from its read until it is given out. */
+/** A message of another writer that has been read and is not delivered yet. */
 interface ForeignEntry extends LogEntry {
   /** Set when the pass for its crowd begins. */
   route: Route | undefined
