@@ -10,6 +10,21 @@ import { expect, it } from "vitest"
 import * as ClientClaims from "../src/cluster/ClientClaims.js"
 import type { SessionRegistry } from "../src/SessionRegistry.js"
 
+const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
+
+const startClaims = (links: MemoryNodes, time: ManualTime, groupId: number, sessions: object) =>
+  Effect.gen(function* () {
+    const registry = sessions as SessionRegistry
+    const nodes: BrokerNodes = {
+      transport: Context.get(yield* Layer.build(links.layer(groupId)), NodeTransport),
+      alive: () => targets,
+      lost: () => [],
+      keeperOf: () => targets[0],
+      onChange: () => () => {}
+    }
+    yield* ClientClaims.make({ nodes, time, registries: () => [["default", registry]], registry: () => registry, log: () => {} })
+  })
+
 it.each([
   { reconnects: false, droppedIn: 1 },
   { reconnects: true, droppedIn: 2 }
@@ -17,7 +32,6 @@ it.each([
   Effect.gen(function* () {
     const links = new MemoryNodes()
     const time = new ManualTime()
-    const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
     const seenAtMsByGroup = new Map([
       [1, 100],
       [2, 200]
@@ -25,27 +39,15 @@ it.each([
     const dropped: Array<number> = []
     for (const groupId of [2, 1]) {
       const registry = {
-        values: () => (groupId === 1 ? [{ clientId: "device" }] : []).values(),
+        values: () =>
+          (groupId === 1 ? [{ clientId: "device", createdAtMs: 1, connectedAtMs: seenAtMsByGroup.get(1) }] : []).values(),
         seenAtMs: () => {
           if (groupId === 2 && reconnects) seenAtMsByGroup.set(1, 300)
           return seenAtMsByGroup.get(groupId)
         },
         leave: () => dropped.push(groupId)
-      } as unknown as SessionRegistry
-      const nodes: BrokerNodes = {
-        transport: Context.get(yield* Layer.build(links.layer(groupId)), NodeTransport),
-        alive: () => targets,
-        lost: () => [],
-        keeperOf: () => targets[0],
-        onChange: () => () => {}
       }
-      yield* ClientClaims.make({
-        nodes,
-        time,
-        registries: () => [["default", registry]],
-        registry: () => registry,
-        log: () => {}
-      })
+      yield* startClaims(links, time, groupId, registry)
     }
     const advanced = () => {
       time.advance(500)
@@ -55,3 +57,27 @@ it.each([
     expect(dropped[0]).toBe(droppedIn)
   }).pipe(Effect.scoped, Effect.runPromise)
 )
+
+it("pauses between the questions of a long comparison, and finishes it", () =>
+  Effect.gen(function* () {
+    const links = new MemoryNodes()
+    const time = new ManualTime()
+    const sessions = Array.from({ length: 1200 }, (_, at) => ({ clientId: `device-${at}`, createdAtMs: 1, connectedAtMs: 100 }))
+    const askedAtMs: Array<number> = []
+    for (const groupId of [2, 1]) {
+      const registry = {
+        values: () => (groupId === 1 ? sessions : []).values(),
+        seenAtMs: () => {
+          askedAtMs.push(time.nowMs())
+          return 0
+        }
+      }
+      yield* startClaims(links, time, groupId, registry)
+    }
+    const advanced = () => {
+      time.advance(500)
+      return askedAtMs.length
+    }
+    yield* Effect.promise(() => expect.poll(advanced, { timeout: 20_000 }).toBe(sessions.length))
+    expect(new Set(askedAtMs).size).toBe(3)
+  }).pipe(Effect.scoped, Effect.runPromise))

@@ -16,6 +16,7 @@ import type { SessionRegistry } from "../SessionRegistry.js"
 import { ClientDirectory, type DirectoryParts } from "../internal/ClientDirectory.js"
 import { DirectoryCaller } from "../internal/DirectoryCaller.js"
 import { type ClaimHandler, claimCalls } from "../internal/claimCalls.js"
+import { seenAtMs as seenAtMsOf } from "../internal/sessionTimes.js"
 import type { Claim, Compared, Found, Granted } from "./ClaimWords.js"
 import { ClientIdKeeper, claimMsMax, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
@@ -38,6 +39,8 @@ const againMs = 50
 const keeperMsMax = 5_000
 /** Sessions in one question. A turn may have a question and an answer for every other group. */
 const comparedMax = 500
+/** Between two questions of a long comparison. Without a pause, comparisons take a quarter of the processor time of a takeover. */
+const comparePauseMs = 10
 const compareAgainMs = 500
 
 export interface ClientClaims {
@@ -213,20 +216,24 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       const key = keyOf(tenant, String(groupIdOf(target)))
       if (comparing.has(key)) return compareLater(groupIdOf(target))
       const sessions = registry.values()
-      const askNext = (isAnswered: boolean): void => {
+      const askLater = (isAnswered: boolean): void => {
+        if (isAnswered) time.after(comparePauseMs, askNext)
+        else comparing.delete(key)
+      }
+      const askNext = (): void => {
         comparing.delete(key)
-        if (!isAnswered || isOver) return
+        if (isOver) return
         const some: Array<readonly [string, number]> = []
         while (some.length < comparedMax) {
           const { done, value } = sessions.next()
           if (done === true) break
-          some.push([value.clientId, registry.seenAtMs(value.clientId)])
+          some.push([value.clientId, seenAtMsOf(value)])
         }
         const hasMore = some.length === comparedMax
         if (hasMore) comparing.add(key)
-        if (some.length > 0) compareWith(target, tenant, some, hasMore ? askNext : undefined)
+        if (some.length > 0) compareWith(target, tenant, some, hasMore ? askLater : undefined)
       }
-      askNext(true)
+      askNext()
     }
     /** Until the group has answered, or is fenced. */
     const compare = (groupId: number): void => {
