@@ -130,6 +130,15 @@ const beginPause = (): (() => number) => {
   }
 }
 
+/** Registers a job that pauses by other means. The result is called when the job continues, and returns a test of whether its time is over. */
+export const shareNextTurn = (): (() => () => boolean) => {
+  const endPause = beginPause()
+  return () => {
+    const untilMs = endPause()
+    return () => performance.now() >= untilMs
+  }
+}
+
 /**
  * Makes the pause for one long job, which runs it between its items. The pause lets the event loop turn once the job has taken 10 ms since
  * the last turn, or less if other jobs run too, and otherwise does nothing. Whatever the job reads may have changed after a pause.

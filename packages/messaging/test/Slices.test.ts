@@ -1,6 +1,7 @@
 import { type SlicedWork, Slices } from "@effectmq/messaging/core/Slices"
+import { makeSlices } from "@effectmq/messaging/makeSlices"
 import * as fc from "fast-check"
-import { describe, expect, it, vi } from "vitest"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 
 class Counted implements SlicedWork {
@@ -41,6 +42,29 @@ describe("Slices", () => {
         expect(slices.pendingCount).toBe(0)
       })
     )
+  })
+
+  it("shares the time of a turn with the work of other tenants", () => {
+    let nowMs = 0
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+    onTestFinished(() => clock.mockRestore())
+    const time = new ManualTime()
+    const works = Array.from({ length: 10 }, () => new Counted(10_000))
+    for (const work of works) {
+      const step = (): boolean => {
+        nowMs += 0.01
+        return work.step()
+      }
+      makeSlices(time).run({ step })
+    }
+    // The first steps are limited only by their number.
+    expect(works.map(({ done }) => done)).toEqual(works.map(() => 2000))
+    while (time.pending > 0) {
+      const fromMs = nowMs
+      time.endTurn()
+      expect(nowMs - fromMs).toBeLessThan(35)
+    }
+    expect(works.every(({ done }) => done === 10_000)).toBe(true)
   })
 
   it("does not search the waiting work from the start for each piece", () => {

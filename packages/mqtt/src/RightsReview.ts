@@ -10,7 +10,8 @@
  * Changes gather until the next look, a few a second. Sessions are gone through in small steps, and where a change names a client id
  * only that one.
  */
-import { Slices } from "@effectmq/messaging/core/Slices"
+import type { Slices } from "@effectmq/messaging/core/Slices"
+import { makeSlices } from "@effectmq/messaging/makeSlices"
 import type { Rights, RightsChange } from "@effectmq/security/Rights"
 import type { Session } from "./core/Session.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
@@ -57,7 +58,7 @@ export class RightsReview {
   private ended = { clients: 0, sessions: 0 }
 
   constructor(private readonly parts: RightsReviewParts) {
-    this.slices = new Slices(parts.afterTick)
+    this.slices = makeSlices(parts)
   }
 
   changed(change: RightsChange): void {

@@ -11,7 +11,8 @@
  * - A will that is being published is in the shard before the session that it was of is without it.
  */
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
-import { Slices } from "@effectmq/messaging/core/Slices"
+import type { Slices } from "@effectmq/messaging/core/Slices"
+import { makeSlices } from "@effectmq/messaging/makeSlices"
 import type { Time } from "@effectmq/messaging/Time"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -91,7 +92,7 @@ export class SessionWriter implements ChangedState<Write> {
     this.writer = new StateWriter(shard, time, this)
     this.changesPerRoundMax = Math.ceil(changesPerTurnMax / shardCount)
     this.roundLimit = Math.ceil(changesPerTurnAtFirst / shardCount)
-    this.slices = new Slices((task) => time.afterTick(task), Math.ceil(failuresPerTurnMax / shardCount))
+    this.slices = makeSlices(time, Math.ceil(failuresPerTurnMax / shardCount))
   }
 
   /** The sessions that wait for a round. */

@@ -3,7 +3,7 @@
  * at the start of the server or when its first client comes.
  */
 import type { MessagingService } from "@effectmq/messaging/Messaging"
-import { Slices } from "@effectmq/messaging/core/Slices"
+import { makeSlices } from "@effectmq/messaging/makeSlices"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { sameData } from "@effectmq/schemas/config/Live"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
@@ -262,7 +262,7 @@ export class TenantTable {
         pipeline: this.pipeline,
         options,
         counters: new SessionCounters(),
-        slices: new Slices((task) => space.time.afterTick(task)),
+        slices: makeSlices(space.time),
         exclusiveByFilter: new ExclusiveFilters<Session>(space),
         dropping: this.dropping,
         nowMs,

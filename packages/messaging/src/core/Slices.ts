@@ -1,6 +1,7 @@
 /**
- * Long work in small steps, so that nobody waits for it: some at once, the rest turn by turn of the event loop. Pieces of work
- * take turns with each other.
+ * Runs long work in small steps: some at once, and the rest in later turns of the event loop. Pieces of work take turns with each other.
+ *
+ * The first steps are limited only by their number, so short work never depends on the speed of the machine.
  */
 
 export interface SlicedWork {
@@ -22,12 +23,16 @@ export class Slices {
   private stepsLeft: number
   private running = false
   private scheduled = false
+  /** Set while work waits for the next turn. */
+  private endPause: (() => () => boolean) | undefined
 
   constructor(
     /** Runs a task in the next turn of the event loop. */
     private readonly afterTick: (task: () => void) => void,
     /** Steps of all work together within one turn. */
-    private readonly stepsPerTurn = 2000
+    private readonly stepsPerTurn = 2000,
+    /** Also limits the time of the turns in which work continues. See `shareNextTurn` in Ticks.ts. */
+    private readonly shareNextTurn?: () => () => () => boolean
   ) {
     this.stepsLeft = stepsPerTurn
   }
@@ -39,10 +44,7 @@ export class Slices {
   /** Does the work until its `step` says that there is no more to do now. What is already under way goes on. */
   run(work: SlicedWork): void {
     this.waiting.add(work)
-    if (!this.scheduled) {
-      this.scheduled = true
-      this.afterTick(() => this.turn())
-    }
+    this.scheduleTurn()
     this.goOn()
   }
 
@@ -60,14 +62,19 @@ export class Slices {
   private turn(): void {
     this.scheduled = false
     this.stepsLeft = this.stepsPerTurn
-    this.goOn()
-    if (this.waiting.size > 0 && !this.scheduled) {
-      this.scheduled = true
-      this.afterTick(() => this.turn())
-    }
+    const isTimeOver = this.endPause?.()
+    this.endPause = undefined
+    this.goOn(isTimeOver)
+    if (this.waiting.size > 0) this.scheduleTurn()
   }
 
-  private goOn(): void {
+  private scheduleTurn(): void {
+    if (this.scheduled) return
+    this.scheduled = true
+    this.afterTick(() => this.turn())
+  }
+
+  private goOn(isTimeOver?: () => boolean): void {
     if (this.running) return
     this.running = true
     try {
@@ -75,7 +82,9 @@ export class Slices {
         const work = this.nextWaiting.next().value as SlicedWork
         this.waiting.delete(work)
         if (this.someStepsOf(work)) this.waiting.add(work)
+        if (isTimeOver?.() === true) this.stepsLeft = 0
       }
+      if (this.waiting.size > 0) this.endPause ??= this.shareNextTurn?.()
     } finally {
       this.running = false
     }

@@ -15,7 +15,7 @@ import { withinReserve } from "@effectmq/storage/withinReserve"
 import type * as Effect from "effect/Effect"
 import { isLogged } from "../core/Match.js"
 import type { Route } from "../core/RouteTable.js"
-import { Slices } from "../core/Slices.js"
+import { makeSlices } from "../makeSlices.js"
 import type { Crowd } from "../internal/Crowd.js"
 import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../internal/CrowdPass.js"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
@@ -79,7 +79,7 @@ export class LogSource {
     run: (effect: Effect.Effect<void>) => void,
     private readonly reader: LogSourceReader,
     private readonly forwarded: ForwardedAppends = { pending: 0 },
-    private readonly slices = new Slices((task) => time.afterTick(task), crowdStepsPerTurn)
+    private readonly slices = makeSlices(time, crowdStepsPerTurn)
   ) {
     this.writer = new ShardWriter<PendingPublish>(
       withinReserve(shard),

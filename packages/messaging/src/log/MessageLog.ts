@@ -10,7 +10,8 @@ import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { Slices } from "../core/Slices.js"
+import type { Slices } from "../core/Slices.js"
+import { makeSlices } from "../makeSlices.js"
 import type { Route } from "../core/RouteTable.js"
 import { crowdStepsPerTurn } from "../internal/CrowdPass.js"
 import { SessionHolds } from "../internal/SessionHolds.js"
@@ -79,7 +80,7 @@ export class MessageLog {
   private open: Array<PendingPublish> = []
   private readonly replays: ReadonlyArray<LogReplay>
   /** Paces all deliveries to the tenant's crowds. */
-  readonly crowdSlices = new Slices((task) => this.time.afterTick(task), crowdStepsPerTurn)
+  readonly crowdSlices: Slices
   /** The tenant's space, once it is there. */
   readers: LogReaders = nobody
   recorder: TrimRecorder | undefined = undefined
@@ -99,6 +100,7 @@ export class MessageLog {
     readonly arrivals = new Arrivals(time),
     readonly forwarded: ForwardedAppends = { pending: 0 }
   ) {
+    this.crowdSlices = makeSlices(time, crowdStepsPerTurn)
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
       appendedElsewhere: (entry: LogEntry, route?: Route) => this.readers.appendedElsewhere(entry, route),

@@ -9,7 +9,7 @@ import { runInSteps } from "@effectmq/schemas/Ticks"
 import { keeperAmong, type Peer } from "../../BrokerNodes.js"
 import { Barrier } from "../../core/Barrier.js"
 import { RouteBatches } from "../../core/RouteBatches.js"
-import { Slices } from "../../core/Slices.js"
+import { makeSlices } from "../../makeSlices.js"
 import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { RetainedOwners } from "../../SpacePeers.js"
@@ -84,7 +84,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   private readonly feedsByRouter = new Map<string, RouteFeed>()
   private readonly changedRoutes = new Set<TenantPeers>()
   private readonly changedWills = new Set<TenantPeers>()
-  private readonly slices: Slices
+  private readonly slices: ReturnType<typeof makeSlices>
   private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
   private isMarked = false
   private readonly batches: RouteBatches
@@ -100,7 +100,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.groupId = parts.groupId
     this.start = parts.start
     this.router = parts.router
-    this.slices = new Slices((task) => time.afterTick(task))
+    this.slices = makeSlices(time)
     const processCount = () => this.feedsByRouter.size
     this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
     this.outage = new OwnOutage(time, () => this.tenants())

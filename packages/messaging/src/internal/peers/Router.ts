@@ -8,7 +8,8 @@
 import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { msUntilTick } from "@effectmq/schemas/Ticks"
 import { PeerTable, RouteSource } from "../../core/PeerTable.js"
-import { Slices } from "../../core/Slices.js"
+import type { Slices } from "../../core/Slices.js"
+import { makeSlices } from "../../makeSlices.js"
 import type { Time } from "../../Time.js"
 
 /** A group that is active in this process. */
@@ -56,7 +57,7 @@ export class Router {
     random: () => number
   ) {
     this.id = Math.floor(random() * 2 ** 52).toString(36)
-    this.slices = new Slices((task) => time.afterTick(task))
+    this.slices = makeSlices(time)
   }
 
   join(member: RouterMember): void {

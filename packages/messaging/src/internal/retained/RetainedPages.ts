@@ -7,7 +7,8 @@
  * Small reads therefore never wait behind large ones, here or in the window of `RetainedCaller`, and a reader that has gone leaves no state.
  */
 import type { WhenOwned } from "@effectmq/cluster/Ownership"
-import { Slices } from "../../core/Slices.js"
+import type { Slices } from "../../core/Slices.js"
+import { makeSlices } from "../../makeSlices.js"
 import { hasWildcard, isNodeFigure } from "../../core/TopicFilter.js"
 import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
@@ -66,7 +67,7 @@ export class RetainedPages {
     private readonly whenOwned: WhenOwned = (callback) => callback()
   ) {
     this.searches = new RetainedSearches(time, (name) => this.serveWaiting(name), resultBytesMax)
-    this.shortSearches = new Slices((task) => time.afterTick(task), shortSearchesPerTurn)
+    this.shortSearches = makeSlices(time, shortSearchesPerTurn)
   }
 
   /** `isLocal`: the reader is a client of this group, and gets this node's figures below `$SYS/` too. */

@@ -7,7 +7,8 @@
  * - A result is evicted only after a reader has finished it or its lease has ended, so readers make progress however many filters compete.
  * - A queued search is cancelled when its readers stop asking for it.
  */
-import { Slices } from "../../core/Slices.js"
+import type { Slices } from "../../core/Slices.js"
+import { makeSlices } from "../../makeSlices.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
 import { OrderedTopics } from "./OrderedTopics.js"
@@ -51,7 +52,7 @@ export class RetainedSearches {
     private readonly onResult: (name: string) => void,
     private readonly resultBytesMax = 64 * 1024 * 1024
   ) {
-    this.slices = new Slices((task) => time.afterTick(task), 10_000)
+    this.slices = makeSlices(time, 10_000)
   }
 
   has(name: string): boolean {

@@ -1,0 +1,10 @@
+/**
+ * Makes `Slices` that share the time of a turn with all other long jobs of the process. Every tenant and shard group has its own `Slices`,
+ * so a limit of steps for each would not limit the turn.
+ */
+import { shareNextTurn } from "@effectmq/schemas/Ticks"
+import { Slices } from "./core/Slices.js"
+import type { Time } from "./Time.js"
+
+export const makeSlices = (time: Pick<Time, "afterTick">, stepsPerTurn?: number): Slices =>
+  new Slices((task) => time.afterTick(task), stepsPerTurn, shareNextTurn)
