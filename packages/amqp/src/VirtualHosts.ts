@@ -332,8 +332,9 @@ export class VirtualHosts {
       },
       foreignTopic: (queue) => queues.foreignTopic?.(tenant, queue),
       defaultQueueType: () => definitions.defaultQueueType?.(tenant),
+      // A detached host gets no changes, and counts as restoring for as long as it exists.
       awaitsBindings: ({ durable, name }) =>
-        durable && this.backlog.mayGetBindings(host) && definitions.isSource?.(tenant, name) === true,
+        durable && (host.isRestoring || this.backlog.mayGetBindings(host)) && definitions.isSource?.(tenant, name) === true,
       keep: (changes, kept, expected) => {
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []

@@ -16,6 +16,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
 import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.js"
+import type { VirtualHost } from "../src/exchanges/VirtualHost.js"
 import { smallDeltaEntriesMax } from "../src/internal/largeChange.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
@@ -85,7 +86,8 @@ const start = async () => {
     for (const listener of listeners) listener(delta)
   }
   await write("put", [queue])
-  return { definitions, missed, open: () => Effect.runPromise(hosts.open("default")), routes, show, watcher, write }
+  const open = () => Effect.runPromise(hosts.open("default"))
+  return { definitions, hosts, missed, open, routes, show, watcher, write }
 }
 
 /** Returns the value of `look` in each turn of the event loop until `isDone`. */
@@ -205,6 +207,73 @@ it("deletes an auto-delete exchange whose last binding goes in a large delta", a
   show(await missed(() => write("deleted", [fromOrders]).then(() => write("put", bindingsOf(many)))))
   await open()
   await vi.waitFor(() => expect(topology.exchange("orders")).toBeUndefined())
+})
+
+const deleteIfUnused = (host: VirtualHost) => new Promise((resolve) => host.deleteExchange("orders", true, resolve))
+
+it("refuses to delete an exchange as unused while its binding waits to be applied", async () => {
+  const { definitions, missed, open, show, write } = await start()
+  await write("put", [exchangeOf(false)])
+  const host = await open()
+  show(await missed(() => write("put", [...bindingsOf(many), fromOrders])))
+  await expect(deleteIfUnused(host)).rejects.toThrow("in use")
+  expect(definitions.count?.("default")).toBe(many + 3)
+})
+
+it("refuses to delete an exchange as unused that was bound after a detached virtual host had read it", async () => {
+  const { hosts, write } = await start()
+  await write("put", [exchangeOf(false)])
+  const host = await Effect.runPromise(hosts.detached("default"))
+  await write("put", [fromOrders])
+  await expect(deleteIfUnused(host)).rejects.toThrow("in use")
+  await write("deleted", [fromOrders])
+  expect(await deleteIfUnused(host)).toBeUndefined()
+})
+
+it("keeps an auto-delete exchange that loses a transient queue while a stored binding waits to be applied", async () => {
+  const { definitions, missed, open, show, write } = await start()
+  await write("put", [exchangeOf(true)])
+  const [host, connection] = [await open(), {}]
+  const own = { name: "own", durable: false, autoDelete: false, arguments: emptyTable }
+  await new Promise((resolve) => host.declareQueue(own, connection, connection, resolve))
+  await new Promise((resolve) => host.bind({ ...bindingOf("own"), source: "orders", destination: "own" }, resolve))
+  show(await missed(() => write("put", [...bindingsOf(many), fromOrders])))
+  host.release(connection)
+  // This request waits for any deletion that has begun.
+  await new Promise((resolve) => host.bind({ ...bindingOf("kept"), source: "orders" }, resolve))
+  expect(definitions.count?.("default")).toBe(many + 3)
+})
+
+it("deletes an auto-delete exchange whose last queue ends while the virtual host is behind", async () => {
+  const { missed, open, show, write } = await start()
+  await write("put", [exchangeOf(true), fromOrders])
+  const host = await open()
+  const others = Array.from({ length: many }, (_, at): Definition => {
+    return { kind: "binding", binding: { ...bindingOf(`k${at}`), destination: "amq.fanout", destinationKind: "exchange" } }
+  })
+  show(await missed(() => write("put", others)))
+  host.ended(host.queueNamed("jobs", undefined).queue)
+  await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { timeout: 10_000 })
+})
+
+it("keeps an auto-delete exchange whose binding is replaced during the restore", async () => {
+  const { definitions, hosts, missed, open, show, write } = await start()
+  show(await missed(() => write("put", [exchangeOf(true), fromOrders, ...bindingsOf(many)])))
+  const opening = open()
+  await new Promise(setImmediate)
+  const next = { ...bindingOf("next"), source: "orders" }
+  await Effect.runPromise(
+    definitions.submit("default", [
+      { change: "deleted", definition: fromOrders },
+      { change: "put", definition: { kind: "binding", binding: next } }
+    ])
+  )
+  expect(hosts.get("default")?.isRestoring).toBe(true)
+  const host = await opening
+  // This write follows any deletion that the virtual host has asked for.
+  await new Promise((resolve) => host.bind(bindingOf("k0"), resolve))
+  expect(definitions.count?.("default")).toBe(many + 3)
+  expect(host.exchangeNamed("orders").bindingsByKey.valueArray()).toEqual([next])
 })
 
 it("lets a new client wait until the virtual host has caught up", async () => {

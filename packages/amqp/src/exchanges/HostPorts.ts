@@ -51,7 +51,7 @@ export interface HostPorts extends RouterPorts {
   readonly defaultQueueType?: () => string | undefined
   /** Keeps durable definitions, or forgets them, as `DefinitionsService.submit` does. */
   readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done, expected?: ReadonlyArray<Definition>) => void
-  /** Whether an exchange only looks unused, because its stored bindings have yet to be applied. It is not deleted automatically then. */
+  /** Whether an exchange only looks unused, because its stored bindings have yet to be applied. It counts as used then. */
   readonly awaitsBindings?: ((exchange: ExchangeDeclaration) => boolean) | undefined
   /** As `DefinitionsService.find`. */
   readonly find?: ((definition: Definition) => Definition | undefined) | undefined

@@ -10,6 +10,7 @@ import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../queue/Queue.js"
+import { AutoDeletions } from "../internal/AutoDeletions.js"
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { giveRecent } from "../internal/giveRecent.js"
 import { guarded } from "../internal/guarded.js"
@@ -43,8 +44,7 @@ export class VirtualHost implements QueueHost {
   /** In a cluster. */
   readonly peers?: HostPeers
   private readonly opening = new OpeningQueues((binding) => this.addBinding(binding))
-  /** Exchanges that have lost a binding and are still to be looked at: a chain of auto-delete ones goes without recursion. */
-  private readonly unbound = new Set<string>()
+  private readonly autoDeletions: AutoDeletions
   protected readonly deletions: Deletions
   protected readonly removals: Removals
   private readonly conditionalDeletions: ConditionalDeletions
@@ -62,6 +62,11 @@ export class VirtualHost implements QueueHost {
     this.removals = new Removals(this.topology, { leave: (gone) => this.leave(gone), endQueue: (one) => this.endQueue(one) })
     this.deletions = new Deletions(this.topology, ports.keep, this.removals, this.opening, ports.bindingsFrom)
     this.conditionalDeletions = new ConditionalDeletions(this)
+    this.autoDeletions = new AutoDeletions(this.topology, this.router.gate, {
+      isUsed: (exchange) => this.deletions.isUsed(exchange),
+      awaitsBindings: ({ declaration }) => ports.awaitsBindings?.(declaration) === true,
+      end: (exchange) => this.endExchange(exchange, true, () => {})
+    })
   }
 
   get topicsLoad(): TopicsLoad | undefined {
@@ -166,7 +171,7 @@ export class VirtualHost implements QueueHost {
     const { declaration, name } = exchange
     if (exchange.isDeleted) return done(undefined)
     if (this.deletions.defers("exchange", name, done, () => this.endExchange(exchange, ifUnused, done))) return
-    if (ifUnused && this.deletions.isUsed(exchange))
+    if (ifUnused && (this.deletions.isUsed(exchange) || this.ports.awaitsBindings?.(declaration) === true))
       throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
     const stored: Done = (error) => {
       if (error instanceof UnknownOutcome && ifUnused) error.withdraw(() => {})
@@ -442,11 +447,11 @@ export class VirtualHost implements QueueHost {
         // A transient queue may have the name of a stored one that has no id.
         if (hosted !== undefined && isKept(hosted) && amqpIdOf(hosted.definition) === amqpIdOf(definition.queue))
           this.endQueue(hosted)
-        this.endUnusedSources([...this.opening.release(definition.queue.name)])
+        this.autoDeletions.check([...this.opening.release(definition.queue.name)])
         break
       }
       case "binding":
-        if (this.opening.cancel(definition.binding)) this.endUnusedSources([definition.binding])
+        if (this.opening.cancel(definition.binding)) this.autoDeletions.check([definition.binding])
         if (!this.opening.hasFailed(definition.binding) && this.topology.unbind(definition.binding))
           this.leave([definition.binding])
         break
@@ -462,20 +467,7 @@ export class VirtualHost implements QueueHost {
 
   private leave(bindings: ReadonlyArray<Binding>): void {
     for (const binding of bindings) if (binding.source === sharedExchange) this.ports.changed(binding, -1)
-    this.endUnusedSources(bindings)
-  }
-
-  /** An auto-delete exchange is deleted with its last binding. */
-  private endUnusedSources(bindings: ReadonlyArray<Binding>): void {
-    const isWalking = this.unbound.size > 0
-    for (const { source } of bindings) this.unbound.add(source)
-    if (isWalking) return
-    for (const name of this.unbound) {
-      const exchange = this.topology.exchange(name)
-      const isUnused = exchange?.declaration.autoDelete === true && !this.deletions.isUsed(exchange)
-      if (isUnused && this.ports.awaitsBindings?.(exchange.declaration) !== true) this.endExchange(exchange, true, () => {})
-      this.unbound.delete(name)
-    }
+    this.autoDeletions.check(bindings)
   }
 
   private openQueue(definition: QueueDefinition, owner: object | undefined, done: Done<HostedQueue>): void {

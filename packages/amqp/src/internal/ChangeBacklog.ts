@@ -37,10 +37,8 @@ export class ChangeBacklog<Host extends ChangedHost> {
   /** The queues and exchanges that writes named while their host was behind. All writes of one deletion name the same object. */
   private readonly namedWhileBehind = new WeakSet<Definition>()
   private isStopped = false
-  /** True while a change is being applied that new bindings may follow. */
+  /** True while a small change is being applied that new bindings may follow. */
   private mayBindingsFollow = false
-  /** The hosts that are at work in `stepsBefore`. New bindings may follow that too. */
-  private readonly preparing = new Set<Host>()
 
   constructor(
     private readonly apply: (host: Host, change: DefinitionChange, done?: () => void) => void,
@@ -107,9 +105,9 @@ export class ChangeBacklog<Host extends ChangedHost> {
     )
   }
 
-  /** Whether the host may have applied the removal of an exchange's old bindings, and not yet its new ones. */
+  /** Whether the host may have yet to apply a stored binding. */
   mayGetBindings(host: Host): boolean {
-    return this.mayBindingsFollow || this.preparing.has(host)
+    return this.mayBindingsFollow || this.isBehind(host)
   }
 
   /**
@@ -152,29 +150,21 @@ export class ChangeBacklog<Host extends ChangedHost> {
 
   private *applyEach(host: Host, changes: Changes, openings: Set<Effect.Latch> | undefined): Generator<void, void> {
     for (const change of changes) {
-      for (let steps = host.stepsBefore(change); steps !== undefined && !this.isStopped; steps = host.stepsBefore(change))
-        yield* this.prepare(host, steps)
-      if (this.isStopped) return
-      yield this.applyOne(host, change, true, openings && change.definition.kind === "queue" ? track(openings) : undefined)
-    }
-  }
-
-  private *prepare(host: Host, steps: Iterable<void>): Generator<void, void> {
-    this.preparing.add(host)
-    try {
-      for (const _ of steps) {
-        yield
-        if (this.isStopped) return
+      for (let steps = host.stepsBefore(change); steps !== undefined && !this.isStopped; steps = host.stepsBefore(change)) {
+        for (const _ of steps) {
+          yield
+          if (this.isStopped) return
+        }
       }
-    } finally {
-      this.preparing.delete(host)
+      if (this.isStopped) return
+      yield this.apply(host, change, openings && change.definition.kind === "queue" ? track(openings) : undefined)
     }
   }
 
-  private applyOne(host: Host, change: DefinitionChange, mayBindingsFollow: boolean, done?: () => void): void {
+  private applyOne(host: Host, change: DefinitionChange, mayBindingsFollow: boolean): void {
     this.mayBindingsFollow = mayBindingsFollow
     try {
-      this.apply(host, change, done)
+      this.apply(host, change)
     } finally {
       this.mayBindingsFollow = false
     }
