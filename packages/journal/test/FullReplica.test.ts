@@ -59,8 +59,8 @@ const startOn = async (disk: SimulatedDisk) => {
       }
       await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
     },
-    beginCopy: () => {
-      const wanted = replica.shards.states().filter(({ key }) => key.includes("kept"))
+    beginCopy: async () => {
+      const wanted = (await replica.shards.states()).filter(({ key }) => key.includes("kept"))
       return replica.beginCopy(writer, lineage, wanted)
     }
   }

@@ -46,7 +46,7 @@ it("forgets the retention of an earlier journal, which may have been raised sinc
   withExpired(async (replica) => {
     await replica.dissolve()
     await replica.found(2)
-    expect(replica.shards.states()).toEqual([{ key, born: 0, end: 1, options: { durability: "fsync", cleanup: "delete" } }])
+    expect(await replica.shards.states()).toEqual([{ key, born: 0, end: 1, options: { durability: "fsync", cleanup: "delete" } }])
   }))
 
 it("refuses the owner of an older epoch", () =>

@@ -96,6 +96,19 @@ it("finds out in steps whether a copy would remove records", async () => {
   expect(await pauses(() => set.hasRecordsOutside(states))).toBe(true)
 })
 
+it("reads the states of its shards in steps, and names each shard once although they change meanwhile", async () => {
+  const { set, states } = withTrimmedShards(100)
+  let nowMs = 0
+  const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  onTestFinished(() => slowMachine.mockRestore())
+  const reading = set.states()
+  const [[firstKey, first], [lastKey]] = [[...set.held][0], [...set.held][99]]
+  for (const key of [firstKey, lastKey]) set.held.delete(key)
+  set.held.set(firstKey, { ...first, born: 2 })
+  expect(await pauses(() => reading)).toBe(true)
+  expect(await reading).toEqual(states.slice(0, -1))
+})
+
 it("lets the event loop turn while it removes shards that need no I/O", async () => {
   const { set } = await loaded()
   expect([await pauses(() => set.clear()), set.held.size]).toEqual([true, 0])

@@ -56,7 +56,7 @@ it("stays whole when it applies the last entries of a removed shard again", asyn
     replica.commit(index, 0)
     await until(() => replica.applied === index || !replica.isWhole)
   }
-  expect([replica.isWhole, replica.shards.states()]).toEqual([true, []])
+  expect([replica.isWhole, await replica.shards.states()]).toEqual([true, []])
 })
 
 it("continues as the only replica after such entries", async () => {

@@ -151,11 +151,10 @@ export class Follower implements PingedReplica {
   async sendVolatile(): Promise<void> {
     const { volatile } = this.parts.replica
     await volatile.adopt()
-    const shards = volatile.states()
     if (this.link === undefined || this.sent === undefined) throw new Error("the replica is not connected")
     this.handoverSilentTicks = 0
     try {
-      await this.copy(this.link, volatile, { is: "volatile", shards })
+      await this.copy(this.link, volatile, { is: "volatile" })
     } finally {
       this.handoverSilentTicks = undefined
     }
@@ -257,8 +256,7 @@ export class Follower implements PingedReplica {
     this.needsAfter = after.index
     // The replica may need this space for the copy. The regular reports repeat everything, because a copy can replace shards.
     const reports = this.cleaning && position.lineage === replica.position.lineage ? new CleaningReports() : undefined
-    if (isCopied)
-      await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage, shards: shards.states() }, reports)
+    if (isCopied) await this.copy(link, shards, { is: "copy", lineage: replica.position.lineage }, reports)
     if (link.isClosed) return
     this.isCopyWanted = false
     this.lateCopies = after.index < tail.base ? this.lateCopies + 1 : 0
@@ -270,21 +268,22 @@ export class Follower implements PingedReplica {
   private async copy(
     link: Link,
     set: ShardSet,
-    begin: Extract<OwnerMessage, { readonly is: "copy" | "volatile" }>,
+    begin: { readonly is: "copy"; readonly lineage: Position["lineage"] } | { readonly is: "volatile" },
     reports?: CleaningReports
   ): Promise<void> {
     const release = this.parts.replica.holdCompaction()
     try {
+      const shards = await set.states()
       const steps = new Steps()
       for (this.reportCleaning(reports); reports?.isMidway === true && !link.isClosed; this.reportCleaning(reports))
         await steps.pause()
       let sent = 0
-      for (; this.takesShards && begin.shards.length - sent > shardsPerMessage && !link.isClosed; sent += shardsPerMessage) {
-        link.send({ is: "shards", shards: begin.shards.slice(sent, sent + shardsPerMessage) })
+      for (; this.takesShards && shards.length - sent > shardsPerMessage && !link.isClosed; sent += shardsPerMessage) {
+        link.send({ is: "shards", shards: shards.slice(sent, sent + shardsPerMessage) })
         await steps.pause()
       }
-      const { ends } = await this.ask(link, { ...begin, shards: begin.shards.slice(sent) }, "have")
-      for await (const piece of copyPieces(set, begin.shards, ends, this.parts.replica.options.run, release)) {
+      const { ends } = await this.ask(link, { ...begin, shards: shards.slice(sent) }, "have")
+      for await (const piece of copyPieces(set, shards, ends, this.parts.replica.options.run, release)) {
         await this.ask(link, piece, "stored")
         this.copiedBytes += piece.length
       }

@@ -80,10 +80,19 @@ export class ShardSet {
     this.primary = new PrimaryCleaning(this.held, run)
   }
 
-  /** Compacted ones first: their compaction waits until they are copied. */
-  states(): ReadonlyArray<ShardState> {
+  /**
+   * Compacted ones first: their compaction waits until they are copied. The shards are read in steps, so each state includes at least the
+   * entries that were applied at the call. A shard that is created or removed meanwhile may be missing.
+   */
+  async states(): Promise<ReadonlyArray<ShardState>> {
     const [compacted, others]: [Array<ShardState>, Array<ShardState>] = [[], []]
-    for (const [key, { born, options, shard }] of this.held) {
+    const steps = new Steps()
+    // The map's own iterator would visit a key again if its shard is removed and created anew.
+    for (const key of [...this.held.keys()]) {
+      if (steps.isDue()) await steps.pause()
+      const held = this.held.get(key)
+      if (held === undefined) continue
+      const { born, options, shard } = held
       const state = { key, born, options, end: shard.committedOffset() }
       const tiered = shard.tieredPrefix?.()
       ;(compacts(options.cleanup) ? compacted : others).push(tiered === undefined ? state : { ...state, tiered })
