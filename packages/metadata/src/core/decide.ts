@@ -67,8 +67,7 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
 /** What a registered node could not read is not written: it would stop. A node alone reads what it writes. */
 const upgradeNeeded = (image: Image, events: ReadonlyArray<MetadataEvent>): UpgradeNeeded | undefined => {
   if (image.nodesById.size < 2) return undefined
-  for (const event of events) {
-    const release = releaseOf(event)
+  for (const release of new Set(events.map((event) => releaseOf(event)))) {
     if (release === undefined) continue
     for (const { nodeId, version } of image.nodesById.values()) {
       if (!isAtLeast(version, release)) return new UpgradeNeeded({ release: releasedVersionOf(release), nodeId, version })
