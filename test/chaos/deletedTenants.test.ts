@@ -1,5 +1,5 @@
 /**
- * The Kafka groups of a deleted tenant are removed from every replica, and those of its successor survive failovers.
+ * The Kafka groups and transactional ids of a deleted tenant are removed from every replica, and those of its successor survive failovers.
  */
 import { Kafka, logLevel } from "kafkajs"
 import { expect, it, onTestFailed, onTestFinished } from "vitest"
@@ -9,7 +9,7 @@ import { until } from "../support/Until.js"
 
 const idsOf = (prefix: string) => Array.from({ length: 10 }, (_, at) => `${prefix}-${at}`)
 
-it("a tenant that is created again while a node hangs has only its own groups, also after a failover", async () => {
+it("a tenant that is created again while a node hangs has only its own groups and transactional ids, also after a failover", async () => {
   const settings = { "cluster.nodeTimeoutSeconds": 6, "kafka.tenant": "shop", "log.level": "info" }
   const cluster = await ClusterProcesses.start({ nodes: 3, settings, hasAllProtocols: true })
   onTestFinished(() => cluster.remove())
@@ -37,7 +37,21 @@ it("a tenant that is created again while a node hangs has only its own groups, a
       }
       return false
     }
-    await until(isAccepted, `${name} of ${request.groupId}`, 60_000)
+    await until(isAccepted, `${name} of ${request.groupId ?? request.transactionalId}`, 60_000)
+  }
+  const initProducers = async (nodeIds: ReadonlyArray<number>, prefix: string) => {
+    for (const transactionalId of idsOf(prefix))
+      await atCoordinator(nodeIds, "InitProducerId", 1, { transactionalId, transactionTimeoutMs: 60_000 })
+  }
+  const transactionalIds = async () => {
+    const found: Array<string> = []
+    for (const nodeId of cluster.nodeIds) {
+      const client = await RawKafkaClient.open(cluster.node(nodeId).kafkaPort)
+      const listing = client.call("ListTransactions", 0, { stateFilters: [], producerIdFilters: [] })
+      const { transactionStates } = await listing.finally(() => client.socket.destroy())
+      found.push(...transactionStates.map(({ transactionalId }: Fields) => transactionalId))
+    }
+    return found.sort()
   }
   const expectNewGroups = (nodeId: number) => {
     const look = async () => {
@@ -57,9 +71,10 @@ it("a tenant that is created again while a node hangs has only its own groups, a
 
   await online()
   await create()
-  // An empty share group stays until it is deleted.
-  for (const groupId of idsOf("old")) {
-    for (const memberEpoch of [0, -1]) {
+  await initProducers(cluster.nodeIds, "old")
+  // A share group stays until it is deleted. Every second one keeps its member.
+  for (const [at, groupId] of idsOf("old").entries()) {
+    for (const memberEpoch of at % 2 === 0 ? [0, -1] : [0]) {
       const request = { groupId, memberId: "m", memberEpoch, subscribedTopicNames: memberEpoch === 0 ? ["orders"] : null }
       await atCoordinator(cluster.nodeIds, "ShareGroupHeartbeat", 1, request)
     }
@@ -72,6 +87,7 @@ it("a tenant that is created again while a node hangs has only its own groups, a
   const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, committedOffset: 7, committedMetadata: "" }] }]
   for (const groupId of idsOf("new"))
     await atCoordinator([asked, third], "OffsetCommit", 5, { groupId, generationIdOrMemberEpoch: -1, memberId: "", topics })
+  await initProducers([asked, third], "new")
   cluster.node(hanging).resume()
   await online()
   await cluster.holdTheSame(asked)
@@ -84,4 +100,5 @@ it("a tenant that is created again while a node hangs has only its own groups, a
     await online()
   }
   await expectNewGroups(asked)
+  await expect.poll(transactionalIds, { timeout: 60_000, interval: 500 }).toEqual(idsOf("new"))
 }, 300_000)

@@ -29,10 +29,10 @@ const open = (topic: string) =>
 const openFor = (topic: Topic) =>
   Effect.flatMap(memory, (engine) => engine.open({ tenant: "default", topic: topic.name, partition: 0 }, shardOptionsOf(topic)))
 
-const append = (shard: Shard, key = "key", value: object = {}) =>
+const append = (shard: Shard, key = "key", value: object = {}, atMs = 0) =>
   Effect.async<void>((resume) => {
     const builder = new RecordBatchBuilder()
-    builder.append(0, key, Buffer.from(JSON.stringify(value)))
+    builder.append(atMs, key, Buffer.from(JSON.stringify(value)))
     shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.die(error)))
   })
 
@@ -220,4 +220,31 @@ it.live("removes the sessions of a tenant that was replaced before a recovery, a
     yield* runningWith(recovered(withTenant(first, "replaced", 2)))
     expect((yield* engine.list).flatMap(({ tenant, topic }) => (topic === "__sessions" ? [tenant] : []))).toEqual(["kept"])
   }).pipe(Effect.provide(services))
+)
+
+it.live.each(["__consumer_offsets", "__effectmq_transactions"])(
+  "removes the %s of a replaced tenant, and never of a live one",
+  (topic) =>
+    Effect.gen(function* () {
+      const times = {
+        replaced: { recordedMs: 1, writtenMs: 5 },
+        "created-by-a-fast-clock": { recordedMs: 10, writtenMs: 5 },
+        "with-an-outdated-record": { recordedMs: 1, writtenMs: 15 }
+      }
+      let image = (yield* Metadata).image()
+      const [engine, owners] = [yield* memory, yield* open("__topics")]
+      for (const [tenant, { recordedMs, writtenMs }] of Object.entries(times)) {
+        image = apply(image, { _tag: "TenantCreated", tenant, quota: {}, createdAtMs: 10 }, image.version + 1)
+        const log = yield* engine.open({ tenant, topic, partition: 0 }, { durability: "fsync", cleanup: "compact" })
+        yield* append(log, "key", {}, writtenMs)
+        yield* append(owners, `${tenant}/`, {
+          history: `${image.cluster?.clusterId}/`,
+          createdAtMs: recordedMs,
+          version: image.version
+        })
+      }
+      yield* runningWith(recovered(image))
+      const kept = (yield* engine.list).flatMap((id) => (id.topic === topic ? [id.tenant] : []))
+      expect(kept.sort()).toEqual(["created-by-a-fast-clock", "with-an-outdated-record"])
+    }).pipe(Effect.provide(services))
 )

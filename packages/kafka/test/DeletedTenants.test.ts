@@ -56,6 +56,17 @@ it("a tenant that is created again at once has no groups, and can have new ones"
   expect(await groupIds()).toEqual(["new"])
 })
 
+it("a tenant that is created again at once has only its own transactional ids", async () => {
+  const init = (transactionalId: string) =>
+    world.connect().call("InitProducerId", 1, { transactionalId, transactionTimeoutMs: 1000 })
+  await startWithGroup({ version: "0.8.1" })
+  await init("old")
+  await Promise.all([world.submit({ _tag: "DeleteTenant", tenant }), create()])
+  await init("new")
+  const { transactionStates } = await world.connect().call("ListTransactions", 0, { stateFilters: [], producerIdFilters: [] })
+  expect(transactionStates.map(({ transactionalId }: Fields) => transactionalId)).toEqual(["new"])
+})
+
 it.each([
   { topicId: 1, isKept: false },
   { topicId: 1_000_000, isKept: true }

@@ -4,13 +4,28 @@
  */
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
-import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { offsetsTopic, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { isRecoveredSince, isTenantKey, type NameOwners, type OwnerChange } from "./NameOwners.js"
 
 /** MQTT sessions, retained messages and delayed messages. */
 const clientTopics = ["__sessions", "__retained", "__delayed"]
+/** Kafka's groups and transactional ids. */
+const coordinatorTopics = [offsetsTopic, transactionsTopic]
+
+/**
+ * A record is also out of date if its write failed while the new tenant was served. The log then has records that are newer than that tenant,
+ * and it is kept, as is a log that cannot be read.
+ */
+const predatesTenant = (image: Image, engine: ShardEngineService, id: ShardId) =>
+  Effect.gen(function* () {
+    const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
+    return (yield* shard.offsetForTimestamp(image.tenantsById.get(id.tenant)?.createdAtMs ?? 0)) >= shard.endOffset()
+  }).pipe(Effect.orElseSucceed(() => false))
 
 /** The records that differ from the metadata, for these tenants or for all. */
 export const tenantChanges = (
@@ -48,8 +63,15 @@ export const removeReplacedTenants = (image: Image, groupId: number, owners: Nam
     if (replaced.length === 0) return
     const tenants = new Set(replaced.map(([key]) => key.slice(0, -1)))
     for (const engine of engines.all.filter(({ isShared }) => isShared !== true)) {
-      for (const id of yield* engine.list) if (tenants.has(id.tenant) && clientTopics.includes(id.topic)) yield* engine.remove(id)
+      for (const id of (yield* engine.list).filter(({ tenant }) => tenants.has(tenant))) {
+        const isOld = coordinatorTopics.includes(id.topic)
+          ? yield* predatesTenant(image, engine, id)
+          : clientTopics.includes(id.topic)
+        if (isOld) yield* engine.remove(id)
+      }
     }
     yield* owners.store(replaced)
-    yield* Effect.annotateLogs(Effect.logInfo("removed the sessions and messages of deleted tenants"), { tenants: [...tenants] })
+    yield* Effect.annotateLogs(Effect.logInfo("removed the sessions, messages and groups of deleted tenants"), {
+      tenants: [...tenants]
+    })
   })

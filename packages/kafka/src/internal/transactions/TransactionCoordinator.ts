@@ -124,6 +124,13 @@ export class TransactionCoordinator {
     for (const { durable, id } of this.entriesById.values()) if (durable.state !== undefined) yield [id, durable.state]
   }
 
+  /** Removes the ids that have no open transaction now, unless they are used again before their step. */
+  forgetIdle(): void {
+    const entries = [...this.entriesById.values()]
+    const states = entries.map(({ newest }) => newest)
+    runInSteps(this.forget(entries, states))
+  }
+
   submit(id: string, command: Command, connectionId: number, reply: (reply: Reply) => void): void {
     this.run(id, { command, connectionId, reply }, true)
   }
@@ -245,6 +252,15 @@ export class TransactionCoordinator {
     this.submit(id, { kind: "timeOut" }, -1, (reply) => {
       if (typeof reply !== "string") this.host.timedOut(id)
     })
+  }
+
+  private *forget(entries: ReadonlyArray<Entry>, states: ReadonlyArray<Stored>): Generator<void> {
+    for (const [at, entry] of entries.entries()) {
+      if (this.isClosed) return
+      const { state } = entry.newest
+      if (entry.newest === states[at] && state !== undefined && !isLive(state)) this.write(entry, absent, undefined)
+      yield
+    }
   }
 
   private *expireIds(): Generator<void> {

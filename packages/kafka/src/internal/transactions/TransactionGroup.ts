@@ -55,6 +55,9 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
     >()
     const opening = inTurns(1)
     let isLeaving = false
+    /** Whether the metadata are at least as new as the stored logs. Until then, a deletion may be older than the ids in them. */
+    let isMetadataCurrent = false
+    const synced = Effect.retry(host.metadata.sync, Schedule.spaced(reopenMs))
 
     const load = (tenant: string) =>
       Effect.gen(function* () {
@@ -129,13 +132,17 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
       }).pipe(opening)
     /** With old metadata, the log could be that of a later tenant of the same name, whose transactions would then never end. */
     const removeIfDeleted = (tenant: string) =>
-      Effect.retry(host.metadata.sync, Schedule.spaced(reopenMs)).pipe(
+      synced.pipe(
         Effect.zipRight(remove(tenant)),
         Effect.catchAll((error) => Effect.logError("the transactions of a deleted tenant cannot be removed", error)),
         Effect.when(() => openByTenant.has(tenant) && isDeleted(tenant))
       )
     const stopFollowing = host.metadata.onChange(({ tenants }) => {
-      for (const tenant of tenants.removed.keys()) run(removeIfDeleted(tenant))
+      for (const tenant of tenants.removed.keys()) {
+        // If the tenant is created again at once, its log stays.
+        if (isMetadataCurrent) openByTenant.get(tenant)?.coordinator.forgetIdle()
+        run(removeIfDeleted(tenant))
+      }
     })
     yield* Effect.addFinalizer(() => Effect.sync(stopFollowing))
 
@@ -144,6 +151,8 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
       const ids = engine === undefined ? [] : yield* insist(engine.list)
       stored = new Set(ids.filter(({ topic }) => topic === transactionsTopic).map(({ tenant }) => tenant))
       for (const tenant of stored) run(insist(load(tenant)))
+      if (stored.size > 0) yield* Effect.ignore(synced)
+      isMetadataCurrent = true
     })
     yield* group.afterActivation(Effect.sync(() => void run(openStored)))
 
