@@ -123,3 +123,24 @@ it("a reset of offsets lets the event loop turn between slow partitions", async 
   await Effect.runPromiseExit(new GroupOperations(coordinator as never, topics as never).reset("g", "t", { to: "latest" }))
   expect(turnsSeen).toEqual([false, true])
 })
+
+it("a commit that is applied in steps is answered after the last, and does not overwrite a later commit", async () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time))
+  const answered: Array<number> = []
+  const commit = (partitions: ReadonlyArray<number>, offset: number) => {
+    const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: time.nowMs() }
+    const commits = partitions.map((partition) => ({ topic: "t", partition, committed }))
+    coordinator.storeOffsets("g", commits, () => answered.push(offset))
+    time.endTick()
+    shard.commit()
+  }
+  let nowMs = 0
+  vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  commit(range(50_000), 1)
+  expect(answered).toEqual([])
+  commit([49_999], 2)
+  await new Promise(setImmediate)
+  const offsetOf = (partition: number) => coordinator.group("g")?.offsets.get("t", partition)?.offset
+  expect([answered, offsetOf(49_998), offsetOf(49_999)]).toEqual([[1, 2], 1, 2])
+})

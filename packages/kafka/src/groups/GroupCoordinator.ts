@@ -25,13 +25,14 @@ import {
 } from "../internal/groups/core/Heartbeat.js"
 import { ModernGroup } from "../internal/groups/core/ModernGroup.js"
 import { type GroupTopics, noTopics, partitionKey } from "../internal/groups/core/PartitionKey.js"
+import { CommitApplier } from "../internal/groups/CommitApplier.js"
+import { DeletedTopicOffsets } from "../internal/groups/DeletedTopicOffsets.js"
 import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
 import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
 import { limitNames } from "../internal/groups/core/limitNames.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
 import { OffsetRemoval } from "../internal/groups/OffsetRemoval.js"
-import { OffsetTombstones } from "../internal/groups/OffsetTombstones.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,
@@ -52,7 +53,7 @@ export { defaultGroupLimits, type GroupCoordinatorLimits }
 
 export interface OffsetCommit extends OffsetPlace {
   readonly committed: CommittedOffset
-  /** The result of `offsetRecord`, if the caller has made it ahead. */
+  /** The result of `offsetRecord`, if the caller has made it ahead. `committed.topicId` must then be the current id of the topic. */
   readonly record?: KeyedRecord | undefined
 }
 
@@ -91,7 +92,8 @@ export class GroupCoordinator {
   private readonly limits: GroupCoordinatorLimits
   private readonly memory: GroupMemory
   private readonly modern: ModernGroups<Kept>
-  private readonly tombstones: OffsetTombstones
+  private readonly deleted: DeletedTopicOffsets
+  private readonly applier: CommitApplier
   private sweptMs = 0
   private isClosed = false
 
@@ -104,7 +106,8 @@ export class GroupCoordinator {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
     this.log = new CoordinatorLog(shard, time)
-    this.tombstones = new OffsetTombstones(this.log)
+    this.deleted = new DeletedTopicOffsets(this.groupsById, this.memory, this.log, time)
+    this.applier = new CommitApplier(topics, this.memory)
     this.modern = new ModernGroups<Kept>({
       time,
       topics,
@@ -147,11 +150,14 @@ export class GroupCoordinator {
   }
 
   group(groupId: string): Group | undefined {
-    return this.groupsById.get(groupId)
+    return this.find(groupId)
   }
 
-  groups(): IterableIterator<Group> {
-    return this.groupsById.values()
+  *groups(): IterableIterator<Group> {
+    for (const group of this.groupsById.values()) {
+      this.deleted.removeFrom(group)
+      yield group
+    }
   }
 
   join(groupId: string, request: JoinRequest, answer: Answer<JoinResult>): void {
@@ -164,7 +170,7 @@ export class GroupCoordinator {
     if (sessionTimeoutMs < sessionTimeoutMsMin || sessionTimeoutMs > sessionTimeoutMsMax) {
       return answer(joinRefused("invalidSessionTimeout", memberId))
     }
-    const group = this.groupsById.get(groupId) ?? (request.memberId === "" ? this.beginWithin(groupId) : undefined)
+    const group = this.find(groupId) ?? (request.memberId === "" ? this.beginWithin(groupId) : undefined)
     if (group === undefined && memberId !== "") return answer(joinRefused("unknownMemberId", memberId))
     if (group === undefined) return answer({ ...joinRefused("coordinatorNotAvailable", memberId), limit: limitNames.groups })
     if (this.modern.join(group, request, answer)) return
@@ -174,7 +180,7 @@ export class GroupCoordinator {
   }
 
   sync(groupId: string, request: SyncRequest, answer: Answer<SyncResult>): void {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined) return answer(syncRefused("unknownMemberId"))
     if (group.modern !== undefined) return this.modern.sync(group, group.modern, request, answer)
     if (!this.memory.allowsSync(group, request, this.log.recordBytesMax)) return answer(syncRefused("groupMaxSizeReached"))
@@ -183,7 +189,7 @@ export class GroupCoordinator {
   }
 
   heartbeat(groupId: string, request: MemberIdentity & { readonly generation: number }): GroupError | undefined {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined) return "unknownMemberId"
     if (group.modern === undefined) return group.classic.heartbeat(request, this.uptimeMs())
     const error = heartbeatClassic(group.modern, request, this.uptimeMs())
@@ -195,7 +201,7 @@ export class GroupCoordinator {
   modernHeartbeat(groupId: string, request: HeartbeatRequest, answer: Answer<HeartbeatResult | Refusal>): void {
     const problem = heartbeatProblem(groupId, request)
     if (problem !== undefined) return answer(problem)
-    const known = this.groupsById.get(groupId)
+    const known = this.find(groupId)
     if (known === undefined && request.epoch !== 0) return answer(refusal("groupIdNotFound", "there is no such group"))
     const group = known ?? this.beginWithin(groupId)
     if (group === undefined) return answer(noRoomForGroup)
@@ -205,7 +211,7 @@ export class GroupCoordinator {
 
   /** What became of each of them. */
   leave(groupId: string, members: ReadonlyArray<MemberIdentity>): ReadonlyArray<GroupError | undefined> {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined) return members.map(() => "unknownMemberId")
     const errors = members.map((one) =>
       group.modern ? leaveClassic(group.modern, one) : group.classic.leave(one, this.uptimeMs())
@@ -216,14 +222,14 @@ export class GroupCoordinator {
 
   /** Calls back when all that the group has written until now is durable, or was refused. */
   whenWritten(groupId: string, callback: () => void): void {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined || group.writes === 0) callback()
     else group.waiting.push(callback)
   }
 
   /** The client went away before its join was answered. */
   abandon(groupId: string, memberId: string): void {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined) return
     group.classic.abandon(memberId, this.uptimeMs())
     this.settle(group)
@@ -249,7 +255,7 @@ export class GroupCoordinator {
     isTransactional: boolean
   ): GroupError | undefined {
     if (!isStorable(groupId)) return "invalidGroupId"
-    const known = this.groupsById.get(groupId)
+    const known = this.find(groupId)
     if (known === undefined && request.generation >= 0) return "illegalGeneration"
     const group = known ?? this.beginWithin(groupId)
     if (group === undefined) return "coordinatorNotAvailable"
@@ -268,18 +274,11 @@ export class GroupCoordinator {
 
   /** Stores offsets that were checked before, also those of a transaction that has committed: nothing is refused any more. */
   storeOffsets(groupId: string, commits: ReadonlyArray<OffsetCommit>, done: Done): void {
-    const group = this.groupsById.get(groupId) ?? this.begin(groupId)
-    this.tombstones.writeOf(groupId)
+    const group = this.find(groupId) ?? this.begin(groupId)
+    this.deleted.prepareCommit(group, commits)
     const records = commits.map((commit) => commit.record ?? offsetRecord(groupId, commit))
-    const topicIds = commits.map(({ topic }) => this.topics.get(topic)?.topicId)
-    this.write(group, records, (error) => {
-      // `forgetTopics` does not see a commit that is being written. The next start removes its record.
-      const current = commits.filter(({ topic }, index) => this.topics.get(topic)?.topicId === topicIds[index])
-      if (error === undefined)
-        for (const { committed, partition, topic } of current) group.offsets.set(topic, partition, committed)
-      this.memory.countOffsets(group)
-      done(error)
-    })
+    if (records.length === 0) done(undefined)
+    else this.log.write(records, this.applier.onWritten(group, commits, this.beginWrite(group, done)))
   }
 
   hasRoomFor(group: Group, commits: ReadonlyArray<OffsetCommit>): boolean {
@@ -295,7 +294,7 @@ export class GroupCoordinator {
 
   /** Deletes an empty group with all its offsets. */
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
-    const group = this.groupsById.get(groupId)
+    const group = this.find(groupId)
     if (group === undefined) return "groupIdNotFound"
     if (group.classic.state !== "empty" || (group.modern?.size ?? 0) > 0) return "nonEmptyGroup"
     group.classic.revokePromisedIds()
@@ -313,6 +312,7 @@ export class GroupCoordinator {
     const removesGroup = kept.isStored && kept.classic.isDeserted && places.length === kept.offsets.places().length
     if (places.length === 0 && !removesGroup) return done(undefined)
     const onRemoved = (removed: ReadonlyArray<OffsetPlace>) => {
+      this.applier.finish(kept)
       for (const { partition, topic } of removed) kept.offsets.delete(topic, partition)
       this.memory.countOffsets(kept)
     }
@@ -333,15 +333,7 @@ export class GroupCoordinator {
 
   /** The same for all offsets of these topics, however many groups have some. */
   forgetTopicsNamed(names: ReadonlySet<string>): void {
-    for (const group of this.groupsById.values()) {
-      const read = group.offsets.topics()
-      for (const topic of read.size < names.size ? read.keys() : names) {
-        if (!read.has(topic) || !names.has(topic)) continue
-        this.tombstones.add(group.classic.groupId, [topic, group.offsets.deleteTopic(topic)])
-        this.memory.countOffsets(group)
-      }
-    }
-    this.tombstones.start()
+    this.deleted.add(names)
   }
 
   /** Called every few seconds: offsets that are too old go, and groups of which nothing is left. */
@@ -372,10 +364,16 @@ export class GroupCoordinator {
   /** Nobody is answered from now on; what has gathered is appended. The last thing before the engine closes. */
   close(): void {
     this.isClosed = true
-    this.tombstones.stop()
+    this.deleted.stop()
     this.modern.stop()
     for (const group of this.groupsById.values()) group.disarm?.()
     this.log.flush()
+  }
+
+  private find(groupId: string): Kept | undefined {
+    const group = this.groupsById.get(groupId)
+    if (group !== undefined) this.deleted.removeFrom(group)
+    return group
   }
 
   /** The classic key is removed last, so whoever waits for that waits for all. */

@@ -52,7 +52,7 @@ export class GroupOffsets {
     this.count(topic, partitions?.get(partition), -1)
     this.count(topic, committed, 1)
     if (committed.committedMs < this.committedMsMin) this.committedMsMin = committed.committedMs
-    if (partitions === undefined) this.byTopic.set(topic, new Map([[partition, committed]]))
+    if (partitions === undefined) this.byTopic.set(topic, new Map<number, CommittedOffset>().set(partition, committed))
     else partitions.set(partition, committed)
   }
 

@@ -1,0 +1,62 @@
+/**
+ * Gives a group the offsets of a commit that has become durable. A commit of very many offsets is applied in steps, and answered after the last.
+ *
+ * Invariant: the coordinator calls `finish` before it applies a later write to the group's offsets, so they change in the order of the log.
+ */
+import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
+import type { OffsetPlace } from "../../groups/core/GroupOffsets.js"
+import type { CommittedOffset } from "../../groups/core/GroupRecords.js"
+import type { Written } from "../CoordinatorLog.js"
+import type { CountedGroup, GroupMemory } from "../GroupMemory.js"
+import type { GroupTopics } from "./core/PartitionKey.js"
+
+type Commits = ReadonlyArray<OffsetPlace & { readonly committed: CommittedOffset; readonly record?: object | undefined }>
+
+/** `runInSteps` never pauses within 32 steps, so the largest commit of a transaction, about 32,000 offsets, appears at once. */
+const offsetsPerStep = 1024
+
+export class CommitApplier {
+  private readonly jobsByGroup = new Map<CountedGroup, Generator<void>>()
+
+  constructor(
+    private readonly topics: GroupTopics,
+    private readonly memory: GroupMemory
+  ) {}
+
+  /** Returns the callback for the write of the commits, which begins in this turn. */
+  onWritten(group: CountedGroup, commits: Commits, done: Written): Written {
+    // A caller that has made the record ahead has checked that its topic is current.
+    const topicIds = commits.map(
+      ({ committed, record, topic }) => (record && committed.topicId) ?? this.topics.get(topic)?.topicId
+    )
+    return (error) => {
+      this.finish(group)
+      if (error !== undefined) return done(error)
+      const job = this.apply(group, commits, topicIds, done)
+      this.jobsByGroup.set(group, job)
+      runInSteps(job)
+    }
+  }
+
+  finish(group: CountedGroup): void {
+    const job = this.jobsByGroup.get(group)
+    if (job !== undefined) finishAtOnce(job)
+  }
+
+  private *apply(
+    group: CountedGroup,
+    commits: Commits,
+    topicIds: ReadonlyArray<number | undefined>,
+    done: Written
+  ): Generator<void> {
+    for (let at = 0; at < commits.length; at++) {
+      const { committed, partition, topic } = commits[at]
+      // The deletion of a topic does not see a commit that is being written. The next start removes its record.
+      if (this.topics.get(topic)?.topicId === topicIds[at]) group.offsets.set(topic, partition, committed)
+      if ((at + 1) % offsetsPerStep === 0) yield
+    }
+    this.jobsByGroup.delete(group)
+    this.memory.countOffsets(group)
+    done(undefined)
+  }
+}
