@@ -15,12 +15,14 @@ import { actingAs, actorOf } from "@effectmq/security/AuditActor"
 import * as Effect from "effect/Effect"
 import { unsupportedApiVersions } from "./apis/ApiVersions.js"
 import { produce } from "./apis/Produce.js"
-import { apiVersionsKey, type ApiTable } from "./codec/ApiTable.js"
+import { apiVersionsKey, type ApiTable, type RequestOf } from "./codec/ApiTable.js"
 import { RequestFrames } from "./codec/RequestFrames.js"
 import { readRequestHeader } from "./codec/RequestHeader.js"
 import { WireReader } from "./codec/WireReader.js"
 import { Exchange } from "./Exchange.js"
-import { elementBytes, limits, requestElementsMaxOf } from "./internal/limits.js"
+import { limitNames } from "./internal/groups/core/limitNames.js"
+import { elementBytes, isConsumerApi, isGroupHeartbeat, limits, requestElementsMaxOf } from "./internal/limits.js"
+import { noMemoryForRequest, SteppedRequest } from "./internal/SteppedRequest.js"
 import { PendingAnswer } from "./PendingAnswer.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
 import { Session } from "./Session.js"
@@ -30,6 +32,8 @@ const waitingMax = 64
 const waitingBytesMax = 1024 * 1024
 /** Longest request of a client that has not shown who it is. */
 const strangerBytesMax = 64 * 1024
+/** A longer request of a consumer is decoded in steps. */
+const decodedAtOnceBytesMax = 128 * 1024
 
 /** Work units of a request, and of each element in it. */
 const requestUnits = 32
@@ -39,7 +43,6 @@ const pausedForRequests = 1
 const pausedForAnswers = 2
 
 const noBytes = Buffer.alloc(0)
-const noMemory = "connection memory budget exhausted: no room for a request"
 
 const isProduce = (frame: Buffer): boolean => frame.length >= 2 && frame.readInt16BE(0) === produce.table.key
 
@@ -50,11 +53,13 @@ export class KafkaConnection implements ConnectionHandler {
   private waiting: Array<Buffer> = []
   /** Begun and not answered, oldest first. */
   private begun: Array<Exchange> = []
+  /** The first waiting request, while it is being decoded. */
+  private stepped: SteppedRequest | undefined = undefined
   private isAdvancing = false
   private hasYielded = false
   private stopLogin: (() => void) | undefined = undefined
   private readonly onFrame = (frame: Buffer): void => {
-    if (!this.session.takeMemory(frame.length)) throw new BytesError(noMemory)
+    if (!this.session.takeMemory(frame.length)) throw new BytesError(noMemoryForRequest)
     this.waiting.push(frame)
   }
   private readonly onTurn = (): void => {
@@ -91,6 +96,7 @@ export class KafkaConnection implements ConnectionHandler {
   onClose(reason: CloseReason): void {
     this.session.isClosed = true
     this.frames.clear()
+    this.stepped = undefined
     const hasLeft = reason === "peer-closed" || reason === "peer-reset"
     if (!hasLeft || this.session.sasl !== undefined) return this.release()
     this.waiting = this.waiting.filter(isProduce)
@@ -159,8 +165,7 @@ export class KafkaConnection implements ConnectionHandler {
       while (this.waiting.length > 0 && this.stopLogin === undefined && (this.session.isClosed || !this.connection.saturated)) {
         if (this.hasYielded || this.closeIfRevoked()) break
         if (this.session.budget.charge(requestUnits)) {
-          this.hasYielded = true
-          this.session.budget.yield(this.onTurn)
+          this.yieldTurn()
           break
         }
         if (!this.begin(this.waiting[0] as Buffer)) break
@@ -175,6 +180,11 @@ export class KafkaConnection implements ConnectionHandler {
       this.release()
     if (!this.isBacklogOver(waitingMax / 2)) this.connection.resume(pausedForRequests)
     if (this.connection.saturated) this.connection.pause(pausedForAnswers)
+  }
+
+  private yieldTurn(): void {
+    this.hasYielded = true
+    this.session.budget.yield(this.onTurn)
   }
 
   /** False where the request must wait. */
@@ -202,38 +212,50 @@ export class KafkaConnection implements ConnectionHandler {
       this.login()
       if (this.session.client === undefined) return false
     }
-    served.requests++
+    if (this.stepped === undefined) served.requests++
     // Clients open connections ahead and leave them silent: it may stay for as long as any other.
     if (apiKey === apiVersionsKey) this.connection.established()
-    reader.elementsMax = requestElementsMaxOf(served.table.name)
+    const { partitionsPerGroupMax } = this.context.options.current.groups
+    reader.elementsMax = requestElementsMaxOf(served.table.name, this.topicCountFor(frame), partitionsPerGroupMax)
     if (version >= served.table.flexibleSince) reader.begin(version, true).skipTags()
-    this.handle(served, new Exchange(this, served, version, correlationId, clientId), frame.length)
-    return true
+    const request = this.readRequest(served, version, frame.length)
+    if (request === undefined) this.yieldTurn()
+    else this.handle(served, new Exchange(this, served, version, correlationId, clientId), request, frame.length)
+    return request !== undefined
   }
 
-  private readRequest({ table }: ServedApi, version: number) {
-    const { reader } = this
+  /** A short request is below every limit on elements, and is spared the lookup. */
+  private topicCountFor(frame: Buffer): number {
+    return frame.length < limits.requestElementsMax ? 0 : (this.session.client?.topics.count ?? 0)
+  }
+
+  /** Returns undefined if the request needs another turn. */
+  private readRequest({ table }: ServedApi, version: number, frameBytes: number) {
+    if (frameBytes > decodedAtOnceBytesMax && isConsumerApi(table.name))
+      this.stepped ??= new SteppedRequest(table, version, this.reader, this.session)
+    const reader = this.stepped?.reader ?? this.reader
     try {
-      return table.readRequest(reader, version)
+      return this.stepped === undefined ? table.readRequest(reader, version) : this.stepped.read()
     } catch (error) {
-      // A correct client can get here, because a group may have more topics than a heartbeat can list.
-      if (reader.elements > reader.elementsMax && table.name === "ConsumerGroupHeartbeat") {
-        const message = "a consumer's heartbeat lists too many topics and partitions; divide its topics among several groups"
+      // A correct client can get here, because it may subscribe to any number of names.
+      if (reader.elements > reader.elementsMax && isGroupHeartbeat(table.name)) {
+        const message = `a consumer's heartbeat lists too many topics and partitions: see ${limitNames.partitions}`
         this.log("warn", message, { elementsMax: reader.elementsMax })
       }
       throw error
     }
   }
 
-  private handle(served: ServedApi, exchange: Exchange, frameBytes: number): void {
+  private handle(served: ServedApi, exchange: Exchange, request: RequestOf<ApiTable>, frameBytes: number): void {
     const { reader, session } = this
-    const request = this.readRequest(served, exchange.version)
+    const { elements } = this.stepped?.reader ?? reader
+    this.stepped = undefined
     this.trace("in", served.table, exchange.version, exchange.correlationId, request, frameBytes + 4)
     // An idle connection must not hold its last request.
     reader.reset(noBytes)
-    session.budget.charge(reader.elements * elementUnits + (frameBytes >> 10))
-    if (!session.takeMemory(reader.elements * elementBytes)) throw new BytesError(noMemory)
-    exchange.heldBytes = frameBytes + reader.elements * elementBytes
+    session.budget.charge(elements * elementUnits + (frameBytes >> 10))
+    if (!session.takeMemory(elements * elementBytes)) throw new BytesError(noMemoryForRequest)
+    exchange.heldBytes = frameBytes + elements * elementBytes
     const answer = served.handler(request, exchange)
     if (answer instanceof PendingAnswer) {
       if (served.options.overlaps === true && !answer.isBlocking) {

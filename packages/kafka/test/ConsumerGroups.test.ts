@@ -5,6 +5,7 @@ import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { decodeEvent, encodeEvent } from "../src/internal/groups/core/eventRecords.js"
 import { limits } from "../src/internal/limits.js"
+import { Holdings, noHoldings } from "../src/internal/groups/core/Holdings.js"
 import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
@@ -60,8 +61,15 @@ it("a member that takes its group past the limit of partitions is refused, and t
 
 it("the stored assignment of a member is read again, however many partitions it has", () => {
   const target = Array.from({ length: 500_001 }, (_, at) => at)
-  const assigned = new Map(target.map((key) => [key, 1]))
-  const value = { epoch: 1, previousEpoch: 1, assigned, revoking: new Map<number, number>(), target }
+  const assigned = Holdings.since(1, target)
+  const value = { epoch: 1, previousEpoch: 1, assigned, revoking: noHoldings, target }
   const [key, encoded] = encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0)
   expect(() => decodeEvent(key, encoded)).not.toThrow()
+})
+
+it("an assignment that 0.8.2 stored in the order of assigning is read with the epoch of each partition", () => {
+  const unsorted = new Holdings([7, 3, 5], [1, 2, 3])
+  const value = { epoch: 3, previousEpoch: 2, assigned: unsorted, revoking: noHoldings, target: [3, 5, 7] }
+  const stored = decodeEvent(...encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0))
+  expect(stored?.event.value).toEqual({ ...value, assigned: new Holdings([3, 5, 7], [2, 3, 1]) })
 })

@@ -6,6 +6,7 @@ import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "
 import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../internal/groups/GroupOverview.js"
 import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import {
   AdminError,
@@ -93,7 +94,10 @@ const listGroups = Effect.gen(function* () {
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   Effect.gen(function* () {
     const group = yield* Effect.mapError(operations.find(groupId), refused)
-    return yield* okWithLists(viewOf(tenantId, operations, group, yield* operations.reachableProgress(group)))
+    const described = viewOf(tenantId, operations, group, yield* operations.reachableProgress(group))
+    // A member can have 100,000 topics, so they are not listed and encoded in the same turn.
+    yield* nextTurn
+    return yield* okWithLists(described)
   })
 
 const showGroup = Effect.gen(function* () {

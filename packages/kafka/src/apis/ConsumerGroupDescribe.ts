@@ -42,6 +42,6 @@ const table = new ApiTable({
 })
 
 export const consumerGroupDescribe = plainApi(table, ({ groupIds, includeAuthorizedOperations }, call) => {
-  const each = (groupId: string) => describeModern(call, "consumer", groupId, includeAuthorizedOperations)
+  const each = (groupId: string) => describeModern(call, table, "consumer", groupId, includeAuthorizedOperations)
   return answerList(call, table, { field: "groups", rest: {}, items: groupIds, each })
 })

@@ -13,14 +13,15 @@ import { memberEpochs } from "../internal/groups/core/Heartbeat.js"
 import { isPartitionIndex, type PartitionKey, partitionKey } from "../internal/groups/core/PartitionKey.js"
 import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
 import {
-  accessRefusal,
   answerHeartbeat,
   heartbeatResponse,
+  lookupUnits,
   refuseHeartbeat,
-  topicPartitions
+  topicPartitions,
+  withAccess
 } from "../internal/groups/heartbeats.js"
 import { matchTopics } from "../internal/groups/TopicPatterns.js"
-import { visitInTurns } from "../internal/turns.js"
+import { runInTurns, visitInTurns } from "../internal/turns.js"
 import { mayRead, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({
@@ -45,20 +46,20 @@ const table = new ApiTable({
 
 type Request = RequestOf<typeof table>
 
-/** Work units of finding a topic and checking it. */
-const lookupUnits = 8
-
 /** Partitions of a deleted topic are left out: nobody waits for them. */
-const ownedOf = ({ topicPartitions }: Request, call: Call) => {
-  if (topicPartitions === null) return Effect.succeed(undefined)
+function* ownedOf({ topicPartitions }: Request, { client }: Call): Generator<number, Set<PartitionKey> | undefined> {
+  if (topicPartitions === null) return undefined
   const owned = new Set<PartitionKey>()
-  const visit = visitInTurns(call, topicPartitions, ({ partitions, topicId }) => {
-    const topic = call.client.topics.byUuid(topicId)
-    if (topic !== undefined)
-      for (const index of partitions) if (isPartitionIndex(index)) owned.add(partitionKey(topic.topicId, index))
-    return lookupUnits + partitions.length
-  })
-  return Effect.as(visit, owned)
+  for (const { partitions, topicId } of topicPartitions) {
+    const topic = client.topics.byUuid(topicId)
+    yield lookupUnits
+    if (topic === undefined) continue
+    for (const index of partitions) {
+      if (isPartitionIndex(index)) owned.add(partitionKey(topic.topicId, index))
+      yield 1
+    }
+  }
+  return owned
 }
 
 /** Matched again at each heartbeat, so that the member follows new topics and changes of its rights. */
@@ -81,35 +82,35 @@ const matchedNamesOf = ({ groupId, memberEpoch, memberId, subscribedTopicRegex }
 
 export const consumerGroupHeartbeat = apiWith(table, Effect.all([Broker, Metadata]), (request, call, [{ options }, metadata]) => {
   const { groupId, memberEpoch, rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
-  const refused = accessRefusal(call, groupId, subscribedTopicNames)
-  if (refused !== undefined) return refused
   const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
   const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "consumer")
   const needsId = call.version === 0 && request.memberId === "" && memberEpoch === memberEpochs.join
   const hasSubscription = subscribedTopicNames !== null || subscribedTopicRegex !== null
-  return Effect.matchEffect(Effect.zip(ownedOf(request, call), matchedNamesOf(request, call)), {
-    onFailure: (problem) =>
-      Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)),
-    onSuccess: ([owned, matchedNames]) =>
-      answerHeartbeat(
-        call,
-        groupId,
-        {
-          type: "consumer",
-          memberId: needsId ? randomUUID() : request.memberId,
-          instanceId: request.instanceId ?? undefined,
-          epoch: memberEpoch,
-          sessionTimeoutMs,
-          isFull: rebalanceTimeoutMs !== -1 && hasSubscription && request.topicPartitions !== null,
-          rackId: request.rackId ?? undefined,
-          rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
-          topicNames: subscribedTopicNames ?? undefined,
-          pattern: subscribedTopicRegex ?? undefined,
-          matchedNames,
-          assignor: request.serverAssignor ?? undefined,
-          owned
-        },
-        heartbeatIntervalMs
-      )
-  })
+  return withAccess(call, groupId, subscribedTopicNames, (topicNames) =>
+    Effect.matchEffect(Effect.zip(runInTurns(call, ownedOf(request, call)), matchedNamesOf(request, call)), {
+      onFailure: (problem) =>
+        Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode.invalidRegularExpression, `the pattern is refused: ${problem}`)),
+      onSuccess: ([owned, matchedNames]) =>
+        answerHeartbeat(
+          call,
+          groupId,
+          {
+            type: "consumer",
+            memberId: needsId ? randomUUID() : request.memberId,
+            instanceId: request.instanceId ?? undefined,
+            epoch: memberEpoch,
+            sessionTimeoutMs,
+            isFull: rebalanceTimeoutMs !== -1 && hasSubscription && request.topicPartitions !== null,
+            rackId: request.rackId ?? undefined,
+            rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
+            topicNames,
+            pattern: subscribedTopicRegex ?? undefined,
+            matchedNames,
+            assignor: request.serverAssignor ?? undefined,
+            owned
+          },
+          heartbeatIntervalMs
+        )
+    })
+  )
 })

@@ -1,7 +1,8 @@
 /**
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
-import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import { inSteps, nextTurn, slicesOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -60,6 +61,7 @@ const groupNotFoundSince = 9
 
 /** A request with more partitions is handled in steps. */
 const partitionsAtOnceMax = 4096
+const topicsPerStep = 64
 /** The most that a batch adds to the key and the value of an offset. */
 const recordFrameBytes = 12
 /** How often a commit is checked in steps, if its topics or rights keep changing meanwhile. */
@@ -69,7 +71,7 @@ type Request = RequestOf<typeof table>
 type Checked = ReturnType<typeof checkOffsets>
 type AuditCommit = Effect.Effect.Success<typeof auditCommits>
 
-const check = ({ groupId, topics }: Request, { client, version }: Call): Checked =>
+const check = ({ groupId, topics }: Pick<Request, "groupId" | "topics">, { client, version }: Call): Checked =>
   checkOffsets(topics, { refusal: groupProblem(client, groupId), isById: version >= byIdSince }, client)
 
 /** Names the limit that has refused a commit, for the log. */
@@ -130,19 +132,41 @@ const isStillValid = (groupId: string, commits: ReadonlyArray<OffsetCommit>, { c
   })
 }
 
+function* checkAndEncode({ groupId, topics }: Request, call: Call): Generator<void, Checked> {
+  const parts: Array<Checked> = []
+  const commits: Array<OffsetCommit> = []
+  for (const some of slicesOf(topics, topicsPerStep)) {
+    const part = check({ groupId, topics: some }, call)
+    parts.push(part)
+    for (const commit of part.commits) commits.push(commit)
+    yield
+  }
+  return {
+    commits: yield* withRecords(groupId, commits),
+    reachesGroup: parts.some(({ reachesGroup }) => reachesGroup),
+    answerWith: (errorCode) => ({ topics: parts.flatMap((part) => part.answerWith(errorCode).topics) })
+  }
+}
+
 const checkInSteps = Effect.fnUntraced(function* (request: Request, call: Call) {
   yield* nextTurn
-  const checked = check(request, call)
+  const checked = yield* inSteps(() => checkAndEncode(request, call))
   yield* nextTurn
-  const commits = yield* inSteps(() => withRecords(request.groupId, checked.commits))
-  yield* nextTurn
-  return { ...checked, commits }
+  return checked
 })
 
 /** The commit is still one write. Like a small one, it is stored even if the client has not waited for the answer. */
-const storeInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
+const storeInSteps = Effect.fnUntraced(function* (
+  request: Request,
+  call: Call,
+  auditCommit: AuditCommit,
+  metadata: MetadataService
+) {
+  const image = metadata.image()
   let checked: Checked = yield* checkInSteps(request, call)
-  for (let attempts = 1; !isStillValid(request.groupId, checked.commits, call); attempts++) {
+  // Looking at very many topics again would stall the node. Topics and ACL rules change only with the metadata.
+  const rechecked = () => (request.topics.length > partitionsAtOnceMax && metadata.image() === image ? [] : checked.commits)
+  for (let attempts = 1; !isStillValid(request.groupId, rechecked(), call); attempts++) {
     // Offsets without their records have the lower limit, so they are encoded again while that is worth it.
     if (attempts < attemptsMax && checked.commits.length > 0) checked = yield* checkInSteps(request, call)
     else {
@@ -156,16 +180,21 @@ const storeInSteps = Effect.fnUntraced(function* (request: Request, call: Call, 
   return { checked, stored }
 }, Effect.uninterruptible)
 
-const commitInSteps = Effect.fnUntraced(function* (request: Request, call: Call, auditCommit: AuditCommit) {
-  const { checked, stored } = yield* storeInSteps(request, call, auditCommit)
+const commitInSteps = Effect.fnUntraced(function* (
+  request: Request,
+  call: Call,
+  auditCommit: AuditCommit,
+  metadata: MetadataService
+) {
+  const { checked, stored } = yield* storeInSteps(request, call, auditCommit, metadata)
   const errorCode = (yield* stored.effect) as number
   yield* nextTurn
   return { topics: yield* encodeInSteps(call, table, ["topics"], checked.answerWith(errorCode).topics) }
 })
 
-export const offsetCommit = apiWith(table, auditCommits, (request, call, auditCommit) => {
+export const offsetCommit = apiWith(table, Effect.all([auditCommits, Metadata]), (request, call, [auditCommit, metadata]) => {
   const partitionCount = request.topics.reduce((count, { partitions }) => count + partitions.length, 0)
-  if (partitionCount > partitionsAtOnceMax) return commitInSteps(request, call, auditCommit)
+  if (partitionCount > partitionsAtOnceMax) return commitInSteps(request, call, auditCommit, metadata)
   const checked = check(request, call)
   const answer = new PendingAnswer<ResponseOf<typeof table>>()
   const refusal = store(request, call, checked, auditCommit, (errorCode) => answer.settle(checked.answerWith(errorCode)))

@@ -2,6 +2,7 @@
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
@@ -24,6 +25,7 @@ import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import type { CommittedOffset } from "../groups/core/GroupRecords.js"
 import { groupProblem } from "../groups/groupRights.js"
 import { answerList } from "../internal/answerList.js"
+import { nextTurn, runInTurns, visitInTurns } from "../internal/turns.js"
 import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
 import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
 import { isRefusedByName, maySeeOffsets, quietly } from "../topics/rights.js"
@@ -99,6 +101,9 @@ interface Wanted {
 }
 
 const byIdSince = 10
+/** A request with more topics is prepared in steps. */
+const topicsAtOnceMax = 4096
+const topicUnits = 8
 
 /** The offsets of one topic, as they were when the request was read. */
 interface TopicRead {
@@ -107,10 +112,14 @@ interface TopicRead {
   readonly offsets: ReadonlyArray<CommittedOffset | undefined>
 }
 
-const readWanted = (offsets: GroupOffsets | undefined, wanted: Wanted, { client, version }: Call): TopicRead => {
-  const topic = version >= byIdSince ? client.topics.byUuid(wanted.topicId) : client.topics.get(wanted.name)
-  return { wanted, topic, offsets: wanted.partitionIndexes.map((index) => offsets?.get(topic?.name ?? wanted.name, index)) }
-}
+const topicOf = ({ name, topicId }: Wanted, { client, version }: Call): Topic | undefined =>
+  version >= byIdSince ? client.topics.byUuid(topicId) : client.topics.get(name)
+
+const readWanted = (offsets: GroupOffsets | undefined, wanted: Wanted, topic: Topic | undefined): TopicRead => ({
+  wanted,
+  topic,
+  offsets: wanted.partitionIndexes.map((index) => offsets?.get(topic?.name ?? wanted.name, index))
+})
 
 const readAll = (offsets: GroupOffsets | undefined, { client }: Call): ReadonlyArray<TopicRead> => {
   const reads: Array<TopicRead> = []
@@ -157,15 +166,21 @@ function* answersOf(reads: ReadonlyArray<TopicRead>, isAll: boolean, call: Call)
 }
 
 /** Each topic and partition once: an offset may have 4,096 characters of metadata. */
-const merged = (topics: ReadonlyArray<Wanted>): ReadonlyArray<Wanted> => {
+function* merging(topics: ReadonlyArray<Wanted>): Generator<undefined, ReadonlyArray<Wanted>> {
   const byTopic = new Map<string, { readonly topic: Wanted; readonly indexes: Set<number> }>()
   for (const topic of topics) {
     const key = topic.name || topic.topicId
     const one = byTopic.get(key) ?? { topic, indexes: new Set() }
     byTopic.set(key, one)
     for (const index of topic.partitionIndexes) one.indexes.add(index)
+    yield
   }
-  return Array.from(byTopic.values(), ({ indexes, topic }) => ({ ...topic, partitionIndexes: [...indexes] }))
+  const distinct: Array<Wanted> = []
+  for (const { indexes, topic } of byTopic.values()) {
+    distinct.push({ name: topic.name, topicId: topic.topicId, partitionIndexes: [...indexes] })
+    yield
+  }
+  return distinct
 }
 
 const noMember: { readonly memberId: string | null; readonly memberEpoch: number } = { memberId: null, memberEpoch: -1 }
@@ -178,7 +193,7 @@ const unstable = { committedOffset: -1, committedLeaderEpoch: -1, metadata: "", 
  */
 const withRetriedPartitions = (answer: GroupAnswer, topics: ReadonlyArray<Wanted> | null): GroupAnswer => ({
   ...answer,
-  topics: merged(topics ?? []).map(({ name, partitionIndexes, topicId }) => ({
+  topics: (topics ?? []).map(({ name, partitionIndexes, topicId }) => ({
     name,
     topicId,
     partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...unstable }))
@@ -217,12 +232,14 @@ const groupErrorOf = ({ groupId, memberEpoch, memberId }: WantedGroup, { client 
   return groupProblem(client, groupId, "describe") ?? (problem && ErrorCode[problem])
 }
 
-/** All offsets are read in one turn. A long answer is made and encoded in steps after that. */
-const fetchGroup = (
+/** All offsets are read in one turn. A long answer is made and encoded in steps after that. The topics must be distinct. */
+const readGroup = (
   wanted: WantedGroup,
   call: Call,
   /** Absent unless the client requires stable offsets. */
-  transactions: TransactionsService | undefined
+  transactions: TransactionsService | undefined,
+  /** The topic of each entry of `wanted.topics`, if the caller has looked them up. */
+  found?: ReadonlyArray<Topic | undefined>
 ): GroupAnswer | Effect.Effect<GroupAnswer> => {
   const { groupId, topics } = wanted
   const errorCode = groupErrorOf(wanted, call)
@@ -231,7 +248,10 @@ const fetchGroup = (
     return transactions !== undefined && errorCode === ErrorCode.notCoordinator ? withRetriedPartitions(refused, topics) : refused
   }
   const offsets = call.client.groups.group(groupId)?.offsets
-  const reads = topics === null ? readAll(offsets, call) : merged(topics).map((one) => readWanted(offsets, one, call))
+  const reads =
+    topics === null
+      ? readAll(offsets, call)
+      : topics.map((one, at) => readWanted(offsets, one, found === undefined ? topicOf(one, call) : found[at]))
   const isUnstable = transactions && unstableTest(transactions, groupId, call)
   const all = answersOf(reads, topics === null, call)
   // Whether an offset is stable must be decided in the turn in which it was read.
@@ -241,13 +261,44 @@ const fetchGroup = (
   return Effect.map(encodeInSteps(call, table, path, answers), (encoded) => ({ groupId, topics: encoded }))
 }
 
+const fetchGroup = (wanted: WantedGroup, call: Call, transactions: TransactionsService | undefined) => {
+  const { topics } = wanted
+  if (topics === null || topics.length <= topicsAtOnceMax)
+    return readGroup({ ...wanted, topics: topics && finishAtOnce(merging(topics)) }, call, transactions)
+  return Effect.gen(function* () {
+    const distinct = yield* runInTurns(call, merging(topics), topicUnits)
+    const list = call.client.topics.list()
+    const found: Array<Topic | undefined> = []
+    yield* visitInTurns(call, distinct, (one) => {
+      found.push(topicOf(one, call))
+      return topicUnits
+    })
+    yield* nextTurn(call)
+    const answer = readGroup(
+      { ...wanted, topics: distinct },
+      call,
+      transactions,
+      list === call.client.topics.list() ? found : undefined
+    )
+    return Effect.isEffect(answer) ? yield* answer : answer
+  })
+}
+
 export const offsetFetch = apiWith(table, Transactions, ({ groupId, groups, requireStable, topics }, call, transactions) => {
   const fetch = (wanted: WantedGroup) => fetchGroup(wanted, call, requireStable ? transactions : undefined)
   if (call.version >= 8) return answerList(call, table, { field: "groups", rest: {}, items: groups, each: fetch })
-  const answer = fetch({ groupId, topics: topics?.map((topic) => ({ ...topic, topicId: "" })) ?? null, ...noMember })
-  if (Effect.isEffect(answer) || answer.errorCode === undefined || call.version >= 2) return answer
+  const answer = fetch({
+    groupId,
+    topics: topics?.map(({ name, partitionIndexes }) => ({ name, topicId: "", partitionIndexes })) ?? null,
+    ...noMember
+  })
+  if (call.version >= 2) return answer
   // Version 1 has no field for the error of a group.
-  const { errorCode } = answer
-  const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
-  return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+  const withErrorInPartitions = (group: GroupAnswer) => {
+    const { errorCode } = group
+    if (errorCode === undefined) return group
+    const refused = (partitionIndex: number) => ({ partitionIndex, committedOffset: -1, metadata: "", errorCode })
+    return { topics: (topics ?? []).map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes.map(refused) })) }
+  }
+  return Effect.isEffect(answer) ? Effect.map(answer, withErrorInPartitions) : withErrorInPartitions(answer)
 })

@@ -38,6 +38,6 @@ const table = new ApiTable({
 })
 
 export const shareGroupDescribe = plainApi(table, ({ groupIds, includeAuthorizedOperations }, call) => {
-  const each = (groupId: string) => describeModern(call, "share", groupId, includeAuthorizedOperations)
+  const each = (groupId: string) => describeModern(call, table, "share", groupId, includeAuthorizedOperations)
   return answerList(call, table, { field: "groups", rest: {}, items: groupIds, each })
 })

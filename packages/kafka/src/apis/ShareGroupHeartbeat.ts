@@ -8,7 +8,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int32, nullable, optional, string } from "../codec/Field.js"
 import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
-import { accessRefusal, answerHeartbeat, heartbeatResponse } from "../internal/groups/heartbeats.js"
+import { answerHeartbeat, heartbeatResponse, withAccess } from "../internal/groups/heartbeats.js"
 
 const table = new ApiTable({
   key: 76,
@@ -29,8 +29,6 @@ export const shareGroupHeartbeat = apiWith(
   table,
   Effect.all([Broker, Metadata]),
   ({ groupId, memberEpoch, memberId, rackId, subscribedTopicNames }, call, [{ options }, metadata]) => {
-    const refused = accessRefusal(call, groupId, subscribedTopicNames)
-    if (refused !== undefined) return refused
     const texts = groupTexts(metadata.image(), call.client.principal.tenant, groupId)
     const { heartbeatIntervalMs, sessionTimeoutMs } = memberTimes(texts, options.current.groups, "share")
     const request = {
@@ -40,9 +38,10 @@ export const shareGroupHeartbeat = apiWith(
       epoch: memberEpoch,
       sessionTimeoutMs,
       isFull: subscribedTopicNames !== null,
-      rackId: rackId ?? undefined,
-      topicNames: subscribedTopicNames ?? undefined
+      rackId: rackId ?? undefined
     } as const
-    return answerHeartbeat(call, groupId, request, heartbeatIntervalMs)
+    return withAccess(call, groupId, subscribedTopicNames, (topicNames) =>
+      answerHeartbeat(call, groupId, { ...request, topicNames }, heartbeatIntervalMs)
+    )
   }
 )

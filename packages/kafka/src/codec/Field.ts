@@ -20,7 +20,7 @@ export interface Wire<A, W = A> {
   /** What is read where a version does not have the field. */
   readonly zero: A
   read(reader: WireReader): A
-  /** Does the same, and yields after each element of an array of structs. A type without it is read at once. */
+  /** Does the same, and yields after each element of an array of structs or strings. A type without it is read at once. */
   readInSteps?(reader: WireReader): Generator<void, A>
   write(writer: WireWriter, value: W): void
 }
@@ -197,7 +197,9 @@ export const array: ArrayOf = (element: Fields | Field<unknown, unknown>) => {
       for (let index = 0; index < count; index++) values.push(wire.read(reader))
       return values as Array<never>
     },
-    ...(wire.readInSteps && { readInSteps: (reader: WireReader) => readElementsInSteps(wire, reader) }),
+    ...((wire.readInSteps !== undefined || wire.name === "string") && {
+      readInSteps: (reader: WireReader) => readElementsInSteps(wire, reader)
+    }),
     write: (writer, values) => {
       if (values instanceof EncodedArray) {
         writer.length32(values.count)
@@ -249,11 +251,17 @@ export const tagged = <A, W>(tag: number, field: Field<A, W>): Field<A, W, true>
 /** May be null from a version on. */
 export const nullableSince = <A, W, O extends boolean>(version: number, field: Field<A, W, O>): Field<A | null, W | null, O> => {
   const { wire } = field
+  const { readInSteps } = wire
   const nullable: Wire<A | null, W | null> = {
     name: wire.name,
     struct: wire.struct,
     zero: wire.zero,
     read: (reader) => (reader.version >= version && isNull(wire.name, reader) ? null : wire.read(reader)),
+    ...(readInSteps && {
+      *readInSteps(reader: WireReader) {
+        return reader.version >= version && isNull(wire.name, reader) ? null : yield* readInSteps(reader)
+      }
+    }),
     write: (writer, value) => {
       if (value === null) writeNull(wire.name, writer)
       else {

@@ -36,7 +36,7 @@ export class Struct {
     return reader.flexible ? this.#readTagged(reader, tagged, values) : values
   }
 
-  /** Does the same, and yields where the caller may pause. Tagged and nullable fields are read at once. */
+  /** Does the same, and yields where the caller may pause. Tagged fields are read at once. */
   *readInSteps(reader: WireReader): Generator<void, Values> {
     const { plain, tagged } = this.#layout(reader.version)
     const values: Record<string, unknown> = { ...this.zero }

@@ -10,7 +10,8 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { readAssignedPartitions } from "../internal/groups/core/ConsumerProtocol.js"
-import { byTopic } from "../internal/groups/core/PartitionKey.js"
+import { heldKeys } from "../internal/groups/core/GroupState.js"
+import { topicsOf } from "../internal/groups/core/PartitionKey.js"
 import { removeGroup } from "../internal/removeGroup.js"
 import { LagReader } from "../internal/groups/LagReader.js"
 import { fenceShares } from "../internal/shares/shareStore.js"
@@ -98,11 +99,11 @@ export class GroupOperations {
     }
     return new Map(
       Array.from(modern.state.subscriptionsById.keys(), (memberId) => {
-        const { assigned, revoking } = modern.state.assignmentOf(memberId)
-        const assignment = [...byTopic([...assigned.keys(), ...revoking.keys()])].flatMap(([topicId, partitions]) => {
-          const topic = this.topics.byUuid(this.topics.uuidOf({ topicId }))
-          return topic === undefined ? [] : [{ topic: topic.name, partitions }]
-        })
+        const assignment: Array<{ readonly topic: string; readonly partitions: Array<number> }> = []
+        for (const [topicId, partitions] of topicsOf(heldKeys(modern.state.assignmentOf(memberId)))) {
+          const topic = this.topics.byId(topicId)
+          if (topic !== undefined) assignment.push({ topic: topic.name, partitions })
+        }
         return [memberId, assignment]
       })
     )

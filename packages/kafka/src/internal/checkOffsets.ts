@@ -73,12 +73,13 @@ export const checkOffsets = (
     reachesGroup: checked.some(({ partitions }) => partitions.some(reachesGroup)),
     /** What was not refused before has this code. */
     answerWith: (errorCode: number) => ({
-      topics: checked.map((topic) => ({
-        ...topic,
-        partitions: topic.partitions.map((one) =>
-          errorCode !== ErrorCode.none && reachesGroup(one) ? { ...one, errorCode } : one
-        )
-      }))
+      topics:
+        errorCode === ErrorCode.none
+          ? checked
+          : checked.map((topic) => ({
+              ...topic,
+              partitions: topic.partitions.map((one) => (reachesGroup(one) ? { ...one, errorCode } : one))
+            }))
     })
   }
 }

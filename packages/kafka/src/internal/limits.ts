@@ -6,7 +6,7 @@ const mebibyte = 1024 * 1024
 export const limits = {
   /** Array elements and tagged fields of one request: topics, partitions, groups, configs. */
   requestElementsMax: 100_000,
-  /** The same for the requests in which a consumer names all its partitions: 100,000 of them, and their topics. */
+  /** The same for the requests in which a consumer names all its partitions: 100,000 of them, and their topics. See `requestElementsMaxOf`. */
   consumerRequestElementsMax: 120_000,
   /** Of every request but Produce. */
   controlRequestBytesMax: 16 * mebibyte,
@@ -51,17 +51,26 @@ export const limits = {
   groupBytesMax: 32 * mebibyte
 } as const
 
-const consumerApis: ReadonlySet<string> = new Set([
-  "ConsumerGroupHeartbeat",
-  "Fetch",
-  "ListOffsets",
-  "OffsetCommit",
-  "OffsetFetch",
-  "OffsetForLeaderEpoch"
-])
+const heartbeatApis: ReadonlySet<string> = new Set(["ConsumerGroupHeartbeat", "ShareGroupHeartbeat"])
+const consumerApis: ReadonlySet<string> = new Set(["Fetch", "ListOffsets", "OffsetCommit", "OffsetFetch", "OffsetForLeaderEpoch"])
 
-export const requestElementsMaxOf = (api: string): number =>
-  consumerApis.has(api) ? limits.consumerRequestElementsMax : limits.requestElementsMax
+export const isGroupHeartbeat = (api: string): boolean => heartbeatApis.has(api)
+
+/** Whether a request of this API may name all partitions of a consumer. */
+export const isConsumerApi = (api: string): boolean => consumerApis.has(api) || heartbeatApis.has(api)
+
+/**
+ * A heartbeat can have three elements for each partition of its group: a subscribed name, an owned topic and an owned partition. Its limit
+ * does not depend on the tenant's topics, because a member learns of deleted topics only from the answer.
+ */
+export const requestElementsMaxOf = (
+  api: string,
+  topicCount: number,
+  groupPartitionsMax: number = limits.groupPartitionsMax
+): number => {
+  if (heartbeatApis.has(api)) return Math.max(limits.consumerRequestElementsMax, 3 * groupPartitionsMax)
+  return consumerApis.has(api) ? limits.consumerRequestElementsMax + topicCount : limits.requestElementsMax
+}
 
 /** What a decoded element of a request, with its part of the answer, counts in the memory budget. */
 export const elementBytes = 256

@@ -22,6 +22,16 @@ export const forEachInTurns = <A, B, E>(
   concurrency = 1
 ): Effect.Effect<Array<B>, E> => Effect.forEach(items, (item) => Effect.flatMap(charge(call), () => each(item)), { concurrency })
 
+/** Runs a job that yields the work units of each of its steps. A step that names none costs `units`. */
+export const runInTurns = <A>(call: Call, job: Iterator<number | undefined, A>, units = stepUnits): Effect.Effect<A> =>
+  Effect.suspend(() => {
+    for (;;) {
+      const result = job.next()
+      if (result.done === true) return Effect.succeed(result.value)
+      if (call.session.budget.charge(result.value ?? units)) return Effect.zipRight(nextTurn(call), runInTurns(call, job, units))
+    }
+  })
+
 /** Calls `visit`, which returns its work units, for each item. It is for items that are too cheap for an Effect each. */
 export const visitInTurns = <A>(call: Call, items: ReadonlyArray<A>, visit: (item: A) => number): Effect.Effect<void> => {
   const visitFrom = (first: number): Effect.Effect<void> => {

@@ -86,7 +86,16 @@ export class TenantTopics {
 
   byUuid(uuid: string): Topic | undefined {
     const topicId = topicIdOf(this.uuidPrefix(), uuid)
-    return topicId === undefined ? undefined : this.listed.withId(this.metadata.image(), topicId)
+    return topicId === undefined ? undefined : this.byId(topicId)
+  }
+
+  byId(topicId: number): Topic | undefined {
+    return this.listed.withId(this.metadata.image(), topicId)
+  }
+
+  /** The number of the tenant's topics, including reserved ones. */
+  get count(): number {
+    return this.metadata.image().topicsByName.sizeOf(this.tenant)
   }
 
   uuidOf(topic: Pick<Topic, "topicId">): string {

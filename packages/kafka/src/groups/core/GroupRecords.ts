@@ -56,7 +56,7 @@ const groupKind = 2
 const version = 3
 
 /** Whether its length fits an int16. */
-export const isStorable = (text: string): boolean => Buffer.byteLength(text) <= 0x7fff
+export const isStorable = (text: string): boolean => 3 * text.length <= 0x7fff || Buffer.byteLength(text) <= 0x7fff
 
 const putString = (writer: ByteWriter, text: string | undefined): void => {
   const at = writer.position

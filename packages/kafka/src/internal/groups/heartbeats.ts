@@ -1,15 +1,18 @@
 /**
  * What ConsumerGroupHeartbeat and ShareGroupHeartbeat have in common: rights, the way to the coordinator, and the answer.
  */
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, type Sent, string, struct, uuid } from "../../codec/Field.js"
+import { Struct } from "../../codec/Struct.js"
 import { groupProblem } from "../../groups/groupRights.js"
 import { isRefusedByName, maySeeOffsets } from "../../topics/rights.js"
-import { nextTurn, visitInTurns } from "../turns.js"
+import { elementsAtOnceMax, encodeInSteps } from "../encodeInSteps.js"
+import { nextTurn, runInTurns } from "../turns.js"
 import type { HeartbeatRequest, HeartbeatResult, Refusal } from "./core/Heartbeat.js"
-import { indexOfKey, sortedKeys, topicIdOfKey } from "./core/PartitionKey.js"
+import { type PartitionKey, topicsOf } from "./core/PartitionKey.js"
 
 export const topicPartitions = array({ topicId: uuid, partitions: array(int32) })
 
@@ -23,12 +26,17 @@ export const heartbeatResponse = {
   assignment: optional(nullable(struct({ topicPartitions })), null)
 }
 
+const responseTable = { flexibleSince: 0, response: new Struct(heartbeatResponse) }
+
 type Response = Sent<typeof heartbeatResponse>
 
 /** Of a message that may quote what the client sent. */
 const messageCharactersMax = 1000
-const assignedKeyUnits = 4
-/** With so many topics and partitions, the coordinator's work and the encoding of the answer each begin a turn. */
+/** Work units of finding a topic and checking it. */
+export const lookupUnits = 8
+/** Work units of one step of `sortInSteps`. */
+const sortUnits = 1024
+/** With so many topics and partitions, the coordinator's work and the answer each begin a turn. */
 const largeEntriesMin = 5000
 
 const turnBefore = (call: Call, entries: number): Effect.Effect<void> =>
@@ -47,36 +55,59 @@ export const refuseHeartbeat = (call: Call, groupId: string, errorCode: number, 
   return { errorCode, errorMessage: reason }
 }
 
-/** undefined: the client may go on. */
-export const accessRefusal = (call: Call, groupId: string, topicNames: ReadonlyArray<string> | null): Response | undefined => {
-  const { client } = call
-  const errorCode = groupProblem(client, groupId)
+type Names = ReadonlyArray<string>
+
+function* firstDenied({ client }: Call, names: Names): Generator<number, string | undefined> {
+  for (const name of names) {
+    const topic = client.topics.get(name)
+    if (topic === undefined ? isRefusedByName(client, "describe", name) : !maySeeOffsets(client, topic)) return name
+    yield lookupUnits
+  }
+  return undefined
+}
+
+/** The coordinator would sort a long list in one turn. */
+const sortedAhead = (call: Call, names: Names): Effect.Effect<Names> => {
+  if (names.length <= elementsAtOnceMax) return Effect.succeed(names)
+  const sorting = sortInSteps(names, (left, right) => (left < right ? -1 : Number(left > right)))
+  return Effect.map(runInTurns(call, sorting, sortUnits), (sorted) =>
+    sorted.filter((name, at) => at === 0 || name !== sorted[at - 1])
+  )
+}
+
+/** Refuses the heartbeat, or continues with the names of its topics. */
+export const withAccess = (
+  call: Call,
+  groupId: string,
+  topicNames: Names | null,
+  proceed: (topicNames: Names | undefined) => Effect.Effect<Response>
+): Response | Effect.Effect<Response> => {
+  const errorCode = groupProblem(call.client, groupId)
   if (errorCode === ErrorCode.notCoordinator) return { errorCode }
   if (errorCode !== undefined)
     return refuseHeartbeat(call, groupId, errorCode, `not authorized to subscribe to $groups/${groupId}`)
-  const denied = topicNames?.find((name) => {
-    const topic = client.topics.get(name)
-    return topic === undefined ? isRefusedByName(client, "describe", name) : !maySeeOffsets(client, topic)
+  if (topicNames === null) return proceed(undefined)
+  return Effect.flatMap(runInTurns(call, firstDenied(call, topicNames)), (denied) => {
+    if (denied === undefined) return Effect.flatMap(sortedAhead(call, topicNames), proceed)
+    const message = `not authorized to read the topic ${denied}`
+    return Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode.topicAuthorizationFailed, message))
   })
-  return denied === undefined
-    ? undefined
-    : refuseHeartbeat(call, groupId, ErrorCode.topicAuthorizationFailed, `not authorized to read the topic ${denied}`)
+}
+
+function* topicPartitionsOf({ client }: Call, assigned: ReadonlyArray<PartitionKey>) {
+  for (const [topicId, partitions] of topicsOf(assigned)) yield { topicId: client.topics.uuidOf({ topicId }), partitions }
 }
 
 const responseOf = (call: Call, { assigned, epoch, memberId }: HeartbeatResult, intervalMs: number): Effect.Effect<Response> => {
   const heartbeatIntervalMs = epoch < 0 ? 0 : intervalMs
   const response = { errorCode: ErrorCode.none, memberId, memberEpoch: epoch, heartbeatIntervalMs, assignment: null }
   if (assigned === undefined) return Effect.succeed(response)
-  const topicPartitions: Array<{ readonly topicId: string; readonly partitions: Array<number> }> = []
-  let lastId: number | undefined
-  const visit = visitInTurns(call, sortedKeys(assigned), (key) => {
-    const topicId = topicIdOfKey(key)
-    if (topicId === lastId) topicPartitions[topicPartitions.length - 1].partitions.push(indexOfKey(key))
-    else topicPartitions.push({ topicId: call.client.topics.uuidOf({ topicId }), partitions: [indexOfKey(key)] })
-    lastId = topicId
-    return assignedKeyUnits
-  })
-  return Effect.as(Effect.zipRight(visit, turnBefore(call, assigned.length)), { ...response, assignment: { topicPartitions } })
+  const topics = topicPartitionsOf(call, assigned)
+  if (assigned.length < largeEntriesMin) return Effect.succeed({ ...response, assignment: { topicPartitions: [...topics] } })
+  return nextTurn(call).pipe(
+    Effect.zipRight(encodeInSteps(call, responseTable, ["assignment", "topicPartitions"], topics)),
+    Effect.map((topicPartitions) => ({ ...response, assignment: { topicPartitions } }))
+  )
 }
 
 export const answerHeartbeat = (

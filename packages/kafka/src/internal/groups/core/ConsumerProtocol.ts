@@ -7,7 +7,7 @@ import { Struct } from "../../../codec/Struct.js"
 import { WireReader } from "../../../codec/WireReader.js"
 import { WireWriter } from "../../../codec/WireWriter.js"
 import { limits } from "../../limits.js"
-import { byTopic, type GroupTopics, isPartitionIndex, type PartitionKey, partitionKey } from "./PartitionKey.js"
+import { sortedKeys, topicsOf, type GroupTopics, isPartitionIndex, type PartitionKey, partitionKey } from "./PartitionKey.js"
 
 const newestVersion = 3
 const elementsMax = limits.classicMemberElementsMax
@@ -100,7 +100,7 @@ export const encodeAssignment = (
   topics: GroupTopics,
   subscription: Buffer
 ): Buffer => {
-  const indexesByTopic = byTopic(keys)
+  const indexesByTopic = new Map(topicsOf(sortedKeys(keys)))
   const assignedPartitions = names.flatMap((topic) => {
     const partitions = indexesByTopic.get(topics.get(topic)?.topicId ?? -1)
     return partitions === undefined ? [] : [{ topic, partitions }]

@@ -6,6 +6,7 @@
 import { entryBytes } from "../../../groups/core/groupBytes.js"
 import type { MemberProtocol } from "../../../groups/core/GroupMessages.js"
 import { HolderCounts } from "./HolderCounts.js"
+import { type Holdings, noHoldings } from "./Holdings.js"
 import type { PartitionKey } from "./PartitionKey.js"
 
 export type ModernType = "consumer" | "share"
@@ -35,9 +36,6 @@ export interface Subscription {
   readonly protocols: ReadonlyArray<MemberProtocol> | undefined
 }
 
-/** Partitions, each with the member epoch in which it was assigned. */
-export type Holdings = ReadonlyMap<PartitionKey, number>
-
 export interface Assignment {
   readonly epoch: number
   readonly previousEpoch: number
@@ -54,9 +52,10 @@ export type GroupEvent =
   | { readonly kind: "subscription"; readonly memberId: string; readonly value: Subscription | undefined }
   | { readonly kind: "assignment"; readonly memberId: string; readonly value: Assignment | undefined }
 
-export const noHoldings: Holdings = new Map()
-
 export const unassigned: Assignment = { epoch: 0, previousEpoch: -1, assigned: noHoldings, revoking: noHoldings, target: [] }
+
+/** The partitions that a member may still own, sorted. */
+export const heldKeys = ({ assigned, revoking }: Assignment): ReadonlyArray<PartitionKey> => assigned.union(revoking).keys
 
 const nameBytes = 32
 const partitionBytes = 48
@@ -81,13 +80,18 @@ export class GroupState {
   classicCount = 0
   sizeBytes = 0
   /** How many members hold a partition. In a consumer group that is one, unless only a part of a write reached the log. */
-  private readonly holders = new HolderCounts()
+  private holders: HolderCounts | undefined = undefined
 
   assignmentOf(memberId: string): Assignment {
     return this.assignmentsById.get(memberId) ?? unassigned
   }
 
+  /** The holders are counted from the first call on. A share group never asks. */
   isHeld(key: PartitionKey): boolean {
+    if (this.holders === undefined) {
+      this.holders = new HolderCounts()
+      for (const assignment of this.assignmentsById.values()) this.holders.replace([], heldKeys(assignment))
+    }
     return this.holders.has(key)
   }
 
@@ -119,11 +123,7 @@ export class GroupState {
   private assign(memberId: string, after: Assignment | undefined): void {
     const [before, next] = [this.assignmentOf(memberId), after ?? unassigned]
     this.sizeBytes += assignmentBytes(next) - assignmentBytes(before)
-    for (const kind of ["assigned", "revoking"] as const) {
-      if (before[kind] === next[kind]) continue
-      for (const key of before[kind].keys()) this.holders.remove(key)
-      for (const key of next[kind].keys()) this.holders.add(key)
-    }
+    this.holders?.replace(heldKeys(before), heldKeys(next))
     if (after === undefined) this.assignmentsById.delete(memberId)
     else this.assignmentsById.set(memberId, after)
   }

@@ -32,7 +32,7 @@ export interface HeartbeatRequest extends MemberIdentity {
 export interface HeartbeatResult {
   readonly memberId: string
   readonly epoch: number
-  /** undefined: as before. */
+  /** Sorted. undefined: as before. */
   readonly assigned: ReadonlyArray<PartitionKey> | undefined
 }
 
@@ -47,9 +47,8 @@ const fieldProblem = (groupId: string, request: HeartbeatRequest): string | unde
   const { clientId, epoch, instanceId, memberId, owned, pattern, rackId, rebalanceTimeoutMs, topicNames, type } = request
   const names = { "group id": groupId, "member id": memberId, "instance id": instanceId, "rack id": rackId }
   for (const [what, name] of Object.entries(names)) if (name?.trim() === "") return `the ${what} is empty`
-  if (![...Object.values(names), clientId, pattern, ...(topicNames ?? [])].every((name = "") => isStorable(name))) {
-    return "a name is too long"
-  }
+  const areStorable = (texts: ReadonlyArray<string | undefined>) => texts.every((text = "") => isStorable(text))
+  if (!areStorable([...Object.values(names), clientId, pattern]) || !areStorable(topicNames ?? [])) return "a name is too long"
   if (epoch < (type === "share" ? memberEpochs.leave : memberEpochs.away)) return `${epoch} is not a member epoch`
   if (epoch === memberEpochs.away && instanceId === undefined) return "only a static member can leave temporarily"
   if (epoch !== memberEpochs.join) return undefined
@@ -67,7 +66,8 @@ export const heartbeatProblem = (groupId: string, request: HeartbeatRequest): Re
   return refusal("unsupportedAssignor", `the assignors are ${[...consumerAssignors.keys()].join(" and ")}`)
 }
 
-export const sortedNames = (names: ReadonlyArray<string>): ReadonlyArray<string> => [...new Set(names)].sort()
+export const sortedNames = (names: ReadonlyArray<string>): ReadonlyArray<string> =>
+  names.every((name, at) => at === 0 || names[at - 1] < name) ? names : [...new Set(names)].sort()
 
 export const subscriptionAfter = (before: Subscription | undefined, request: HeartbeatRequest): Subscription => {
   const pattern = (request.pattern ?? before?.pattern) || undefined

@@ -19,7 +19,6 @@ import {
   type GroupEvent,
   GroupState,
   type ModernType,
-  noHoldings,
   type Subscription,
   subscriptionBytes,
   unassigned
@@ -35,6 +34,7 @@ import {
   refusal,
   subscriptionAfter
 } from "./Heartbeat.js"
+import { Holdings, noHoldings } from "./Holdings.js"
 import { type GroupTopic, type GroupTopics, type PartitionKey, topicIdOfKey } from "./PartitionKey.js"
 import { isReconciled, reconcile, revokeAlso } from "./reconcile.js"
 
@@ -167,6 +167,9 @@ export class ModernGroup {
     ) {
       return refusal("unreleasedInstanceId", `member ${formerId} still uses the instance id ${instanceId}`)
     }
+    const namesMax = Math.max(fixedLimits.consumerRequestElementsMax, partitionsMaxOf(this.limits))
+    if ((request.topicNames?.length ?? 0) > namesMax)
+      return refusal("groupMaxSizeReached", `the member names more than ${namesMax} topics: see ${limitNames.partitions}`)
     const subscription = subscriptionAfter(former, request)
     const before = state.assignmentOf(memberId)
     const problem = this.admit(memberId, formerId, subscription, roomBytes)
@@ -175,10 +178,10 @@ export class ModernGroup {
     if (after === undefined) return tooManyPartitions(this.limits)
     if (after.revoking.size === 0) this.stepDueById.delete(memberId)
     else if (after.revoking !== before.revoking) this.expectStep(memberId, nowMs + subscription.rebalanceTimeoutMs)
-    const isChanged = after.assigned !== before.assigned && !isSameList([...after.assigned.keys()], [...before.assigned.keys()])
+    const isChanged = !isSameList(after.assigned.keys, before.assigned.keys)
     // A member that missed an answer names an old epoch, or sends all its fields again.
     const isTold = isChanged || request.isFull || epoch === memberEpochs.join || epoch !== before.epoch
-    return { memberId, epoch: after.epoch, assigned: isTold ? [...after.assigned.keys()] : undefined }
+    return { memberId, epoch: after.epoch, assigned: isTold ? after.assigned.keys : undefined }
   }
 
   /** Adds or updates a member. A static one takes the place and the partitions of `formerId`. */
@@ -242,7 +245,8 @@ export class ModernGroup {
     const subscription = this.state.subscriptionsById.get(memberId)
     if (subscription === undefined) return "unknownMemberId"
     const { assigned, epoch: current, revoking } = this.state.assignmentOf(memberId)
-    const isHeldSince = (key: PartitionKey) => (assigned.get(key) ?? revoking.get(key) ?? Number.POSITIVE_INFINITY) <= epoch
+    const isHeldSince = (key: PartitionKey) =>
+      (assigned.sinceEpochOf(key) ?? revoking.sinceEpochOf(key) ?? Number.POSITIVE_INFINITY) <= epoch
     if (epoch === current) return undefined
     // Without offsets the request only asks whether the member is current.
     if (epoch < current && keys().length > 0 && keys().every(isHeldSince)) return undefined
@@ -323,7 +327,7 @@ export class ModernGroup {
     else {
       // A static member keeps its partitions until its session ends.
       const { assigned, target } = this.state.assignmentOf(memberId)
-      const kept = new Map([...assigned.keys()].map((key) => [key, 0]))
+      const kept = Holdings.since(0, assigned.keys)
       this.emit({ kind: "assignment", memberId, value: { ...unassigned, epoch, assigned: kept, revoking: noHoldings, target } })
       this.stepDueById.delete(memberId)
       this.touch(memberId, nowMs)

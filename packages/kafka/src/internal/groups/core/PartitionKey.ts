@@ -29,7 +29,7 @@ export const partitionKey = (topicId: number, index: number): PartitionKey => to
 
 export const topicIdOfKey = (key: PartitionKey): number => Math.floor(key / partitionsPerTopic)
 
-export const indexOfKey = (key: PartitionKey): number => key % partitionsPerTopic
+export const indexOfKey = (key: PartitionKey): number => key - topicIdOfKey(key) * partitionsPerTopic
 
 /** From this length on, a copy into a typed array is cheaper than calls of a comparator. */
 const typedSortLengthMin = 256
@@ -43,23 +43,32 @@ export const sortedKeys = (keys: Iterable<PartitionKey>): Array<PartitionKey> =>
   return list
 }
 
-export const isAmong = (sorted: ReadonlyArray<PartitionKey>, key: PartitionKey): boolean => {
+/** The index of the first key that is not below this one. */
+export const positionAmong = (sorted: ReadonlyArray<PartitionKey>, key: PartitionKey): number => {
   let low = 0
   for (let high = sorted.length; low < high; ) {
     const middle = (low + high) >>> 1
     if (sorted[middle] < key) low = middle + 1
     else high = middle
   }
-  return sorted[low] === key
+  return low
 }
 
-/** Partition indexes by topic id, both rising. */
-export const byTopic = (keys: Iterable<PartitionKey>): Map<number, Array<number>> => {
-  const indexesByTopic = new Map<number, Array<number>>()
-  for (const key of sortedKeys(keys)) {
-    const indexes = indexesByTopic.get(topicIdOfKey(key))
-    if (indexes === undefined) indexesByTopic.set(topicIdOfKey(key), [indexOfKey(key)])
-    else indexes.push(indexOfKey(key))
+/** Tests whether the list has a key. The keys must be asked for in rising order, so that all tests together read the list once. */
+export const risingTest = (sorted: ReadonlyArray<PartitionKey>): ((key: PartitionKey) => boolean) => {
+  let at = 0
+  return (key) => {
+    while (at < sorted.length && sorted[at] < key) at++
+    return at < sorted.length && sorted[at] === key
   }
-  return indexesByTopic
+}
+
+/** The partition indexes of each topic. */
+export function* topicsOf(sorted: ReadonlyArray<PartitionKey>): Generator<[topicId: number, indexes: Array<number>]> {
+  for (let at = 0; at < sorted.length; ) {
+    const topicId = topicIdOfKey(sorted[at])
+    const indexes = [indexOfKey(sorted[at++])]
+    while (at < sorted.length && topicIdOfKey(sorted[at]) === topicId) indexes.push(indexOfKey(sorted[at++]))
+    yield [topicId, indexes]
+  }
 }

@@ -19,7 +19,8 @@ import {
 import { isStorable, type StoredGroup } from "../../../groups/core/GroupRecords.js"
 import { limits as fixedLimits } from "../../limits.js"
 import { type DecodingWork, encodeAssignment, keysOf, readAssignment, readSubscription } from "./ConsumerProtocol.js"
-import { noHoldings, type Subscription } from "./GroupState.js"
+import type { Subscription } from "./GroupState.js"
+import { Holdings, noHoldings } from "./Holdings.js"
 import { type Refusal, refusal, sortedNames } from "./Heartbeat.js"
 import { limitNames } from "./limitNames.js"
 import { ModernGroup } from "./ModernGroup.js"
@@ -61,7 +62,7 @@ const commonProtocol = ({ state }: ModernGroup, protocols: ReadonlyArray<MemberP
 
 const assignmentBytesOf = (group: ModernGroup, memberId: string, { protocols, topicNames }: Subscription): Buffer =>
   encodeAssignment(
-    group.state.assignmentOf(memberId).assigned.keys(),
+    group.state.assignmentOf(memberId).assigned.keys,
     topicNames,
     group.topics,
     protocols?.[0]?.metadata ?? noBytes
@@ -168,7 +169,7 @@ export const upgrade = (
     if (parsed === undefined || assignment === undefined) return cannot(`member ${memberId} does not use the consumer's formats`)
     if ((assignment.userData?.length ?? 0) > 0) return cannot("its assignor sends user data")
     const target = sortedKeys(new Set(keysOf(assignment.assignedPartitions, topics)))
-    const assigned = new Map(target.map((key) => [key, epoch]))
+    const assigned = Holdings.since(epoch, target)
     group.emit({ kind: "subscription", memberId, value: parsed.subscription })
     group.emit({ kind: "assignment", memberId, value: { epoch, previousEpoch: epoch, assigned, revoking: noHoldings, target } })
     group.touch(memberId, nowMs)

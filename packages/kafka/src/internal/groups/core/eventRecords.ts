@@ -24,7 +24,8 @@ import {
 import { Struct } from "../../../codec/Struct.js"
 import { WireReader } from "../../../codec/WireReader.js"
 import { WireWriter } from "../../../codec/WireWriter.js"
-import { type GroupEvent, type Holdings, noHoldings } from "./GroupState.js"
+import type { GroupEvent } from "./GroupState.js"
+import { Holdings, noHoldings } from "./Holdings.js"
 
 /** Reads and writes one flexible struct, behind an int16. */
 export const recordCodec = <F extends Fields>(fields: F) => {
@@ -48,19 +49,28 @@ export const recordCodec = <F extends Fields>(fields: F) => {
 
 const holdingList = array({ key: int64, sinceEpoch: int32 })
 
-/** The bytes of `holdingList`, written straight from the map: a member may hold 100,000 partitions. */
+/** The bytes of `holdingList`, without an object for each partition: a member may hold 100,000 partitions. */
 const holdings: Field<Holdings, Holdings, false> = {
   ...holdingList,
   fallback: noHoldings,
   wire: {
     name: holdingList.wire.name,
     zero: noHoldings,
-    read: (reader) => new Map(holdingList.wire.read(reader).map(({ key, sinceEpoch }) => [key, sinceEpoch])),
-    write: (writer, held) => {
-      writer.length32(held.size)
-      held.forEach((sinceEpoch, key) => {
+    read: (reader) => {
+      const [keys, sinceEpochs]: Array<Array<number>> = [[], []]
+      for (let left = reader.arrayLength(); left > 0; left--) {
+        keys.push(reader.int64())
+        sinceEpochs.push(reader.int32())
+        reader.skipTags()
+      }
+      // Releases up to 0.8.2 wrote the partitions in the order in which they were assigned.
+      return Holdings.sorting(keys, sinceEpochs)
+    },
+    write: (writer, { keys, sinceEpochs }) => {
+      writer.length32(keys.length)
+      keys.forEach((key, at) => {
         writer.int64(key)
-        writer.uint32(sinceEpoch)
+        writer.uint32(sinceEpochs[at])
         // No tagged fields.
         writer.uint8(0)
       })
