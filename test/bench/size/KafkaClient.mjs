@@ -7,9 +7,11 @@ import { apis } from "@effectmq/kafka/Apis"
 import { WireReader } from "@effectmq/kafka/codec/WireReader"
 import { WireWriter } from "@effectmq/kafka/codec/WireWriter"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { retried } from "./Run.mjs"
 
-/** None of these versions is a flexible one. */
 const versions = {
+  ConsumerGroupDescribe: 0,
+  ConsumerGroupHeartbeat: 1,
   CreateTopics: 4,
   DeleteTopics: 3,
   DescribeGroups: 0,
@@ -21,7 +23,9 @@ const versions = {
   Metadata: 1,
   OffsetCommit: 2,
   OffsetFetch: 3,
-  Produce: 7
+  Produce: 7,
+  ShareGroupDescribe: 1,
+  ShareGroupHeartbeat: 1
 }
 
 /** With their topics, this many stay within the broker's limits for the elements of a request and for the bytes of a commit. */
@@ -78,12 +82,14 @@ class Link {
 
   async call(name, request) {
     const { table } = apis.find((api) => api.table.name === name)
-    const writer = new WireWriter().begin(versions[name], false)
+    const isFlexible = versions[name] >= table.flexibleSince
+    const writer = new WireWriter().begin(versions[name], isFlexible)
     writer.uint32(0)
     writer.uint16(table.key)
     writer.uint16(versions[name])
     writer.uint32(0)
     writer.uint16(0)
+    if (isFlexible) writer.uint8(0)
     table.request.write(writer, request)
     // The writer does not copy large batches. It lists them with the positions at which they belong.
     const parts = writer.shared.flatMap(({ at, bytes }, index) => [
@@ -94,15 +100,20 @@ class Link {
     bytes.writeInt32BE(bytes.length - 4)
     this.socket.write(bytes)
     const frame = await new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
-    return table.response.read(new WireReader(frame).begin(versions[name], false))
+    const reader = new WireReader(frame).begin(versions[name], isFlexible)
+    if (isFlexible) reader.skipTags()
+    return table.response.read(reader)
   }
 }
 
 export class KafkaClient {
   #linksByPort = new Map()
 
-  constructor(run) {
+  /** With `isUnsplit`, a request names all its partitions, as that of a real consumer does. */
+  constructor(run, { isUnsplit = false } = {}) {
     this.run = run
+    this.partitionsPerRequestMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerRequestMax
+    this.partitionsPerCommitMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerCommitMax
     run.closers.push(() => {
       for (const { socket } of this.#linksByPort.values()) socket.destroy()
     })
@@ -133,7 +144,7 @@ export class KafkaClient {
 
   async #atLeaders(partitions, ask) {
     const answers = grouped(partitions, ({ leaderId }) => leaderId).flatMap(([leaderId, own]) =>
-      chunks(own, partitionsPerRequestMax).map(async (some) => ask(some, leaderId))
+      chunks(own, this.partitionsPerRequestMax).map(async (some) => ask(some, leaderId))
     )
     return checked((await Promise.all(answers)).flat())
   }
@@ -169,20 +180,29 @@ export class KafkaClient {
     })
   }
 
-  async commit(groupId, partitions, committedOffset) {
-    const [{ nodeId }] = checked([await this.call("FindCoordinator", { key: groupId })])
+  async coordinatorOf(groupId) {
+    return checked([await this.call("FindCoordinator", { key: groupId })])[0].nodeId
+  }
+
+  async commit(groupId, partitions, committedOffset, { memberEpoch = -1, memberId = "" } = {}) {
+    const nodeId = await this.coordinatorOf(groupId)
     const entryOf = ({ index }) => ({ partitionIndex: index, committedOffset, committedMetadata: "" })
-    for (const chunk of chunks(partitions, partitionsPerCommitMax)) {
+    for (const chunk of chunks(partitions, this.partitionsPerCommitMax)) {
       const topics = byTopic(chunk, (name, some) => ({ name, partitions: some.map(entryOf) }))
-      const answer = await this.call("OffsetCommit", { groupId, memberId: "", topics }, nodeId)
+      const answer = await this.call(
+        "OffsetCommit",
+        { groupId, generationIdOrMemberEpoch: memberEpoch, memberId, topics },
+        nodeId
+      )
       checked(answer.topics.flatMap((topic) => topic.partitions))
     }
   }
 
-  /** The number of offsets that the group has committed. */
-  async committedCount(groupId) {
-    const [{ nodeId }] = checked([await this.call("FindCoordinator", { key: groupId })])
-    const [{ topics }] = checked([await this.call("OffsetFetch", { groupId, topics: null }, nodeId)])
+  /** The number of offsets that the group has committed, or that the answer has for these partitions. */
+  async committedCount(groupId, partitions = undefined) {
+    const wanted = partitions && byTopic(partitions, (name, some) => ({ name, partitionIndexes: some.map(({ index }) => index) }))
+    const nodeId = await this.coordinatorOf(groupId)
+    const [{ topics }] = checked([await this.call("OffsetFetch", { groupId, topics: wanted ?? null }, nodeId)])
     return topics.reduce((count, { partitions }) => count + partitions.length, 0)
   }
 
@@ -192,5 +212,56 @@ export class KafkaClient {
 
   async newProducerId() {
     return checked([await this.call("InitProducerId", { transactionalId: null, transactionTimeoutMs: 60_000 })])[0].producerId
+  }
+}
+
+/** A member of a consumer group (KIP-848) or a share group. `type` is `Consumer` or `Share`. */
+export class GroupMember {
+  memberEpoch = 0
+  /** The last assignment that it has received. */
+  topicPartitions = []
+
+  /** `subscription` has the fields of the heartbeat that name the topics. */
+  constructor(kafka, { groupId, memberId, subscription, type }) {
+    Object.assign(this, { groupId, kafka, memberId, subscription, type })
+  }
+
+  get partitionCount() {
+    return this.topicPartitions.reduce((count, { partitions }) => count + partitions.length, 0)
+  }
+
+  async #call(api, request) {
+    return this.kafka.call(`${this.type}Group${api}`, request, await this.kafka.coordinatorOf(this.groupId))
+  }
+
+  async heartbeat(fields = {}) {
+    const { groupId, memberEpoch, memberId } = this
+    const [answer] = checked([await this.#call("Heartbeat", { groupId, memberId, memberEpoch, ...fields })])
+    this.memberEpoch = answer.memberEpoch
+    this.topicPartitions = answer.assignment?.topicPartitions ?? this.topicPartitions
+  }
+
+  /** A client sends all fields when it joins, and after an error. */
+  sendAllFields() {
+    return this.heartbeat({ ...this.subscription, rebalanceTimeoutMs: 300_000, topicPartitions: this.topicPartitions })
+  }
+
+  acknowledge() {
+    return this.heartbeat({ topicPartitions: this.topicPartitions })
+  }
+
+  async untilAssigned(partitionCount) {
+    await retried(async () => {
+      await this.heartbeat()
+      assert.equal(this.partitionCount, partitionCount)
+    }, 30)
+  }
+
+  async describe() {
+    return checked((await this.#call("Describe", { groupIds: [this.groupId], includeAuthorizedOperations: false })).groups)[0]
+  }
+
+  leave() {
+    return this.heartbeat({ memberEpoch: -1 })
   }
 }

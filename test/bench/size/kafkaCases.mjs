@@ -5,7 +5,7 @@ import assert from "node:assert/strict"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { sleep } from "../processes.mjs"
 import { pooled, range } from "../scale/tasks.mjs"
-import { batchOf, KafkaClient } from "./KafkaClient.mjs"
+import { batchOf, GroupMember, KafkaClient } from "./KafkaClient.mjs"
 import { openDashboard } from "./openDashboard.mjs"
 import { retried, slices } from "./Run.mjs"
 
@@ -67,6 +67,58 @@ const spread = async (run, count) => {
   await run.crash(async () => kafka.offsets(await kafka.partitions()))
 }
 
+/** One member takes all partitions, gives half of them to a second one, and takes them back. */
+const rebalance = async (run, kafka, all, { name, subscription, type }) => {
+  const step = (what, work) => run.step(`${name}: ${what}`, work)
+  const groupId = name.replaceAll(" ", "-")
+  const [first, second] = ["first", "second"].map((memberId) => new GroupMember(kafka, { groupId, memberId, subscription, type }))
+  await step("join", () => first.sendAllFields())
+  await step("receive the assignment", () => first.untilAssigned(all.length))
+  if (type === "Consumer") {
+    await step("acknowledge it", () => first.acknowledge())
+    await step("commit", () => kafka.commit(groupId, all, 0, first))
+    await step("committed offsets", async () => assert.equal(await kafka.committedCount(groupId, all), all.length))
+  }
+  await step("heartbeat with all fields", () => first.sendAllFields())
+  await step("describe", async () => assert.equal((await first.describe()).members.length, 1))
+  await run.read(`/groups/${groupId}`)
+  await step("a second member joins", async () => {
+    // Each member of a share group gets at least one partition of every topic.
+    const partitionCount = Math.max(all.length / 2, type === "Share" ? first.topicPartitions.length : 0)
+    await second.sendAllFields()
+    await first.untilAssigned(partitionCount)
+    await first.acknowledge()
+    await second.untilAssigned(partitionCount)
+    await second.acknowledge()
+  })
+  await step("it leaves", () => second.leave().then(() => first.untilAssigned(all.length)))
+  await step("the first leaves", () => first.leave())
+}
+
+const members = (partitionsPerTopic) => async (run, count) => {
+  const kafka = new KafkaClient(run, { isUnsplit: true })
+  // Two members can divide an even number of topics equally.
+  const names = range(2 * Math.ceil(count / partitionsPerTopic / 2)).map((at) => `topic-${at}`)
+  await run.step("create the topics", async () => {
+    for (const slice of slices(names.length, Math.ceil(1000 / partitionsPerTopic)))
+      await kafka.create(
+        slice.map((at) => names[at]),
+        partitionsPerTopic
+      )
+  })
+  const all = await kafka.partitions()
+  const [byName, byPattern] = [{ subscribedTopicNames: names }, { subscribedTopicRegex: "topic-.*" }]
+  await rebalance(run, kafka, all, { name: "by name", type: "Consumer", subscription: byName })
+  await rebalance(run, kafka, all, { name: "by pattern", type: "Consumer", subscription: byPattern })
+  await rebalance(run, kafka, all, { name: "share group", type: "Share", subscription: byName })
+  await run.step("end offsets of all", () => kafka.offsets(all))
+  await run.step("empty fetch from all", () => kafka.fetch(all, 0, 100))
+  const member = new GroupMember(kafka, { groupId: "kept", memberId: "only", subscription: byName, type: "Consumer" })
+  await member.sendAllFields()
+  await member.untilAssigned(all.length)
+  await run.crash(() => member.sendAllFields())
+}
+
 const groups = async (run, count) => {
   const kafka = new KafkaClient(run)
   await kafka.create(["orders"], 12)
@@ -80,6 +132,9 @@ const groups = async (run, count) => {
   await run.read("/metrics", "/groups?limit=50", "/groups", "/backlog")
   await openDashboard(run)
   await run.crash(() => pooled(Math.min(count, 20), 1, commit))
+  const others = range(1000).map((at) => `other-${at}`)
+  await retried(() => kafka.create(others, 1), 30)
+  await run.step("delete 1,000 other topics", () => kafka.delete(others))
   await run.step("delete their topic", () => retried(() => kafka.delete(["orders"]), 30).then(() => sleep(1000)))
 }
 
@@ -141,6 +196,8 @@ const compacted = async (run, count) => {
 export const kafkaCases = {
   partitions: { size: 100_000, objects: "partitions", run: partitions },
   spread: { size: 5000, objects: "partitions that are written evenly", run: spread },
+  members: { size: 100_000, objects: "partitions of one member, in topics of 1,000", run: members(1000) },
+  topics: { size: 100_000, objects: "topics of one member, each with one partition", run: members(1) },
   groups: { size: 20_000, objects: "consumer groups", run: groups },
   producers: { size: 200_000, objects: "idempotent producers of one partition", run: producers },
   compacted: { size: 10_000_000, objects: "keys of a compacted topic", run: compacted }
