@@ -320,6 +320,21 @@ it("records of another writer are delivered in steps, once and in order, also to
   expect([outcomes([first]), outcomes(clients)]).toEqual([["all/1,all/2,few,all/3,all/4"], ["all/1,all/2,all/3,all/4"]])
 })
 
+it("a client that catches up between two passes makes no session miss another writer's records", async () => {
+  const world = await makeWorld()
+  const clients = fleet(world, persistent)
+  clients[0].cut()
+  world.advance(1000)
+  const topics = Array.from({ length: 20 }, (_, at) => `all/${at}`)
+  appendElsewhere(world, ...topics)
+  turn(world)
+  clients[0] = world.client()
+  clients[0].send({ cmd: "connect", clientId: "device-0", keepalive: 0, ...persistent })
+  while (world.tenant.space.log.dispatched(0) === 0) turn(world)
+  world.settle()
+  expect(outcomes(clients)).toEqual([topics.join()])
+})
+
 it("a crash in the middle of another writer's record loses it for no session", async () => {
   const world = await makeWorld()
   fleet(world, persistent)

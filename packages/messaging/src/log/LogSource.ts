@@ -49,7 +49,7 @@ interface OwnBatch {
 
 /** A message of another writer that has been read and is not delivered yet. */
 interface ForeignEntry extends LogEntry {
-  /** Set when the pass for its crowd begins. */
+  /** The route that the pass for its crowd was made with. */
   route: Route | undefined
 }
 
@@ -167,7 +167,7 @@ export class LogSource {
     })
   }
 
-  /** Returns the pass that has to come before the next message can be given out. */
+  /** Returns the pass that has to come before the next message can be given out. The caller may discard it and ask again. */
   private giveOutUntilCrowd(): Pass | undefined {
     const foreignPass = this.foreign.size > 0 ? this.giveOutForeign() : undefined
     if (foreignPass !== undefined) return foreignPass
@@ -195,9 +195,9 @@ export class LogSource {
   private giveOutForeign(): CrowdPass<ForeignEntry> | undefined {
     const { foreign, reader } = this
     for (let entry = foreign.peek(); entry !== undefined; entry = foreign.peek()) {
-      const route = entry.route ?? reader.routeOf?.(entry)
-      if (entry.route === undefined && route?.crowd !== undefined && route.crowd.loggedCount > 0)
-        return this.foreignPass(route.crowd)
+      const isServed = entry.offset < this.crowdsServedEnd
+      const route = isServed ? entry.route : reader.routeOf?.(entry)
+      if (!isServed && route?.crowd !== undefined && route.crowd.loggedCount > 0) return this.foreignPass(route.crowd)
       foreign.shift()
       reader.appendedElsewhere(entry, route)
     }
