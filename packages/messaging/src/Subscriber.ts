@@ -17,6 +17,8 @@ export interface Subscription {
   readonly subscriptionId: number | undefined
   /** End offset of every source of the tenant's log when the subscription was made: earlier messages are not for it. */
   readonly since: ReadonlyArray<number>
+  /** From `RouteTable.epochOf`. A message that has waited without a snapshot since an earlier epoch is not for it. */
+  readonly epoch?: number | undefined
 }
 
 /** The shared subscription that a message came through, to the member that has it. */
@@ -45,6 +47,8 @@ export interface Match {
   readonly subscriptionIds: ReadonlyArray<number> | undefined
   /** By source: the earliest offset that any of the subscriptions is for. */
   readonly since: ReadonlyArray<number>
+  /** The earliest epoch of the subscriptions. */
+  readonly epoch?: number | undefined
   /** Set where the message came through a shared subscription: settle or release it there. */
   readonly group: MessageGroup | undefined
 }

@@ -203,7 +203,8 @@ export class TenantSpace implements StreamReaders {
       noLocal: request.noLocal,
       retainAsPublished: request.retainAsPublished,
       subscriptionId: request.subscriptionId,
-      since: request.since ?? this.log.ends()
+      since: request.since ?? this.log.ends(),
+      epoch: this.routes.epochOf(subscriber, request.filter)
     }
     if (request.group === undefined) {
       return { subscription, replaced: this.routes.subscribe(subscriber, subscription) }

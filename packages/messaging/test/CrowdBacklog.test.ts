@@ -1,5 +1,5 @@
 /** The memory of the messages that wait for a crowd is limited, also if their source cannot be paused. */
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import type { Crowd } from "../src/internal/Crowd.js"
 import { Message, type QoS } from "../src/Message.js"
 import type { Acknowledger } from "../src/Publish.js"
@@ -86,6 +86,28 @@ it("so do live messages, also if the crowd has dissolved before their turn", () 
   world.time.endTick()
   expect([outcomes(), world.space["live"]["snapshots"]["sizeBytes"]]).toEqual([[sentCount], 0])
 })
+
+// A new subscription gets the retained copy of such a message, so the message itself would be a duplicate.
+it.each([false, true])(
+  "a message without a snapshot skips newer subscriptions, but not replaced ones (durable: %s)",
+  (durable) => {
+    const setUp = fleet(5000, durable)
+    const { devices, outcomes, subscribe, world } = setUp
+    const [newcomer, returned] = [new Device(5000, durable), devices.pop() as Device]
+    const spies = [newcomer, returned].map((device) => vi.spyOn(device, "deliver"))
+    publishWithChanges(setUp, (number) => {
+      if (number === sentCount - 1) {
+        world.space.unsubscribe(returned, "all", undefined)
+        for (const device of [newcomer, returned]) subscribe(device)
+      }
+      world.space.receive(messageOf(number, 2))
+    })
+    world.commit()
+    world.time.endTick()
+    const [ofNewcomer, ofReturned] = spies.map(({ mock }) => mock.calls.map(([{ publisher }]) => Number(publisher)))
+    expect([outcomes(), ofNewcomer, ofReturned.filter((number) => number > 250)]).toEqual([[sentCount], [299], [299]])
+  }
+)
 
 it("messages of QoS 2 that wait for their origin count towards the limit, and not for ever if they are never delivered", () => {
   const setUp = fleet(5000, false)

@@ -21,6 +21,7 @@ export const matchOf = (subscriber: Subscriber, subscription: Subscription, grou
   retainAsPublished: subscription.retainAsPublished,
   subscriptionIds: subscription.subscriptionId === undefined ? undefined : [subscription.subscriptionId],
   since: subscription.since,
+  epoch: subscription.epoch,
   group
 })
 
@@ -36,5 +37,6 @@ export const mergeMatch = (match: Match, subscription: Subscription): Match => (
       ? match.subscriptionIds
       : [...(match.subscriptionIds ?? []), subscription.subscriptionId],
   since: match.since.map((offset, source) => Math.min(offset, subscription.since[source] ?? 0)),
+  epoch: match.epoch && subscription.epoch && Math.min(match.epoch, subscription.epoch),
   group: match.group
 })

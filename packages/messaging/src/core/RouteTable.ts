@@ -140,6 +140,7 @@ export class RouteTable {
   private sysFilters = 0
   private crowdedFilters = 0
   private lastCrowdKey = 0
+  private epoch = 0
   watcher: RouteWatcher | undefined = undefined
   /** Finds the other shard groups that have a match. `groups` are the matching shared subscriptions with members in this one. */
   elsewhere: ((topic: string, groups?: ReadonlyArray<SharedGroup>) => PeerMatches | undefined) | undefined = undefined
@@ -162,6 +163,19 @@ export class RouteTable {
   /** Numbers the subscribers in the order of their creation. The numbers may repeat. */
   nextCrowdKey(): number {
     return (this.lastCrowdKey = (this.lastCrowdKey + 1) % 2 ** 30)
+  }
+
+  /** Returns the current epoch and begins the next. All subscriptions that exist now are of that epoch or an earlier one. */
+  endEpoch(): number {
+    return this.epoch++
+  }
+
+  /** The epoch for a subscription that is being made, or undefined for the first. A replacement keeps the epoch [MQTT-3.8.4-4]. */
+  epochOf(subscriber: Subscriber, filter: string): number | undefined {
+    if (this.epoch === 0) return undefined
+    const entry = this.filters.get(filter)
+    const known = entry && subscriptionOf(entry, subscriber)
+    return known === undefined ? this.epoch : known.epoch
   }
 
   get hasCrowds(): boolean {
@@ -332,7 +346,7 @@ export class RouteTable {
 
   /** The subscription that the subscriber has there, if any, goes. */
   private tellGone(entry: Entry, subscriber: Subscriber): void {
-    const known = entry.single === subscriber ? entry.singleSubscription : entry.subscribers?.get(subscriber)
+    const known = subscriptionOf(entry, subscriber)
     if (known !== undefined) this.watcher?.subscribed(known.filter, isStored(subscriber, known.qos), -1)
   }
 
@@ -428,6 +442,9 @@ const none: ReadonlyArray<never> = []
 
 /** For a record of the log that no subscriber of this group gets. */
 export const emptyRoute: Route = new RouteTable(1).route("")
+
+const subscriptionOf = (entry: Entry, subscriber: Subscriber): Subscription | undefined =>
+  entry.single === subscriber ? entry.singleSubscription : entry.subscribers?.get(subscriber)
 
 /** Wildcards in the first level do not match `$SYS` [MQTT-4.7.2-1]. */
 const isSysFilter = (filter: string): boolean => filter.startsWith("$SYS/")

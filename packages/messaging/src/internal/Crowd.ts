@@ -21,8 +21,8 @@ const matchBytes = 120
 const noMatches: ReadonlyMap<Subscriber, Match> = new Map()
 
 export class Crowd {
-  /** True if it has no snapshot, so that it may resolve to subscriptions that are newer than its message. See `CrowdSnapshots`. */
-  readonly isLate: boolean = false
+  /** Set if it has no snapshot. It may then resolve to subscriptions of later epochs, which a pass skips. See `CrowdSnapshots`. */
+  readonly epochMax: number | undefined = undefined
 
   constructor(
     private readonly filters: ReadonlyArray<Parts>,

@@ -18,6 +18,8 @@ const bytesMax = 64 * 1024
 
 export class CrowdPass<Item extends { readonly message: Message }> implements SlicedWork {
   readonly items: Array<Item> = []
+  /** By item, the `epochMax` of its crowd. */
+  private readonly epochsMax: Array<number | undefined> = []
   private sizeBytes = 0
   private readonly crowd: Crowd
   private readonly matches: Iterator<Match>
@@ -36,6 +38,7 @@ export class CrowdPass<Item extends { readonly message: Message }> implements Sl
     // The first item is the one that the pass was made for. A late crowd may resolve to another object each time.
     if (this.items.length > 0 && crowd?.resolve() !== this.crowd) return false
     this.items.push(item)
+    this.epochsMax.push(crowd?.epochMax)
     this.sizeBytes += item.message.sizeBytes
     return true
   }
@@ -45,7 +48,12 @@ export class CrowdPass<Item extends { readonly message: Message }> implements Sl
       const next = this.matches.next()
       if (next.done === true) return false
       const match = next.value
-      for (const item of this.items) if (!isForPublisherItself(match, item.message)) this.deliver(item, match)
+      const { epoch } = match
+      for (let at = 0; at < this.items.length; at++) {
+        const item = this.items[at]
+        const isNewer = epoch !== undefined && epoch > (this.epochsMax[at] ?? epoch)
+        if (!isNewer && !isForPublisherItself(match, item.message)) this.deliver(item, match)
+      }
       if (match.subscriber.online) break
     }
     return true

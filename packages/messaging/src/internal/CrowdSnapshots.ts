@@ -1,7 +1,7 @@
 /**
  * Limits the memory of the snapshots that waiting messages keep alive. If subscriptions change between messages, each message has a snapshot
  * of its own. Wills and messages from other nodes cannot be paused, so at the limit a message waits without a snapshot. It then goes to
- * the subscribers at the time of its turn, like a message that is read from the log.
+ * those of its subscriptions that still exist in its turn. Newer ones must not get it, because they may have got its retained copy.
  *
  * Invariant: memory is released in the order of the holds. A part of a snapshot is charged to its first holder, and later ones share it.
  */
@@ -20,12 +20,11 @@ export interface SnapshotHold {
 
 /** Keeps only the counts of a snapshot. */
 class LateCrowd extends Crowd {
-  override readonly isLate = true
-
   constructor(
     private readonly routes: RouteTable,
     private readonly topic: string,
-    { liveCount, loggedCount }: Crowd
+    { liveCount, loggedCount }: Crowd,
+    override readonly epochMax: number
   ) {
     super([], loggedCount, liveCount)
   }
@@ -47,7 +46,8 @@ export class CrowdSnapshots {
 
   /** Returns the crowd that a waiting message may keep. */
   limit(topic: string, crowd: Crowd): Crowd {
-    return this.sizeBytes < snapshotBytesMax ? crowd : new LateCrowd(this.routes, topic, crowd)
+    if (this.sizeBytes < snapshotBytesMax || crowd instanceof LateCrowd) return crowd
+    return new LateCrowd(this.routes, topic, crowd, this.routes.endEpoch())
   }
 
   limitRoute(route: Route): Route {

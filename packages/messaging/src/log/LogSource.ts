@@ -249,9 +249,8 @@ export class LogSource {
   }
 }
 
-const deliverIfLogged = (publish: PendingPublish, match: Match): void => {
-  if (publish.route.crowd?.isLate === true) deliverIfDue(publish, match)
-  else if (isLogged(match)) match.subscriber.deliverLogged(publish, match)
+const deliverIfLogged = (entry: LogEntry, match: Match): void => {
+  if (isLogged(match)) match.subscriber.deliverLogged(entry, match)
 }
 
 const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0
