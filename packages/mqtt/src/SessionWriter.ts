@@ -4,7 +4,7 @@
  * Invariants
  * - A gate opens when everything that was marked of its client before it is durable, however often it takes.
  * - A round is encoded in one turn of the event loop, so its size is limited. The remaining clients wait for the next rounds.
- * - If the shard refuses a round, the clients that wait in the backlog get the error too, without waiting for their turn.
+ * - If the shard refuses two rounds in a row, the clients that wait in the backlog get the error too, without waiting for their turn.
  * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
  *   is deleted in the last part, because filters that outlived it would become part of the client's next session. The other parts mark it as expired.
@@ -79,6 +79,8 @@ export class SessionWriter implements ChangedState<Write> {
   private readonly slices: Slices
   /** The error of the latest refusal, while the backlog is being told of it. */
   private refusal: StorageError | undefined
+  private isRoundRefused = false
+  private wasRoundBeforeRefused = false
   /** Once `changes.takenCount` has reached it, rounds have taken everything that waited when the latest round began. */
   private backlogEnd = 0
 
@@ -143,6 +145,8 @@ export class SessionWriter implements ChangedState<Write> {
 
   *records(builder: RecordBatchBuilder, nowMs: number): Generator<Write> {
     const { changes, puts } = this
+    this.wasRoundBeforeRefused = this.isRoundRefused
+    this.isRoundRefused = false
     this.backlogEnd = changes.takenCount + changes.clientCount
     const { sessions, wills } = changes.take(this.roundLimit)
     if (changes.clientCount > 0) this.roundLimit = Math.min(2 * this.roundLimit, this.changesPerRoundMax)
@@ -193,7 +197,10 @@ export class SessionWriter implements ChangedState<Write> {
     for (const write of writes) if (write.kind === "put") write.done(false)
     for (const { gates, session } of sessions) failIfWaiting(session, gates, error)
     // A batch that is too large says nothing about the others.
-    if (error.reason !== "too-large" && this.connectedInBacklog.size > 0) this.failBacklog(error)
+    if (error.reason === "too-large") return
+    this.isRoundRefused = true
+    // After a single refusal, the backlog may well be written. Disconnecting it would only add a reconnect for each client.
+    if (this.wasRoundBeforeRefused && this.connectedInBacklog.size > 0) this.failBacklog(error)
   }
 
   /** Runs in steps, and only while the writer rests after a refusal. The next refusal continues it. */

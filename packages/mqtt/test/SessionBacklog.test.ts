@@ -74,8 +74,19 @@ const behindBacklog = async () => {
   return { ...rest, failed, waiting }
 }
 
-it("a refusal reaches the clients that wait behind the backlog, in steps and before the next round", async () => {
+it("a refusal that does not last disconnects no client of the backlog", async () => {
+  const { drain, failed, round, time } = await behindBacklog()
+  for (const error of [full, undefined, full]) {
+    round(error)
+    time.endTick()
+  }
+  drain()
+  expect(failed).toEqual([])
+})
+
+it("a second refusal reaches the clients that wait behind the backlog, in steps and before the next round", async () => {
   const { drain, failed, opened, round, time, waiting } = await behindBacklog()
+  round(full)
   round(full)
   time.endTurn()
   expect(failed.length).toBeLessThanOrEqual(1000)
@@ -87,7 +98,9 @@ it("a refusal reaches the clients that wait behind the backlog, in steps and bef
 
 it("a batch that is too large disconnects no client of the backlog", async () => {
   const { failed, round, time } = await behindBacklog()
-  round(new StorageError({ reason: "too-large", message: "the batch is too large" }))
+  const tooLarge = new StorageError({ reason: "too-large", message: "the batch is too large" })
+  round(tooLarge)
+  round(tooLarge)
   time.endTick()
   expect(failed).toEqual([])
 })
