@@ -12,17 +12,25 @@ import type { SessionRegistry } from "../src/SessionRegistry.js"
 
 const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
 
-const startClaims = (links: MemoryNodes, time: ManualTime, groupId: number, sessions: object) =>
+const startClaims = (
+  links: MemoryNodes,
+  time: ManualTime,
+  groupId: number,
+  registriesByTenant: Record<string, object>,
+  view: Partial<BrokerNodes> = {}
+) =>
   Effect.gen(function* () {
-    const registry = sessions as SessionRegistry
+    const registries = new Map(Object.entries(registriesByTenant as Record<string, SessionRegistry>))
     const nodes: BrokerNodes = {
       transport: Context.get(yield* Layer.build(links.layer(groupId)), NodeTransport),
       alive: () => targets,
       lost: () => [],
       keeperOf: () => targets[0],
-      onChange: () => () => {}
+      onChange: () => () => {},
+      ...view
     }
-    yield* ClientClaims.make({ nodes, time, registries: () => [["default", registry]], registry: () => registry, log: () => {} })
+    const registry = (tenant: string) => registries.get(tenant)
+    yield* ClientClaims.make({ nodes, time, registries: () => registries, registry, log: () => {} })
   })
 
 it.each([
@@ -47,7 +55,7 @@ it.each([
         },
         leave: () => dropped.push(groupId)
       }
-      yield* startClaims(links, time, groupId, registry)
+      yield* startClaims(links, time, groupId, { default: registry })
     }
     const advanced = () => {
       time.advance(500)
@@ -72,7 +80,7 @@ it("pauses between the questions of a long comparison, and finishes it", () =>
           return 0
         }
       }
-      yield* startClaims(links, time, groupId, registry)
+      yield* startClaims(links, time, groupId, { default: registry })
     }
     const advanced = () => {
       time.advance(500)
@@ -80,4 +88,39 @@ it("pauses between the questions of a long comparison, and finishes it", () =>
     }
     yield* Effect.promise(() => expect.poll(advanced, { timeout: 20_000 }).toBe(sessions.length))
     expect(new Set(askedAtMs).size).toBe(3)
+  }).pipe(Effect.scoped, Effect.runPromise))
+
+it("repeats a long comparison once if it is asked for meanwhile, and leaves other tenants alone", () =>
+  Effect.gen(function* () {
+    const links = new MemoryNodes()
+    const time = new ManualTime()
+    const askedByTenant = { large: 0, small: 0 }
+    const registriesOf = (groupId: number) => {
+      const registryOf = (tenant: keyof typeof askedByTenant, length: number) => {
+        const sessions = Array.from({ length }, (_, at) => ({ clientId: `device-${at}`, createdAtMs: 1, connectedAtMs: 100 }))
+        const seenAtMs = () => {
+          askedByTenant[tenant]++
+          return 0
+        }
+        return { values: () => (groupId === 1 ? sessions : []).values(), seenAtMs }
+      }
+      return { large: registryOf("large", 2200), small: registryOf("small", 1) }
+    }
+    let alive = targets
+    let changed = () => {}
+    const onChange = (listener: () => void) => {
+      changed = listener
+      return () => {}
+    }
+    yield* startClaims(links, time, 2, registriesOf(2))
+    yield* startClaims(links, time, 1, registriesOf(1), { alive: () => alive, onChange })
+    const advanced = () => {
+      time.advance(500)
+      return askedByTenant.large
+    }
+    yield* Effect.promise(() => expect.poll(advanced).toBeGreaterThan(0))
+    // The group is away and back between two questions.
+    for (alive of [targets.slice(0, 1), targets]) changed()
+    yield* Effect.promise(() => expect.poll(advanced).toBe(2 * 2200))
+    expect(askedByTenant.small).toBe(2)
   }).pipe(Effect.scoped, Effect.runPromise))

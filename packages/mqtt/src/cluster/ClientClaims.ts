@@ -211,10 +211,13 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     }
     /** The tenants and groups whose comparison has more questions to ask. */
     const comparing = new Set<string>()
+    /** Those of them that start again when they end. Retrying the whole group instead would let long comparisons restart each other for ever. */
+    const toRepeat = new Set<string>()
     /** One question at a time, because there may be a million sessions. */
     const compareTenant = (target: NodeTarget, tenant: string, registry: SessionRegistry): void => {
       const key = keyOf(tenant, String(groupIdOf(target)))
-      if (comparing.has(key)) return compareLater(groupIdOf(target))
+      if (comparing.has(key)) return void toRepeat.add(key)
+      toRepeat.delete(key)
       const sessions = registry.values()
       const askLater = (isAnswered: boolean): void => {
         if (isAnswered) time.after(comparePauseMs, askNext)
@@ -232,6 +235,9 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         const hasMore = some.length === comparedMax
         if (hasMore) comparing.add(key)
         if (some.length > 0) compareWith(target, tenant, some, hasMore ? askLater : undefined)
+        if (hasMore || !toRepeat.delete(key)) return
+        const [targetNow, registryNow] = [targetOf(groupIdOf(target)), parts.registry(tenant)]
+        if (targetNow !== undefined && registryNow !== undefined) compareTenant(targetNow, tenant, registryNow)
       }
       askNext()
     }
