@@ -67,6 +67,21 @@ describe("Slices", () => {
     expect(works.every(({ done }) => done === 10_000)).toBe(true)
   })
 
+  it("does short work at once after long work has ended in a turn whose time was over", () => {
+    const time = new ManualTime()
+    const isTimeOver = () => true
+    const slices = new Slices(
+      (task) => time.afterTick(task),
+      2000,
+      () => () => isTimeOver
+    )
+    const [long, short] = [new Counted(2010), new Counted(5)]
+    slices.run(long)
+    time.endTurn()
+    slices.run(short)
+    expect([long.done, short.done]).toEqual([2010, 5])
+  })
+
   it("does not search the waiting work from the start for each piece", () => {
     const turns: Array<() => void> = []
     const slices = new Slices((task) => turns.push(task), 10)

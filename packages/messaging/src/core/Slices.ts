@@ -82,7 +82,8 @@ export class Slices {
         const work = this.nextWaiting.next().value as SlicedWork
         this.waiting.delete(work)
         if (this.someStepsOf(work)) this.waiting.add(work)
-        if (isTimeOver?.() === true) this.stepsLeft = 0
+        // If no work waits, the steps that are left serve the next `run`, which may come much later.
+        if (this.waiting.size > 0 && isTimeOver?.() === true) this.stepsLeft = 0
       }
       if (this.waiting.size > 0) this.endPause ??= this.shareNextTurn?.()
     } finally {
