@@ -56,6 +56,9 @@ it.each([
   ["expiry", (world: MqttWorld) => world.advance(1_001_000)],
   ["a correction of the clock", (world: MqttWorld) => world.time.setClock(5_000_000)]
 ])("%s waits for a slow write, so that the next write is small too", async (_, begin) => {
+  // A turn that ends early would change which round takes which sessions.
+  const stoppedClock = vi.spyOn(performance, "now").mockReturnValue(0)
+  onTestFinished(() => stoppedClock.mockRestore())
   const total = 12_000
   const { world } = await withOfflineSessions(total)
   const written = vi.spyOn(Session.prototype, "takeGates")
