@@ -256,6 +256,22 @@ it("deletes an auto-delete exchange whose last queue ends while the virtual host
   await vi.waitUntil(() => host.topology.exchange("orders") === undefined, { timeout: 10_000 })
 })
 
+it("keeps one check for an auto-delete exchange that is unbound again and again while the virtual host is behind", async () => {
+  const { missed, open, show, write } = await start()
+  await write("put", [exchangeOf(true)])
+  const [host, connection] = [await open(), {}]
+  const own = { name: "own", durable: false, autoDelete: false, arguments: emptyTable }
+  await new Promise((resolve) => host.declareQueue(own, connection, connection, resolve))
+  show(await missed(() => write("put", [...bindingsOf(many), fromOrders])))
+  const pass = vi.spyOn(host.router.gate, "pass")
+  const binding = { ...bindingOf("own"), source: "orders", destination: "own" }
+  for (let round = 0; round < 100; round++) {
+    host.bind(binding, () => {})
+    host.unbind(binding, () => {})
+  }
+  expect(pass).toHaveBeenCalledTimes(1)
+})
+
 it("keeps an auto-delete exchange whose binding is replaced during the restore", async () => {
   const { definitions, hosts, missed, open, show, write } = await start()
   show(await missed(() => write("put", [exchangeOf(true), fromOrders, ...bindingsOf(many)])))

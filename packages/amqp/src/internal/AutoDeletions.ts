@@ -15,6 +15,8 @@ interface AutoDeletionsHost {
 export class AutoDeletions {
   /** Exchanges that have lost a binding and are still to be checked. A chain of auto-delete exchanges is deleted without recursion. */
   private readonly unbound = new Set<string>()
+  /** Exchanges that are checked again when the virtual host has caught up. Each waits once, however often a client unbinds it. */
+  private readonly postponed = new Set<Exchange>()
 
   constructor(
     private readonly topology: Topology,
@@ -38,6 +40,15 @@ export class AutoDeletions {
     if (exchange.isDeleted || this.host.isUsed(exchange)) return
     if (!this.host.awaitsBindings(exchange)) this.host.end(exchange)
     // The stored bindings may be those of a queue that has just ended. They are never applied, so nothing else would repeat the check.
-    else if (this.gate.isBehind) this.gate.pass(() => this.endIfUnused(exchange))
+    else if (this.gate.isBehind) this.postpone(exchange)
+  }
+
+  private postpone(exchange: Exchange): void {
+    if (this.postponed.has(exchange)) return
+    this.postponed.add(exchange)
+    this.gate.pass(() => {
+      this.postponed.delete(exchange)
+      this.endIfUnused(exchange)
+    })
   }
 }
