@@ -43,7 +43,8 @@ it.each<[string, Array<string>, object, Array<"ipc">]>([
   ["with an IPC channel", [], {}, ["ipc"]],
   ["for a supervisor", ["--processes", "2"], {}, []],
   ["with a preloaded module", [], { NODE_OPTIONS: "--require node:os" }, []],
-  ["if the configuration is an inherited descriptor", ["--config", "/dev/fd/11"], {}, []]
+  ["if the configuration is an inherited descriptor", ["--config", "/dev/fd/11"], {}, []],
+  ["if a variable names an inherited descriptor", [], { EFFECTMQ_MQTT_TLS_KEY_FILE: "/dev/fd/3" }, []]
 ])("starts no second process %s", async (_, words, environment, channel) => {
   const { parent, outcome } = start("report", words, environment, channel)
   expect(JSON.parse((await outcome).stdout).pid).toBe(parent.pid)

@@ -16,14 +16,19 @@ const signals: ReadonlyArray<NodeJS.Signals> = isWindows
   ? ["SIGINT", "SIGHUP"]
   : ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGABRT", "SIGUSR1", "SIGUSR2"]
 
+const settingsOfEnvironment = (): string =>
+  Object.entries(process.env)
+    .flatMap(([name, value]) => (name.startsWith("EFFECTMQ_") ? [value] : []))
+    .join(" ")
+
 /** Whether a second process would be useless, or would change what the command does. */
 const mustStaySingle = (nodeOptions: string, words: string): boolean =>
   // This process only supervises, and passes the flags to the processes that it starts.
   / --processes[ =]([2-9]|[1-9]\d+)\b/.test(words) ||
   // A debugger or a preloaded module would run in both processes, and the parent would take its ports.
   /(^|\s)(-r|--require|--import|--(experimental[-_])?loader|--inspect)\b/.test(nodeOptions) ||
-  // A child does not inherit the descriptor behind `--config <(...)`.
-  /\/(dev|proc\/self)\/fd\//.test(`${words} ${process.env["EFFECTMQ_CONFIG"]}`)
+  // A child does not inherit the descriptor behind `--config <(...)`, or behind a variable that names a key file.
+  /\/(dev|proc\/self)\/fd\//.test(`${words} ${settingsOfEnvironment()}`)
 
 const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
   // A Windows console signals both processes, and `kill` would end the child abruptly. Elsewhere, `runProcess` ignores the duplicate.
