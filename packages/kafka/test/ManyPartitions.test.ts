@@ -124,23 +124,63 @@ it("a reset of offsets lets the event loop turn between slow partitions", async 
   expect(turnsSeen).toEqual([false, true])
 })
 
-it("a commit that is applied in steps is answered after the last, and does not overwrite a later commit", async () => {
+/** Returns while a commit of 50,000 offsets is durable and partly applied. */
+const duringLargeCommit = async (topics?: Parameters<typeof GroupCoordinator.open>[3]) => {
   const [shard, time] = [new ManualShard(), new ManualTime()]
-  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time))
+  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time, defaultGroupLimits, topics))
   const answered: Array<number> = []
+  const store = () => {
+    while (time.pending + shard.waiting > 0) {
+      time.endTick()
+      shard.commit()
+    }
+  }
   const commit = (partitions: ReadonlyArray<number>, offset: number) => {
     const committed = { offset, leaderEpoch: -1, metadata: "", committedMs: time.nowMs() }
     const commits = partitions.map((partition) => ({ topic: "t", partition, committed }))
     coordinator.storeOffsets("g", commits, () => answered.push(offset))
-    time.endTick()
-    shard.commit()
+    store()
   }
   let nowMs = 0
   vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
   commit(range(50_000), 1)
   expect(answered).toEqual([])
+  return { answered, commit, coordinator, replay: () => Effect.runPromise(GroupCoordinator.open(shard, time)), store }
+}
+
+it("a commit that is applied in steps is answered after the last, and does not overwrite a later commit", async () => {
+  const { answered, commit, coordinator } = await duringLargeCommit()
   commit([49_999], 2)
   await new Promise(setImmediate)
   const offsetOf = (partition: number) => coordinator.group("g")?.offsets.get("t", partition)?.offset
   expect([answered, offsetOf(49_998), offsetOf(49_999)]).toEqual([[1, 2], 1, 2])
+})
+
+it("a member's heartbeats are answered while a commit is applied in steps", async () => {
+  const { coordinator, store } = await duringLargeCommit()
+  const member = { memberId: "m", instanceId: undefined, clientId: "c", clientHost: "/h", sessionTimeoutMs: 45_000 }
+  const join = { ...member, type: "consumer", epoch: 0, isFull: true, rebalanceTimeoutMs: 1000, topicNames: ["t"] } as const
+  const answer = vi.fn()
+  coordinator.modernHeartbeat("g", { ...join, owned: new Set() }, answer)
+  store()
+  coordinator.modernHeartbeat("g", { ...member, type: "consumer", epoch: answer.mock.calls[0][0].epoch, isFull: false }, answer)
+  await expect.poll(() => coordinator.group("g")?.offsets.get("t", 49_999)).toBeDefined()
+  store()
+  expect(answer).toHaveBeenCalledTimes(2)
+})
+
+it("a group that is deleted while a commit is applied in steps keeps no part of it", async () => {
+  const { answered, coordinator, replay, store } = await duringLargeCommit()
+  coordinator.remove("g", () => {})
+  store()
+  expect([answered, coordinator.size, (await replay()).size]).toEqual([[1], 0, 0])
+})
+
+it("a topic that is deleted while a commit is applied in steps keeps no part of it", async () => {
+  let topics = [{ name: "t", topicId: 1, partitions: 50_000 }]
+  const { answered, coordinator } = await duringLargeCommit({ get: () => topics[0], list: () => topics })
+  topics = [{ ...topics[0], topicId: 2 }]
+  coordinator.forgetTopicsNamed(new Set(["t"]))
+  await expect.poll(() => answered).toEqual([1])
+  expect(coordinator.group("g")?.offsets.isEmpty).toBe(true)
 })

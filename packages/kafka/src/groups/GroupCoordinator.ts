@@ -296,6 +296,7 @@ export class GroupCoordinator {
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
     const group = this.find(groupId)
     if (group === undefined) return "groupIdNotFound"
+    this.applier.finish(group)
     if (group.classic.state !== "empty" || (group.modern?.size ?? 0) > 0) return "nonEmptyGroup"
     group.classic.revokePromisedIds()
     this.dissolve(group)
@@ -458,6 +459,7 @@ export class GroupCoordinator {
     group.writes++
     group.waiting = waiting
     return (error) => {
+      this.applier.finish(group)
       if (--group.writes === 0) group.removal = undefined
       if (this.isClosed) return
       done(error)
