@@ -229,7 +229,8 @@ it.live.each(["__consumer_offsets", "__effectmq_transactions"])(
       const times = {
         replaced: { recordedMs: 1, writtenMs: 5 },
         "created-by-a-fast-clock": { recordedMs: 10, writtenMs: 5 },
-        "with-an-outdated-record": { recordedMs: 1, writtenMs: 15 }
+        "with-an-outdated-record": { recordedMs: 1, writtenMs: 15 },
+        default: { recordedMs: 1, writtenMs: 5 }
       }
       let image = (yield* Metadata).image()
       const [engine, owners] = [yield* memory, yield* open("__topics")]
@@ -245,6 +246,6 @@ it.live.each(["__consumer_offsets", "__effectmq_transactions"])(
       }
       yield* runningWith(recovered(image))
       const kept = (yield* engine.list).flatMap((id) => (id.topic === topic ? [id.tenant] : []))
-      expect(kept.sort()).toEqual(["created-by-a-fast-clock", "with-an-outdated-record"])
+      expect(kept.sort()).toEqual(["created-by-a-fast-clock", "default", "with-an-outdated-record"])
     }).pipe(Effect.provide(services))
 )

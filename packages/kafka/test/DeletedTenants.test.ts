@@ -116,3 +116,17 @@ it.each(["classic", "consumer"])(
     expect(await groupIds()).toEqual(["g"])
   }
 )
+
+it("no record of a tenant's groups and transactions is older than the tenant, whichever clock created it", async () => {
+  world = await KafkaWorld.make({ kafka: { tenant, engine: "memory" }, version: "0.8.1" })
+  const atMs = Date.now() + 3_600_000
+  await world.submit({ _tag: "CreateTenant", tenant, quota: {}, atMs })
+  const client = world.connect()
+  await client.call("ConsumerGroupHeartbeat", 1, join)
+  await client.call("InitProducerId", 1, { transactionalId: "x", transactionTimeoutMs: 1000 })
+  const engine = await world.run(Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")))
+  for (const topic of ["__consumer_offsets", "__effectmq_transactions"]) {
+    const shard = await world.run(engine.open({ tenant, topic, partition: 0 }, { durability: "fsync", cleanup: "compact" }))
+    expect([await world.run(shard.offsetForTimestamp(atMs)), shard.endOffset() > 0], topic).toEqual([0, true])
+  }
+})

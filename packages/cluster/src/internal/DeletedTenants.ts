@@ -5,6 +5,7 @@
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import { offsetsTopic, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -19,10 +20,11 @@ const coordinatorTopics = [offsetsTopic, transactionsTopic]
 
 /**
  * A record is also out of date if its write failed while the new tenant was served. The log then has records that are newer than that tenant,
- * and it is kept, as is a log that cannot be read.
+ * and it is kept, as is a log that cannot be read. The default tenant cannot be deleted: it is new only if the metadata were made anew.
  */
 const predatesTenant = (image: Image, engine: ShardEngineService, id: ShardId) =>
   Effect.gen(function* () {
+    if (id.tenant === defaultTenant) return false
     const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
     return (yield* shard.offsetForTimestamp(image.tenantsById.get(id.tenant)?.createdAtMs ?? 0)) >= shard.endOffset()
   }).pipe(Effect.orElseSucceed(() => false))

@@ -105,7 +105,7 @@ export class GroupCoordinator {
   ) {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
-    this.log = new CoordinatorLog(shard, time)
+    this.log = new CoordinatorLog(shard, time, () => topics.tenantCreatedAtMs)
     this.deleted = new DeletedTopicOffsets(this.groupsById, this.memory, this.log, time)
     this.applier = new CommitApplier(topics, this.memory)
     this.modern = new ModernGroups<Kept>({

@@ -5,6 +5,7 @@
  * Invariants
  * - The records of one `write` are stored together or not at all. The writes of a tick share a batch.
  * - `done` is called in the order of the writes, and never within `write`.
+ * - No record's time is before the creation of its tenant, whichever clock said when that was. A log of only older records may be removed.
  */
 import { type ReplayError, replayState } from "@effectmq/eventsource/replayState"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
@@ -29,14 +30,15 @@ export class CoordinatorLog {
 
   constructor(
     private readonly shard: Shard,
-    time: Time
+    time: Time,
+    tenantCreatedAtMs: () => number | undefined = () => undefined
   ) {
     this.writer = new ShardWriter<Write>(
       shard,
       time,
       (builder, { records }) => {
-        const nowMs = time.nowMs()
-        for (const [key, value] of records) builder.append(nowMs, key, value)
+        const atMs = Math.max(time.nowMs(), tenantCreatedAtMs() ?? 0)
+        for (const [key, value] of records) builder.append(atMs, key, value)
       },
       (writes, _baseOffset, error) => {
         for (const { done } of writes) done(error)

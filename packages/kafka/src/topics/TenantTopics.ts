@@ -98,6 +98,10 @@ export class TenantTopics {
     return this.metadata.image().topicsByName.sizeOf(this.tenant)
   }
 
+  get tenantCreatedAtMs(): number | undefined {
+    return this.metadata.image().tenantsById.get(this.tenant)?.createdAtMs
+  }
+
   uuidOf(topic: Pick<Topic, "topicId">): string {
     return topicUuid(this.uuidPrefix(), topic.topicId)
   }

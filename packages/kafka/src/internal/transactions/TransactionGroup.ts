@@ -65,7 +65,8 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
         if (known !== undefined) return known
         const engine = yield* engines.engine(host.engine)
         const id = { tenant, topic: transactionsTopic, partition: 0 }
-        const log = new CoordinatorLog(yield* engine.open(id, { durability: "fsync", cleanup: "compact" }), systemTime)
+        const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
+        const log = new CoordinatorLog(shard, systemTime, () => host.metadata.image().tenantsById.get(tenant)?.createdAtMs)
         const pending = new PendingOffsets(log, host.options)
         const coordinator = new TransactionCoordinator(log, {
           time: systemTime,

@@ -14,6 +14,7 @@ export interface GroupTopic {
 
 /** The topics of a tenant. */
 export interface GroupTopics {
+  readonly tenantCreatedAtMs?: number | undefined
   get(name: string): GroupTopic | undefined
   /** The same array until a topic changes. */
   list(): ReadonlyArray<GroupTopic>
