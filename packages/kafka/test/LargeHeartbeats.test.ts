@@ -91,3 +91,16 @@ it("the description of a large assignment is complete", async () => {
   expect([assignment.topicPartitions, targetAssignment.topicPartitions]).toMatchObject([expected, expected])
   expect(assignment.topicPartitions).toMatchObject(answer.assignment.topicPartitions)
 })
+
+it("a share session is opened with 100,000 partitions in steps", async () => {
+  const { client } = await start()
+  const partitions = range(1000).map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))
+  const topics = range(100).map((at) => ({ topicId: String(at).padStart(32, "0"), partitions }))
+  const request = { groupId: "g", memberId: "m", shareSessionEpoch: 0, maxRecords: 0, topics }
+  const answer = client.call("ShareFetch", 1, request)
+  const next = client.call("ShareAcknowledge", 1, { ...request, shareSessionEpoch: 1, topics: [] })
+  const { errorCode, responses } = await answer
+  const listed = (all: ReadonlyArray<Fields>) =>
+    all.map((one) => `${one.topicId} ${one.partitions.map(({ partitionIndex }: Fields) => partitionIndex)}`)
+  expect([errorCode, listed(responses), (await next).errorCode]).toEqual([0, listed(topics), 0])
+})

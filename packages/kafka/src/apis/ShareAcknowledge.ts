@@ -11,7 +11,7 @@ import { logged } from "../internal/logged.js"
 import { acknowledgedTopics } from "../internal/shares/core/settlements.js"
 import { ShareSession, sessionEpochs, sessionOf } from "../internal/shares/ShareSession.js"
 import { Shares } from "../internal/shares/Shares.js"
-import { acknowledgeAll, byTopicId, currentLeader, nodeEndpoints, sessionTooLarge } from "../internal/shares/shareAnswers.js"
+import { acknowledgeAll, currentLeader, nodeEndpoints, responsesOf, sessionTooLarge } from "../internal/shares/shareAnswers.js"
 
 const table = new ApiTable({
   key: 79,
@@ -44,11 +44,11 @@ export const shareAcknowledge = apiWith(table, Shares, (request, call, shares) =
   const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
   const session = request.shareSessionEpoch === sessionEpochs.open ? notOpening : sessionOf(shares, request, call)
   if (!(session instanceof ShareSession)) return refuse(session)
-  if (!session.update([], [])) return refuse(sessionTooLarge)
+  if (!session.chargePlaces()) return refuse(sessionTooLarge)
   const settings = shares.settings(call.client.principal.tenant, session.groupId)
   return Effect.gen(function* () {
     const storing = yield* acknowledgeAll(session, request, settings, call, table)
     if (request.shareSessionEpoch === sessionEpochs.close) session.close()
-    return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(yield* storing) }
+    return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: yield* responsesOf(call, table, yield* storing) }
   })
 })

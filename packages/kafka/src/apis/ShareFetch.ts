@@ -17,13 +17,14 @@ import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } fro
 import { Shares } from "../internal/shares/Shares.js"
 import {
   acknowledgeAll,
-  byTopicId,
+  acknowledgedPlaces,
   currentLeader,
   nodeEndpoints,
-  placesOf,
+  responsesOf,
   sessionTooLarge
 } from "../internal/shares/shareAnswers.js"
 import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
+import { runInTurns, visitInTurns } from "../internal/turns.js"
 
 const table = new ApiTable({
   key: 78,
@@ -70,13 +71,34 @@ type PartitionAnswer = SharePlace & ResponseOf<typeof table>["responses"][number
 
 const recordLimitMode = 1
 const waitMsMax = 300_000
+/** Work units of adding a partition to the session or to the answer. */
+const placeUnits = 8
 
 const problemOf = (request: RequestOf<typeof table>): Outcome | undefined =>
-  request.shareSessionEpoch === sessionEpochs.open && placesOf(request).some((one) => one.acknowledgementBatches.length > 0)
+  request.shareSessionEpoch === sessionEpochs.open && acknowledgedPlaces(request).length > 0
     ? failed(ErrorCode.invalidRequest, "the request that opens a session cannot acknowledge")
     : undefined
 
 const nothingFor = (place: SharePlace): PartitionAnswer => ({ ...place, ...succeeded, records: [], acquiredRecords: [] })
+
+function* updateSession({ fetched }: ShareSession, { forgottenTopicsData, topics }: RequestOf<typeof table>) {
+  const added: Array<SharePlace> = []
+  for (const { partitions, topicId } of topics) {
+    for (const { partitionIndex } of partitions) {
+      const place = { topicId, partitionIndex }
+      added.push(place)
+      fetched.set(placeKey(place), place)
+      yield placeUnits
+    }
+  }
+  for (const { partitions, topicId } of forgottenTopicsData) {
+    for (const partitionIndex of partitions) {
+      fetched.delete(placeKey({ topicId, partitionIndex }))
+      yield placeUnits
+    }
+  }
+  return added
+}
 
 export const shareFetch = api(
   table,
@@ -92,11 +114,6 @@ export const shareFetch = api(
       const refuse = (outcome: Outcome) => ({ ...logged(call, table, outcome), responses: [] })
       const session = problemOf(request) ?? sessionOf(shares, request, call)
       if (!(session instanceof ShareSession)) return refuse(session)
-      const forgotten = request.forgottenTopicsData.flatMap(({ partitions, topicId }) =>
-        partitions.map((partitionIndex) => ({ topicId, partitionIndex }))
-      )
-      const added = placesOf(request).map(({ partitionIndex, topicId }) => ({ topicId, partitionIndex }))
-      if (!session.update(added, forgotten)) return refuse(sessionTooLarge)
       const settings = shares.settings(call.client.principal.tenant, session.groupId)
       const isClosing = request.shareSessionEpoch === sessionEpochs.close
       const poll = {
@@ -107,14 +124,20 @@ export const shareFetch = api(
       }
 
       return Effect.gen(function* () {
+        const added = yield* runInTurns(call, updateSession(session, request))
+        if (!session.chargePlaces()) return refuse(sessionTooLarge)
         const storing = yield* acknowledgeAll(session, request, settings, call, table)
         if (isClosing) session.close()
         const isFetching = !isClosing && !request.isRenewAck && poll.recordsMax > 0 && poll.bytesMax > 0 && !isOverQuota(call)
         const polled = isFetching ? yield* pollShares(session, poll, settings, call) : new Map<string, Polled>()
         const isOpening = request.shareSessionEpoch === sessionEpochs.open
-        const answers = new Map((isOpening ? added : []).map((place) => [placeKey(place), nothingFor(place)]))
+        const answers = new Map<string, PartitionAnswer>()
+        yield* visitInTurns(call, isOpening ? added : [], (place) => {
+          answers.set(placeKey(place), nothingFor(place))
+          return placeUnits
+        })
         let sizeBytes = 0
-        for (const [key, { place, result }] of polled) {
+        yield* visitInTurns(call, [...polled], ([key, { place, result }]) => {
           if (result instanceof Acquired) {
             const acquiredRecords = result.runs.map(({ deliveryCount, from, to }) => ({
               firstOffset: from,
@@ -125,13 +148,16 @@ export const shareFetch = api(
             sizeBytes += result.sizeBytes
             sent.value += result.count
           } else answers.set(key, { ...nothingFor(place), ...logged(call, table, result) })
-        }
-        for (const { errorCode, errorMessage, ...place } of yield* storing) {
+          return placeUnits
+        })
+        yield* visitInTurns(call, yield* storing, ({ errorCode, errorMessage, ...place }) => {
           const answer = answers.get(placeKey(place)) ?? nothingFor(place)
           answers.set(placeKey(place), { ...answer, acknowledgeErrorCode: errorCode, acknowledgeErrorMessage: errorMessage })
-        }
+          return placeUnits
+        })
         const throttleTimeMs = throttleReading(call, sizeBytes)
-        return { ...succeeded, throttleTimeMs, acquisitionLockTimeoutMs: settings.lockMs, responses: byTopicId(answers.values()) }
+        const responses = yield* responsesOf(call, table, [...answers.values()])
+        return { ...succeeded, throttleTimeMs, acquisitionLockTimeoutMs: settings.lockMs, responses }
       })
     }
     return handler

@@ -52,7 +52,15 @@ export const limits = {
 } as const
 
 const heartbeatApis: ReadonlySet<string> = new Set(["ConsumerGroupHeartbeat", "ShareGroupHeartbeat"])
-const consumerApis: ReadonlySet<string> = new Set(["Fetch", "ListOffsets", "OffsetCommit", "OffsetFetch", "OffsetForLeaderEpoch"])
+const consumerApis: ReadonlySet<string> = new Set([
+  "Fetch",
+  "ListOffsets",
+  "OffsetCommit",
+  "OffsetFetch",
+  "OffsetForLeaderEpoch",
+  "ShareAcknowledge",
+  "ShareFetch"
+])
 
 export const isGroupHeartbeat = (api: string): boolean => heartbeatApis.has(api)
 

@@ -50,10 +50,8 @@ export class ShareSession {
     this.holder = `${connection.connection.id} ${key}`
   }
 
-  /** False: the session has grown beyond its limits, and is closed. */
-  update(added: Iterable<SharePlace>, forgotten: Iterable<SharePlace>): boolean {
-    for (const place of added) this.fetched.set(placeKey(place), place)
-    for (const place of forgotten) this.fetched.delete(placeKey(place))
+  /** Counts its partitions in the memory budget. False: the session has grown beyond its limits, and is closed. */
+  chargePlaces(): boolean {
     const more = Math.max(this.fetched.size, this.entered.size) - this.chargedPlaces
     if (more <= 0) return true
     const fits = this.chargedPlaces + more <= limits.sessionPartitionsMax && this.connection.takeMemory(more * placeBytes)

@@ -3,9 +3,11 @@
  */
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
+import type { ApiTable } from "../../codec/ApiTable.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { array, int32, nullable, optional, string, struct } from "../../codec/Field.js"
 import { failed, type Outcome } from "../admin/Administration.js"
+import { elementsAtOnceMax, encodeInSteps } from "../encodeInSteps.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
 import { logged } from "../logged.js"
 import { forEachInTurns } from "../turns.js"
@@ -29,8 +31,10 @@ export interface Acknowledging {
   }>
 }
 
-export const placesOf = ({ topics }: Acknowledging) =>
-  topics.flatMap(({ partitions, topicId }) => partitions.map((partition) => ({ topicId, ...partition })))
+export const acknowledgedPlaces = ({ topics }: Acknowledging) =>
+  topics.flatMap(({ partitions, topicId }) =>
+    partitions.filter((one) => one.acknowledgementBatches.length > 0).map((partition) => ({ topicId, ...partition }))
+  )
 
 /** Applies them now. The inner Effect waits until all are stored. */
 export const acknowledgeAll = (
@@ -40,24 +44,25 @@ export const acknowledgeAll = (
   call: Call,
   api: { readonly name: string }
 ): Effect.Effect<Effect.Effect<ReadonlyArray<SharePlace & Outcome>>> =>
-  forEachInTurns(
-    call,
-    placesOf(request).filter(({ acknowledgementBatches }) => acknowledgementBatches.length > 0),
-    (place) =>
-      Effect.map(
-        session.acknowledge(place, request.isRenewAck, settings, call),
-        Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
-      )
+  forEachInTurns(call, acknowledgedPlaces(request), (place) =>
+    Effect.map(
+      session.acknowledge(place, request.isRenewAck, settings, call),
+      Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
+    )
   ).pipe(Effect.map((storing) => Effect.all(storing)))
 
-export const byTopicId = <A extends SharePlace>(
-  answers: Iterable<A>
-): ReadonlyArray<{ topicId: string; partitions: Array<A> }> => {
+/** The field `responses`. A long one is encoded in steps. */
+export const responsesOf = <A extends SharePlace>(
+  call: Call,
+  table: Pick<ApiTable, "flexibleSince" | "response">,
+  answers: ReadonlyArray<A>
+): Effect.Effect<ReadonlyArray<{ topicId: string; partitions: Array<A> }>> => {
   const byTopic = new Map<string, { topicId: string; partitions: Array<A> }>()
   for (const answer of answers) {
     const topic = byTopic.get(answer.topicId) ?? { topicId: answer.topicId, partitions: [] }
     byTopic.set(answer.topicId, topic)
     topic.partitions.push(answer)
   }
-  return [...byTopic.values()]
+  const topics = [...byTopic.values()]
+  return answers.length <= elementsAtOnceMax ? Effect.succeed(topics) : encodeInSteps(call, table, ["responses"], topics)
 }
