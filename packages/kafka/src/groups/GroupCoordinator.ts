@@ -105,7 +105,7 @@ export class GroupCoordinator {
   ) {
     this.limits = { ...limits }
     this.memory = new GroupMemory(this.limits)
-    this.log = new CoordinatorLog(shard, time)
+    this.log = new CoordinatorLog(shard, time, () => topics.tenantCreatedAtMs)
     this.deleted = new DeletedTopicOffsets(this.groupsById, this.memory, this.log, time)
     this.applier = new CommitApplier(topics, this.memory)
     this.modern = new ModernGroups<Kept>({
@@ -296,6 +296,7 @@ export class GroupCoordinator {
   remove(groupId: string, done: Done): "groupIdNotFound" | "nonEmptyGroup" | undefined {
     const group = this.find(groupId)
     if (group === undefined) return "groupIdNotFound"
+    this.applier.finish(group)
     if (group.classic.state !== "empty" || (group.modern?.size ?? 0) > 0) return "nonEmptyGroup"
     group.classic.revokePromisedIds()
     this.dissolve(group)
@@ -458,6 +459,7 @@ export class GroupCoordinator {
     group.writes++
     group.waiting = waiting
     return (error) => {
+      this.applier.finish(group)
       if (--group.writes === 0) group.removal = undefined
       if (this.isClosed) return
       done(error)
