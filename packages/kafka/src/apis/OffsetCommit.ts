@@ -2,7 +2,7 @@
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { inSteps, nextTurn, slicesOf } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -61,7 +61,8 @@ const groupNotFoundSince = 9
 
 /** A request with more partitions is handled in steps. */
 const partitionsAtOnceMax = 4096
-const topicsPerStep = 64
+/** Topics and partitions that one step checks, unless one topic has more. */
+const elementsPerStep = 256
 /** The most that a batch adds to the key and the value of an offset. */
 const recordFrameBytes = 12
 /** How often a commit is checked in steps, if its topics or rights keep changing meanwhile. */
@@ -132,10 +133,21 @@ const isStillValid = (groupId: string, commits: ReadonlyArray<OffsetCommit>, { c
   })
 }
 
+function* stepsOf(topics: Request["topics"]): Generator<Request["topics"]> {
+  let [from, elements] = [0, 0]
+  for (let to = 1; to <= topics.length; to++) {
+    elements += 1 + topics[to - 1].partitions.length
+    if (elements < elementsPerStep && to < topics.length) continue
+    yield topics.slice(from, to)
+    from = to
+    elements = 0
+  }
+}
+
 function* checkAndEncode({ groupId, topics }: Request, call: Call): Generator<void, Checked> {
   const parts: Array<Checked> = []
   const commits: Array<OffsetCommit> = []
-  for (const some of slicesOf(topics, topicsPerStep)) {
+  for (const some of stepsOf(topics)) {
     const part = check({ groupId, topics: some }, call)
     parts.push(part)
     for (const commit of part.commits) commits.push(commit)
