@@ -1,5 +1,6 @@
+import { systemTime } from "@effectmq/messaging/Time"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import type { OffsetCommit } from "../src/groups/GroupCoordinator.js"
 import { loadShare, type ShareHome, storeShare } from "../src/internal/shares/shareStore.js"
 
@@ -35,4 +36,18 @@ it("a store that arrives after a later call of the same holder changes nothing",
   // Release 0.6.0 sends no sequence.
   load("c")
   expect(store("c", 40)).toEqual(["stored", 40])
+})
+
+it("a call whose write does not end is answered when its time is over", async () => {
+  const after = vi.spyOn(systemTime, "after").mockReturnValue(() => {})
+  onTestFinished(() => after.mockRestore())
+  const group = { modern: { type: "share" }, offsets: { get: () => undefined } }
+  const home = {
+    topics: { latest: () => ({ topicId: 7, createdAtMs: 0 }) },
+    groups: { has: () => true, group: () => group, whenWritten: () => {} }
+  } as unknown as ShareHome
+  const loaded = Effect.runPromise(loadShare(home, { ...place, token: "a", firstOffset: 0 }))
+  const [[, expire]] = after.mock.calls
+  expire()
+  expect(await loaded).toBe("unavailable")
 })

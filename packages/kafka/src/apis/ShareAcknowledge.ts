@@ -48,7 +48,7 @@ export const shareAcknowledge = apiWith(table, Shares, (request, call, shares) =
   const settings = shares.settings(call.client.principal.tenant, session.groupId)
   return Effect.gen(function* () {
     const storing = yield* acknowledgeAll(session, request, settings, call, table)
-    if (request.shareSessionEpoch === sessionEpochs.close) session.close()
+    if (request.shareSessionEpoch === sessionEpochs.close) yield* session.closeAndWait()
     return { ...succeeded, acquisitionLockTimeoutMs: settings.lockMs, responses: yield* responsesOf(call, table, yield* storing) }
   })
 })

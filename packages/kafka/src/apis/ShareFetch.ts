@@ -127,7 +127,7 @@ export const shareFetch = api(
         const added = yield* runInTurns(call, updateSession(session, request))
         if (!session.chargePlaces()) return refuse(sessionTooLarge)
         const storing = yield* acknowledgeAll(session, request, settings, call, table)
-        if (isClosing) session.close()
+        if (isClosing) yield* session.closeAndWait()
         const isFetching = !isClosing && !request.isRenewAck && poll.recordsMax > 0 && poll.bytesMax > 0 && !isOverQuota(call)
         const polled = isFetching ? yield* pollShares(session, poll, settings, call) : new Map<string, Polled>()
         const isOpening = request.shareSessionEpoch === sessionEpochs.open

@@ -26,6 +26,7 @@ export interface ShareHost {
   settings(): ShareSettings
   load(call: Pick<LoadShareCall, "firstOffset">): Effect.Effect<LoadedShare>
   store(call: Pick<StoreShareCall, "state">): Effect.Effect<StoredShare>
+  /** Runs a load or a store, possibly later. They begin in the order in which they were given. */
   run(effect: Effect.Effect<unknown>): void
   /** So many more records are outstanding. Answers how many more the tenant has room for. */
   count(more: number): number
@@ -64,6 +65,7 @@ export class SharePartition {
   private readonly reading = inTurns(1)
   private readonly calling = inTurns(1)
   private readonly committed: CommittedReader
+  private loading: Deferred.Deferred<ShareRefusal | undefined> | undefined
   private nextStore: Deferred.Deferred<StoredShare> | undefined
   private calls = 0
   private countedOutstanding = 0
@@ -100,9 +102,26 @@ export class SharePartition {
     this.partition.unwatch(watcher)
   }
 
+  get needsLoad(): boolean {
+    return this.leases === undefined || this.isDoubtful || this.loading !== undefined
+  }
+
+  /** Begins a load now, unless one is under way that has begun since the last consumer came. The Effect waits for it. */
+  beginLoad(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
+    if (this.loading !== undefined && !this.isDoubtful) return Deferred.await(this.loading)
+    const loading = Deferred.unsafeMake<ShareRefusal | undefined>(FiberId.none)
+    const ended = Effect.sync(() => {
+      if (this.loading === loading) this.loading = undefined
+      this.follow()
+    })
+    this.isDoubtful = false
+    this.loading = loading
+    return Deferred.await(this.call(Effect.ensuring(this.load(settings), ended), loading))
+  }
+
   /** Whether `acquire` is worth a try. */
   hasMore(settings: ShareSettings): boolean {
-    if (this.leases === undefined || this.isDoubtful) return true
+    if (this.leases === undefined || this.needsLoad) return true
     this.limit(this.leases, settings)
     const offset = this.leases.nextOffset()
     if (offset === undefined) return false
@@ -114,8 +133,7 @@ export class SharePartition {
     const { shard } = this.partition
     const source = settings.isCommittedOnly ? this.committed : shard
     const acquire = Effect.gen(this, function* () {
-      const refusal =
-        this.leases === undefined || this.isDoubtful ? yield* Deferred.await(this.call(this.load(settings))) : undefined
+      const refusal = this.needsLoad ? yield* this.beginLoad(settings) : undefined
       if (refusal !== undefined) return refusal
       const acquired = new Acquired()
       const { leases } = this
@@ -208,7 +226,6 @@ export class SharePartition {
 
   private load(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
     return Effect.gen(this, function* () {
-      this.isDoubtful = false
       const loaded = yield* Effect.matchEffect(this.firstOffset(settings), {
         onFailure: () => Effect.succeed<LoadedShare>("unavailable"),
         onSuccess: (firstOffset) => this.host.load({ firstOffset })
@@ -253,7 +270,7 @@ export class SharePartition {
   }
 
   /** Runs in its turn, and to its end also if the request that began it is cancelled. */
-  private call<A>(effect: Effect.Effect<A>, result = Deferred.unsafeMake<A>(FiberId.none)): Deferred.Deferred<A> {
+  private call<A>(effect: Effect.Effect<A>, result: Deferred.Deferred<A>): Deferred.Deferred<A> {
     this.calls++
     const ended = Effect.sync(() => {
       this.calls--

@@ -2,6 +2,7 @@
  * The share session of one member on one connection: the partitions that it fetches, and those in which it may hold records. When it ends,
  * with its connection at the latest, the records are given out again.
  */
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
@@ -31,12 +32,15 @@ const placeBytes = 1024
 
 const notHeld = failed(ErrorCode.invalidRecordState, "the member does not hold one of the records: its lock may have ended")
 
+let sessionCount = 0
+
 export class ShareSession {
   /** The next one. */
   epoch = 1
   /** In the order in which they are tried. */
   readonly fetched = new Map<string, SharePlace>()
-  readonly holder: string
+  /** Unique, so that a session that is still releasing its records cannot release those of the member's next session. */
+  readonly holder = String(++sessionCount)
   private readonly entered = new Map<string, SharePartition>()
   private chargedPlaces = 0
   private isClosed = false
@@ -46,9 +50,7 @@ export class ShareSession {
     private readonly connection: Session,
     readonly groupId: string,
     private readonly key: string
-  ) {
-    this.holder = `${connection.connection.id} ${key}`
-  }
+  ) {}
 
   /** Counts its partitions in the memory budget. False: the session has grown beyond its limits, and is closed. */
   chargePlaces(): boolean {
@@ -116,13 +118,28 @@ export class ShareSession {
     for (const share of this.entered.values()) share.enter(this)
   }
 
-  close(): void {
+  /** A large session releases its records in steps. `done` is called after the last. */
+  close(done?: () => void): void {
     this.isClosed = true
     this.connection.shares?.delete(this.key)
     this.connection.budget.memory.give(this.chargedPlaces * placeBytes)
     this.chargedPlaces = 0
-    for (const share of this.entered.values()) share.leave(this, this.holder)
+    const entered = [...this.entered.values()]
     this.entered.clear()
+    runInSteps(this.leaveAll(entered, done))
+  }
+
+  /** Closes it, and waits until other members can acquire its records. */
+  closeAndWait(): Effect.Effect<void> {
+    return Effect.async((resume) => this.close(() => resume(Effect.void)))
+  }
+
+  private *leaveAll(entered: ReadonlyArray<SharePartition>, done: (() => void) | undefined): Generator<void> {
+    for (const share of entered) {
+      share.leave(this, this.holder)
+      yield
+    }
+    done?.()
   }
 }
 

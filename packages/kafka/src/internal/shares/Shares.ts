@@ -19,8 +19,9 @@ import { Topics } from "../../topics/Topics.js"
 import { groupTexts, type ShareSettings, shareSettings } from "../groups/groupConfigs.js"
 import { limits } from "../limits.js"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
+import { ShareCallQueue } from "./ShareCallQueue.js"
 import { SharePartition } from "./SharePartition.js"
-import { loadShare, type ShareHome, storeShare } from "./shareStore.js"
+import { callTimeoutMs, loadShare, type ShareHome, storeShare } from "./shareStore.js"
 
 export interface SharesService {
   settings(tenant: string, groupId: string): ShareSettings
@@ -30,13 +31,8 @@ export interface SharesService {
 
 export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, SharesService>() {}
 
-/** Shorter than the 30 seconds that clients wait for an answer. */
-const callTimeoutMs = 20_000
-
-const orUnavailable = <A, E>(call: Effect.Effect<A, E> | undefined): Effect.Effect<A | "unavailable"> =>
-  call === undefined
-    ? Effect.succeed("unavailable")
-    : Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
+const orUnavailable = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A | "unavailable"> =>
+  Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
 
 const make = Effect.gen(function* () {
   const metadata = yield* Metadata
@@ -49,17 +45,25 @@ const make = Effect.gen(function* () {
   )
   const homesByTenant = new Map<string, ShareHome>()
   const outstandingByTenant = new Map<string, number>()
-  const sharesByPartition = new WeakMap<Partition, Map<string, SharePartition>>()
+  /** Tenants that use the same group id share an entry. Their partitions differ. */
+  const sharesByGroup = new Map<string, Map<Partition, SharePartition>>()
+  const queuesByShardGroup = new Map<number | undefined, ShareCallQueue>()
 
-  const homeOf = (tenant: string) => {
+  const queueOf = (tenant: string, groupId: string): ShareCallQueue => {
+    const shardGroup = shardGroupOf(metadata.image(), tenant, groupId)
+    const queue = queuesByShardGroup.get(shardGroup) ?? new ShareCallQueue()
+    queuesByShardGroup.set(shardGroup, queue)
+    return queue
+  }
+
+  const atHome = <A>(tenant: string, work: (home: ShareHome) => Effect.Effect<A>): Effect.Effect<A | "unavailable"> => {
     const known = homesByTenant.get(tenant)
-    if (known !== undefined) return Effect.succeed(known)
-    return Effect.tap(Effect.all({ topics: topics.of(tenant), groups: groups.of(tenant) }), (home) =>
+    if (known !== undefined) return work(known)
+    const opened = Effect.tap(Effect.all({ topics: topics.of(tenant), groups: groups.of(tenant) }), (home) =>
       homesByTenant.set(tenant, home)
     )
+    return orUnavailable(Effect.flatMap(opened, work))
   }
-  const atHome = <A>(tenant: string, work: (home: ShareHome) => Effect.Effect<A>) =>
-    Effect.orElseSucceed(Effect.flatMap(homeOf(tenant), work), () => "unavailable" as const)
   const handlers = {
     LoadShare: (call: LoadShareCall) => atHome(call.tenant, (home) => loadShare(home, call)),
     StoreShare: (call: StoreShareCall) => atHome(call.tenant, (home) => storeShare(home, call))
@@ -72,12 +76,22 @@ const make = Effect.gen(function* () {
     peers: NodeRpcPeers.peers(ShareRpcs, shareChannel, { callTimeoutMs })
   })
 
+  const callCoordinator = <A, E>(
+    { groupId, tenant }: Pick<LoadShareCall, "groupId" | "tenant">,
+    call: (coordinator: NonNullable<ReturnType<typeof at>>) => Effect.Effect<A, E>
+  ): Effect.Effect<A | "unavailable"> => {
+    const coordinator = at(shardGroupOf(metadata.image(), tenant, groupId))
+    if (coordinator === undefined) return Effect.succeed("unavailable")
+    // The handlers have their own time limit, and do not fail.
+    return coordinator === handlers ? Effect.orDie(call(coordinator)) : orUnavailable(call(coordinator))
+  }
+
   const settings: SharesService["settings"] = (tenant, groupId) => shareSettings(groupTexts(metadata.image(), tenant, groupId))
 
   const open: SharesService["open"] = (partition, groupId) => {
-    const sharesByGroup = sharesByPartition.get(partition) ?? new Map<string, SharePartition>()
-    sharesByPartition.set(partition, sharesByGroup)
-    const known = sharesByGroup.get(groupId)
+    const sharesByPartition = sharesByGroup.get(groupId) ?? new Map<Partition, SharePartition>()
+    sharesByGroup.set(groupId, sharesByPartition)
+    const known = sharesByPartition.get(partition)
     if (known !== undefined) return known
     const { name: topic, tenant, topicId } = partition.topic
     const token = randomBytes(9).toString("base64")
@@ -92,13 +106,14 @@ const make = Effect.gen(function* () {
       token,
       sequence: ++sequence
     })
-    const coordinator = () => at(shardGroupOf(metadata.image(), tenant, groupId))
+    // It keeps this queue even if the group moves, so that its calls stay in order.
+    const queue = queueOf(tenant, groupId)
     let isWarned = false
     const share: SharePartition = new SharePartition(partition, {
       settings: () => settings(tenant, groupId),
-      load: (call) => orUnavailable(coordinator()?.LoadShare({ ...place(), ...call })),
-      store: (call) => orUnavailable(coordinator()?.StoreShare({ ...place(), ...call })),
-      run,
+      load: (call) => callCoordinator({ tenant, groupId }, (to) => to.LoadShare({ ...place(), ...call })),
+      store: (call) => callCoordinator({ tenant, groupId }, (to) => to.StoreShare({ ...place(), ...call })),
+      run: (effect) => queue.add(tenant, groupId, (ended) => run(effect).addObserver(ended)),
       count: (more) => {
         const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
         outstandingByTenant.set(tenant, outstanding)
@@ -111,10 +126,12 @@ const make = Effect.gen(function* () {
         isWarned = true
       },
       forget: () => {
-        if (sharesByGroup.get(groupId) === share) sharesByGroup.delete(groupId)
+        if (sharesByPartition.get(partition) !== share) return
+        sharesByPartition.delete(partition)
+        if (sharesByPartition.size === 0) sharesByGroup.delete(groupId)
       }
     })
-    sharesByGroup.set(groupId, share)
+    sharesByPartition.set(partition, share)
     return share
   }
 

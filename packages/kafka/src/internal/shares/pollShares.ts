@@ -2,12 +2,15 @@
  * Acquires records for a share session, and waits while there are none.
  */
 import { systemTime } from "@effectmq/messaging/Time"
+import type { ShareRefusal } from "@effectmq/schemas/rpc/ShareRpcs"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { storageErrorCode } from "../../topics/storageErrorCode.js"
 import { failed, type Outcome } from "../admin/Administration.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
+import { limits } from "../limits.js"
 import { charge } from "../turns.js"
 import { Acquired, type SharePartition } from "./SharePartition.js"
 import type { SharePlace, ShareSession } from "./ShareSession.js"
@@ -35,6 +38,27 @@ const refusals = {
 /** An answer takes at most this share of the free memory budget. */
 const freeMemoryShare = 1 / 8
 
+/** Loads the state of these partitions, so that their writes share batches. Refusals are added to `polled`. */
+const loadTogether = Effect.fnUntraced(function* (
+  session: ShareSession,
+  places: ReadonlyArray<readonly [key: string, place: SharePlace]>,
+  polled: Map<string, Polled>,
+  settings: ShareSettings,
+  call: Call
+) {
+  const loads: Array<{ key: string; place: SharePlace; loaded: Effect.Effect<ShareRefusal | undefined> }> = []
+  for (const [key, place] of places) {
+    if (polled.has(key)) continue
+    yield* charge(call)
+    const share = yield* session.open(place, call)
+    if (typeof share !== "number" && share.needsLoad) loads.push({ key, place, loaded: share.beginLoad(settings) })
+  }
+  for (const { key, loaded, place } of loads) {
+    const refusal = yield* loaded
+    if (refusal !== undefined) polled.set(key, { place, result: refusals[refusal] })
+  }
+})
+
 /** By the key of their place. A partition without records or error is left out. */
 export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSettings, call: Call) =>
   Effect.suspend(() => {
@@ -57,7 +81,10 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
       let bytesMax = Math.min(poll.bytesMax, Math.floor(memory.freeBytes * freeMemoryShare))
       let isDue = false
       hasChanged = false
-      for (const [key, place] of [...session.fetched]) {
+      const places = [...session.fetched]
+      let loadedUntil = 0
+      for (let at = 0; at < places.length; at++) {
+        const [key, place] = places[at]
         if (polled.has(key)) continue
         yield* charge(call, 8)
         const share = yield* session.open(place, call)
@@ -65,6 +92,13 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
           polled.set(key, { place, result: { errorCode: share, errorMessage: null } })
           isDue = true
           continue
+        }
+        if (share.needsLoad && at >= loadedUntil) {
+          // The locks of the acquired records must not run out while very many other partitions are loaded.
+          if (loadedUntil > 0 && recordsMax < poll.recordsMax && performance.now() >= deadlineMs) break
+          loadedUntil = at + limits.shareCallsMax
+          yield* loadTogether(session, places.slice(at, loadedUntil), polled, settings, call)
+          if (polled.has(key)) continue
         }
         if (!watched.has(share)) share.watch(watcher)
         watched.add(share)
@@ -113,11 +147,5 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
         yield* Effect.yieldNow()
       }
       return polled
-    }).pipe(
-      Effect.ensuring(
-        Effect.sync(() => {
-          for (const share of watched) share.unwatch(watcher)
-        })
-      )
-    )
+    }).pipe(Effect.ensuring(visitInSteps(watched, (share) => share.unwatch(watcher))))
   })

@@ -49,7 +49,7 @@ export const acknowledgeAll = (
       session.acknowledge(place, request.isRenewAck, settings, call),
       Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
     )
-  ).pipe(Effect.map((storing) => Effect.all(storing)))
+  ).pipe(Effect.map((storing) => forEachInTurns(call, storing, (stored) => stored)))
 
 /** The field `responses`. A long one is encoded in steps. */
 export const responsesOf = <A extends SharePlace>(

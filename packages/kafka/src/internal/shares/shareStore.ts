@@ -4,6 +4,7 @@
  *
  * Invariant: only the holder of a partition's token writes. A load or a reset takes the token away at once, before its own write is durable.
  */
+import { systemTime } from "@effectmq/messaging/Time"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
@@ -25,6 +26,20 @@ const tokensByGroup = new WeakMap<object, Map<string, string>>()
 
 /** The newest call for each partition since the group was opened. */
 const newestCallsByGroup = new WeakMap<object, Map<string, { readonly token: string; readonly sequence: number }>>()
+
+/** Shorter than the 30 seconds that clients wait for an answer. */
+export const callTimeoutMs = 20_000
+
+/** Answers "unavailable" if `work` has not answered in time. `Timeouts.timeout` would fork two fibers, which costs more than the call. */
+const inTime = <A>(work: (answer: (result: A) => void) => void): Effect.Effect<A | "unavailable"> =>
+  Effect.async((resume) => {
+    const stop = systemTime.after(callTimeoutMs, () => resume(Effect.succeed("unavailable")))
+    work((result) => {
+      stop()
+      resume(Effect.succeed(result))
+    })
+    return Effect.sync(stop)
+  })
 
 const keyOf = ({ partition, topic }: OffsetPlace) => `${topic}/${partition}`
 
@@ -65,9 +80,8 @@ const find = ({ groups, topics }: ShareHome, place: Place) => {
 }
 
 export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<LoadedShare> =>
-  Effect.async((resume) => {
+  inTime<LoadedShare>((answer) => {
     const { groups } = home
-    const answer = (loaded: LoadedShare) => resume(Effect.succeed(loaded))
     const before = find(home, call)
     if (typeof before === "string") return answer(before)
     if ((before.stored?.leaderEpoch ?? -1) > call.leaderEpoch || !noteCall(before.group, call)) return answer("fenced")
@@ -92,13 +106,11 @@ export const loadShare = (home: ShareHome, call: LoadShareCall): Effect.Effect<L
   })
 
 export const storeShare = (home: ShareHome, call: StoreShareCall): Effect.Effect<StoredShare> =>
-  Effect.async((resume) => {
+  inTime<StoredShare>((answer) => {
     const found = find(home, call)
-    if (typeof found === "string") return resume(Effect.succeed(found))
-    if (!found.isCurrent || !noteCall(found.group, call)) return resume(Effect.succeed("fenced"))
+    if (typeof found === "string") return answer(found)
+    if (!found.isCurrent || !noteCall(found.group, call)) return answer("fenced")
     const whole = [found.commitOf(encodeShare(call.token, call.state))]
     const commits = home.groups.hasRoomFor(found.group, whole) ? whole : [found.commitOf(encodeShare(call.token, call.state, 0))]
-    home.groups.storeOffsets(call.groupId, commits, (error) =>
-      resume(Effect.succeed(error === undefined ? "stored" : "unavailable"))
-    )
+    home.groups.storeOffsets(call.groupId, commits, (error) => answer(error === undefined ? "stored" : "unavailable"))
   })
