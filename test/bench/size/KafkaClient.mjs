@@ -17,6 +17,7 @@ const versions = {
   DescribeGroups: 0,
   Fetch: 4,
   FindCoordinator: 0,
+  IncrementalAlterConfigs: 1,
   InitProducerId: 0,
   ListGroups: 0,
   ListOffsets: 1,
@@ -24,6 +25,8 @@ const versions = {
   OffsetCommit: 2,
   OffsetFetch: 3,
   Produce: 7,
+  ShareAcknowledge: 1,
+  ShareFetch: 1,
   ShareGroupDescribe: 1,
   ShareGroupHeartbeat: 1
 }
@@ -31,6 +34,8 @@ const versions = {
 /** With their topics, this many stay within the broker's limits for the elements of a request and for the bytes of a commit. */
 const partitionsPerRequestMax = 90_000
 const partitionsPerCommitMax = 25_000
+/** An acknowledged partition is three elements: itself, a batch and a type. */
+const partitionsPerAcknowledgeMax = 39_000
 
 const chunks = (items, length) =>
   Array.from({ length: Math.ceil(items.length / length) }, (_, at) => items.slice(at * length, (at + 1) * length))
@@ -114,9 +119,11 @@ export class KafkaClient {
     this.run = run
     this.partitionsPerRequestMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerRequestMax
     this.partitionsPerCommitMax = isUnsplit ? Number.MAX_SAFE_INTEGER : partitionsPerCommitMax
-    run.closers.push(() => {
-      for (const { socket } of this.#linksByPort.values()) socket.destroy()
-    })
+    run.closers.push(() => this.disconnect())
+  }
+
+  disconnect() {
+    for (const { socket } of this.#linksByPort.values()) socket.destroy()
   }
 
   /** By default it asks the first node that runs. */
@@ -182,6 +189,11 @@ export class KafkaClient {
 
   async coordinatorOf(groupId) {
     return checked([await this.call("FindCoordinator", { key: groupId })])[0].nodeId
+  }
+
+  async configureGroup(resourceName, name, value) {
+    const resources = [{ resourceType: 32, resourceName, configs: [{ name, configOperation: 0, value: String(value) }] }]
+    checked((await this.call("IncrementalAlterConfigs", { resources, validateOnly: false })).responses)
   }
 
   async commit(groupId, partitions, committedOffset, { memberEpoch = -1, memberId = "" } = {}) {
@@ -263,5 +275,73 @@ export class GroupMember {
 
   leave() {
     return this.heartbeat({ memberEpoch: -1 })
+  }
+}
+
+/** The share sessions of one member, one with each leader. Each partition has `topicId`, `index` and `leaderId`. */
+export class ShareSessions {
+  #epochsByNode = new Map()
+
+  constructor(member, partitions) {
+    Object.assign(this, { member, partitions })
+  }
+
+  /** `rows` are the partitions to name. Returns the partitions of the answer. */
+  async #call(api, leaderId, rows, fields) {
+    const { groupId, kafka, memberId } = this.member
+    const shareSessionEpoch = this.#epochsByNode.get(leaderId) ?? 0
+    this.#epochsByNode.set(leaderId, shareSessionEpoch + 1)
+    const entryOf = ({ acquiredRecords = [], index }) => ({
+      partitionIndex: index,
+      acknowledgementBatches: acquiredRecords.map((run) => ({ ...run, acknowledgeTypes: [1] }))
+    })
+    const topics = grouped(rows, ({ topicId }) => topicId).map(([topicId, own]) => ({ topicId, partitions: own.map(entryOf) }))
+    const [{ responses }] = checked([
+      await kafka.call(api, { groupId, memberId, shareSessionEpoch, topics, ...fields }, leaderId)
+    ])
+    return responses.flatMap(({ partitions, topicId }) =>
+      checked(partitions).map(({ acquiredRecords, partitionIndex }) => ({
+        topicId,
+        index: partitionIndex,
+        leaderId,
+        acquiredRecords
+      }))
+    )
+  }
+
+  async #atLeaders(rows, ask) {
+    return (await Promise.all(grouped(rows, ({ leaderId }) => leaderId).map(([leaderId, own]) => ask(own, leaderId)))).flat()
+  }
+
+  /** Opens the sessions if necessary. Returns the partitions in which it has acquired records. */
+  async fetch({ maxRecords = 2 ** 31 - 1, maxWaitMs = 0 } = {}) {
+    const fields = { maxRecords, maxWaitMs, minBytes: 1, batchSize: 500, forgottenTopicsData: [] }
+    const rows = await this.#atLeaders(this.partitions, (own, leaderId) =>
+      this.#call("ShareFetch", leaderId, this.#epochsByNode.has(leaderId) ? [] : own, fields)
+    )
+    return rows.filter(({ acquiredRecords }) => acquiredRecords.length > 0)
+  }
+
+  /** Fetches until it has acquired records in all partitions. */
+  async acquireAll() {
+    let acquired = []
+    for (const endMs = performance.now() + 300_000; acquired.length < this.partitions.length; ) {
+      assert(performance.now() < endMs, `only ${acquired.length} partitions have delivered records`)
+      acquired = acquired.concat(await this.fetch({ maxWaitMs: 500 }))
+    }
+    return acquired
+  }
+
+  accept(acquired) {
+    return this.#atLeaders(acquired, async (own, leaderId) => {
+      for (const some of chunks(own, partitionsPerAcknowledgeMax)) await this.#call("ShareAcknowledge", leaderId, some)
+    })
+  }
+
+  async close() {
+    await this.#atLeaders(this.partitions, (_, leaderId) =>
+      this.#call("ShareAcknowledge", leaderId, [], { shareSessionEpoch: -1 })
+    )
+    this.#epochsByNode.clear()
   }
 }

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { sleep } from "../processes.mjs"
-import { pooled, range } from "../scale/tasks.mjs"
-import { batchOf, GroupMember, KafkaClient } from "./KafkaClient.mjs"
+import { pooled, range, sum } from "../scale/tasks.mjs"
+import { batchOf, GroupMember, KafkaClient, ShareSessions } from "./KafkaClient.mjs"
 import { openDashboard } from "./openDashboard.mjs"
 import { retried, slices } from "./Run.mjs"
 
@@ -119,6 +119,59 @@ const members = (partitionsPerTopic) => async (run, count) => {
   await run.crash(() => member.sendAllFields())
 }
 
+/** One member of a share group fetches all partitions. Its records are accepted, or released in each of the ways that there are. */
+const shares = async (run, count) => {
+  const kafka = new KafkaClient(run, { isUnsplit: true })
+  const names = slices(count, 1000).map((_, at) => `topic-${at}`)
+  await run.step("create the topics", () => pooled(names.length, 1, (at) => kafka.create([names[at]], 1000)))
+  const all = await kafka.partitions()
+  const groupId = "workers"
+  const setLockMs = (lockMs) => kafka.configureGroup(groupId, "share.record.lock.duration.ms", lockMs)
+  await setLockMs(600_000)
+  const member = new GroupMember(kafka, {
+    groupId,
+    memberId: "only",
+    subscription: { subscribedTopicNames: names },
+    type: "Share"
+  })
+  await member.sendAllFields()
+  await member.untilAssigned(all.length)
+  const [{ assignment }] = (await member.describe()).members
+  const idsByName = new Map(assignment.topicPartitions.map(({ topicId, topicName }) => [topicName, topicId]))
+  const places = all.map((partition) => ({ ...partition, topicId: idsByName.get(partition.topic) }))
+  const records = batchOf(["key"], 10)
+  const writeToEach = () => pooled(all.length / 500, 1, (at) => kafka.produce(all.slice(at * 500, at * 500 + 500), records))
+  /** Releases are stored in the background. */
+  const untilQuiet = async () => {
+    const usedMs = () => sum(run.cluster.counters().map(({ cpu }) => cpu / 1000))
+    for (let before = Number.NEGATIVE_INFINITY; usedMs() - before > 100; await sleep(1000)) before = usedMs()
+  }
+
+  const sessions = new ShareSessions(member, places)
+  await run.step("open the session", () => sessions.fetch({ maxRecords: 0 }))
+  await run.step("first fetch", () => sessions.fetch())
+  await run.memory("fetched", count)
+  await run.step("empty fetch", () => sessions.fetch({ maxWaitMs: 500 }))
+  await run.step("write to each", writeToEach)
+  await run.step("a consumer group commits all", () => kafka.commit("consumers", all, 0))
+  let acquired = []
+  await run.step("acquire a record of each", async () => {
+    acquired = await sessions.acquireAll()
+  })
+  await run.step("accept all", () => sessions.accept(acquired))
+  await writeToEach()
+  await setLockMs(5000)
+  await run.step("acquire more, and let the locks expire", () => sessions.fetch().then(() => sleep(5000).then(untilQuiet)))
+  await setLockMs(600_000)
+  await sessions.acquireAll()
+  await run.step("close the session", () => sessions.close().then(untilQuiet))
+  await run.step("acquire them in a new session", () => sessions.acquireAll())
+  await run.step("lose the connection", () => {
+    kafka.disconnect()
+    return untilQuiet()
+  })
+}
+
 const groups = async (run, count) => {
   const kafka = new KafkaClient(run)
   await kafka.create(["orders"], 12)
@@ -198,6 +251,7 @@ export const kafkaCases = {
   spread: { size: 5000, objects: "partitions that are written evenly", run: spread },
   members: { size: 100_000, objects: "partitions of one member, in topics of 1,000", run: members(1000) },
   topics: { size: 100_000, objects: "topics of one member, each with one partition", run: members(1) },
+  shares: { size: 100_000, objects: "partitions of one share session", run: shares },
   groups: { size: 20_000, objects: "consumer groups", run: groups },
   producers: { size: 200_000, objects: "idempotent producers of one partition", run: producers },
   compacted: { size: 10_000_000, objects: "keys of a compacted topic", run: compacted }
