@@ -144,6 +144,9 @@ const duringLargeCommit = async (topics?: Parameters<typeof GroupCoordinator.ope
   let nowMs = 0
   vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
   commit(range(50_000), 1)
+  // The records are encoded in steps too.
+  await expect.poll(() => shard.waiting).toBe(1)
+  store()
   expect(answered).toEqual([])
   return { answered, commit, coordinator, replay: () => Effect.runPromise(GroupCoordinator.open(shard, time)), store }
 }

@@ -4,13 +4,17 @@
  *
  * Invariants
  * - The records of one `write` are stored together or not at all. The writes of a tick share a batch.
+ * - A write of very many records is encoded in steps. Later writes wait behind it.
  * - `done` is called in the order of the writes, and never within `write`.
  * - No record's time is before the creation of its tenant, whichever clock said when that was. A log of only older records may be removed.
  */
 import { type ReplayError, replayState } from "@effectmq/eventsource/replayState"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
 import type { Time } from "@effectmq/messaging/Time"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
+import { asLent } from "@effectmq/storage/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
@@ -25,19 +29,25 @@ interface Write {
   readonly done: Written
 }
 
+const recordsAtOnceMax = 10_000
+const recordsPerStep = 256
+
 export class CoordinatorLog {
   private readonly writer: ShardWriter<Write>
+  /** The large write that is being encoded. */
+  private encoding: Generator<void> | undefined
+  private readonly waiting: Array<Write> = []
 
   constructor(
     private readonly shard: Shard,
-    time: Time,
-    tenantCreatedAtMs: () => number | undefined = () => undefined
+    private readonly time: Time,
+    private readonly tenantCreatedAtMs: () => number | undefined = () => undefined
   ) {
     this.writer = new ShardWriter<Write>(
       shard,
       time,
       (builder, { records }) => {
-        const atMs = Math.max(time.nowMs(), tenantCreatedAtMs() ?? 0)
+        const atMs = this.timestampMs()
         for (const [key, value] of records) builder.append(atMs, key, value)
       },
       (writes, _baseOffset, error) => {
@@ -58,11 +68,30 @@ export class CoordinatorLog {
 
   /** There must be at least one record. */
   write(records: ReadonlyArray<KeyedRecord>, done: Written): void {
-    this.writer.append({ records, done })
+    if (this.encoding !== undefined) this.waiting.push({ records, done })
+    else if (records.length <= recordsAtOnceMax) this.writer.append({ records, done })
+    else runInSteps((this.encoding = this.writeInSteps({ records, done })))
   }
 
   /** Appends now what has gathered in this tick. */
   flush(): void {
+    while (this.encoding !== undefined) finishAtOnce(this.encoding)
     this.writer.flush()
+  }
+
+  private timestampMs(): number {
+    return Math.max(this.time.nowMs(), this.tenantCreatedAtMs() ?? 0)
+  }
+
+  private *writeInSteps({ done, records }: Write): Generator<void> {
+    this.writer.flush()
+    const [builder, atMs] = [new RecordBatchBuilder(), this.timestampMs()]
+    for (const [key, value] of records) {
+      builder.append(atMs, key, value)
+      if (builder.count % recordsPerStep === 0) yield
+    }
+    this.shard.append(asLent(builder.finish(), this.shard), (error) => done(error))
+    this.encoding = undefined
+    for (const write of this.waiting.splice(0)) this.write(write.records, write.done)
   }
 }

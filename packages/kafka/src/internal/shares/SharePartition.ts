@@ -28,6 +28,8 @@ export interface ShareHost {
   store(call: Pick<StoreShareCall, "state">): Effect.Effect<StoredShare>
   /** Runs a load or a store, possibly later. They begin in the order in which they were given. */
   run(effect: Effect.Effect<unknown>): void
+  /** Runs the task now, or in a later turn if the locks of very many partitions have run out together. */
+  expireSoon(expire: () => void): void
   /** So many more records are outstanding. Answers how many more the tenant has room for. */
   count(more: number): number
   dropped(count: number): void
@@ -297,11 +299,15 @@ export class SharePartition {
     this.timer?.stop()
     const stop = systemTime.after(Math.ceil(wakeMs - uptimeMs()), () => {
       this.timer = undefined
-      if (this.leases !== undefined) this.limit(this.leases, host.settings())
-      if (this.leases?.expire(uptimeMs()) === true) this.changed()
-      else this.follow()
+      host.expireSoon(() => this.expire())
     })
     this.timer = { atMs: wakeMs, stop }
+  }
+
+  private expire(): void {
+    if (this.leases !== undefined) this.limit(this.leases, this.host.settings())
+    if (this.leases?.expire(uptimeMs()) === true) this.changed()
+    else this.follow()
   }
 
   private endIfUnused(): void {

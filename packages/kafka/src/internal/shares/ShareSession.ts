@@ -2,6 +2,7 @@
  * The share session of one member on one connection: the partitions that it fetches, and those in which it may hold records. When it ends,
  * with its connection at the latest, the records are given out again.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
@@ -41,7 +42,7 @@ export class ShareSession {
   readonly fetched = new Map<string, SharePlace>()
   /** Unique, so that a session that is still releasing its records cannot release those of the member's next session. */
   readonly holder = String(++sessionCount)
-  private readonly entered = new Map<string, SharePartition>()
+  private readonly entered = new LargeMap<string, SharePartition>()
   private chargedPlaces = 0
   private isClosed = false
 
@@ -124,7 +125,7 @@ export class ShareSession {
     this.connection.shares?.delete(this.key)
     this.connection.budget.memory.give(this.chargedPlaces * placeBytes)
     this.chargedPlaces = 0
-    const entered = [...this.entered.values()]
+    const entered = this.entered.valueArray()
     this.entered.clear()
     runInSteps(this.leaveAll(entered, done))
   }

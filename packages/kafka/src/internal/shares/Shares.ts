@@ -2,6 +2,9 @@
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
 import { randomBytes } from "node:crypto"
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { systemTime } from "@effectmq/messaging/Time"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
@@ -31,6 +34,8 @@ export interface SharesService {
 
 export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, SharesService>() {}
 
+const expiriesPerTurnMax = 500
+
 const orUnavailable = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A | "unavailable"> =>
   Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
 
@@ -48,6 +53,14 @@ const make = Effect.gen(function* () {
   /** Tenants that use the same group id share an entry. Their partitions differ. */
   const sharesByGroup = new Map<string, Map<Partition, SharePartition>>()
   const queuesByShardGroup = new Map<number | undefined, ShareCallQueue>()
+  const expiries = makeSlices(systemTime, expiriesPerTurnMax)
+  const expireSoon = (expire: () => void): void => {
+    const step = (): boolean => {
+      expire()
+      return false
+    }
+    expiries.run({ step })
+  }
 
   const queueOf = (tenant: string, groupId: string): ShareCallQueue => {
     const shardGroup = shardGroupOf(metadata.image(), tenant, groupId)
@@ -89,7 +102,7 @@ const make = Effect.gen(function* () {
   const settings: SharesService["settings"] = (tenant, groupId) => shareSettings(groupTexts(metadata.image(), tenant, groupId))
 
   const open: SharesService["open"] = (partition, groupId) => {
-    const sharesByPartition = sharesByGroup.get(groupId) ?? new Map<Partition, SharePartition>()
+    const sharesByPartition = sharesByGroup.get(groupId) ?? new LargeMap<Partition, SharePartition>()
     sharesByGroup.set(groupId, sharesByPartition)
     const known = sharesByPartition.get(partition)
     if (known !== undefined) return known
@@ -114,6 +127,7 @@ const make = Effect.gen(function* () {
       load: (call) => callCoordinator({ tenant, groupId }, (to) => to.LoadShare({ ...place(), ...call })),
       store: (call) => callCoordinator({ tenant, groupId }, (to) => to.StoreShare({ ...place(), ...call })),
       run: (effect) => queue.add(tenant, groupId, (ended) => run(effect).addObserver(ended)),
+      expireSoon,
       count: (more) => {
         const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
         outstandingByTenant.set(tenant, outstanding)

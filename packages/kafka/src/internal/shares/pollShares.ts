@@ -1,6 +1,7 @@
 /**
  * Acquires records for a share session, and waits while there are none.
  */
+import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { ShareRefusal } from "@effectmq/schemas/rpc/ShareRpcs"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
@@ -64,7 +65,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
   Effect.suspend(() => {
     const { memory } = call.session.budget
     const polled = new Map<string, Polled>()
-    const watched = new Set<SharePartition>()
+    const watched = new LargeSet<SharePartition>()
     const deadlineMs = performance.now() + poll.waitMs
     let hasChanged = false
     let wake = () => {}

@@ -4,6 +4,7 @@
  *
  * Invariant: only the holder of a partition's token writes. A load or a reset takes the token away at once, before its own write is durable.
  */
+import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -45,14 +46,14 @@ const keyOf = ({ partition, topic }: OffsetPlace) => `${topic}/${partition}`
 
 const setToken = (group: Group, place: OffsetPlace, token: string): void => {
   const owner = group.modern ?? group
-  tokensByGroup.set(owner, (tokensByGroup.get(owner) ?? new Map()).set(keyOf(place), token))
+  tokensByGroup.set(owner, (tokensByGroup.get(owner) ?? new LargeMap<string, string>()).set(keyOf(place), token))
 }
 
 /** Records the call. Returns false if a later call of the same holder has overtaken it. */
 const noteCall = (group: Group, place: Place): boolean => {
   const { sequence = 0, token } = place
   const owner = group.modern ?? group
-  const calls = newestCallsByGroup.get(owner) ?? new Map()
+  const calls = newestCallsByGroup.get(owner) ?? new LargeMap()
   const newest = calls.get(keyOf(place))
   if (newest?.token === token && newest.sequence > sequence) return false
   newestCallsByGroup.set(owner, calls.set(keyOf(place), { token, sequence }))
