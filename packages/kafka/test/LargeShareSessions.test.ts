@@ -1,16 +1,20 @@
 /**
  * A share session with more partitions than may have calls to the coordinator at once.
  */
+import { systemTime } from "@effectmq/messaging/Time"
+import { Leases } from "@effectmq/queues/core/Leases"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
 import { limits } from "../src/internal/limits.js"
 import { SharePartition } from "../src/internal/shares/SharePartition.js"
+import { callTimeoutMs } from "../src/internal/shares/shareStore.js"
 import { type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
 import { ShareMember } from "./support/ShareMember.js"
 
-const count = 3 * limits.shareCallsMax
+const count = 4 * limits.shareCallsMax
 const indexes = Array.from({ length: count }, (_, at) => at)
+const lockMs = 30_000
 const accept = [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [1] }]
 
 /** Each partition has one record. */
@@ -127,4 +131,24 @@ it("a lost connection releases its records in steps", async () => {
   client.socket.end()
   expect(await until(() => leave.mock.calls.length || undefined)).toBeLessThan(count)
   await until(() => leave.mock.calls.length === count)
+})
+
+it("locks that run out together expire in steps", async () => {
+  const { fetch } = await start()
+  const { after } = systemTime
+  const lockTimers: Array<() => void> = []
+  vi.spyOn(systemTime, "after").mockImplementation((delayMs, task) => {
+    if (delayMs <= callTimeoutMs || delayMs > lockMs) return after(delayMs, task)
+    lockTimers.push(task)
+    return () => {}
+  })
+  await fetch()
+  expect(lockTimers).toHaveLength(count)
+  const now = performance.now.bind(performance)
+  vi.spyOn(performance, "now").mockImplementation(() => now() + lockMs)
+  const expire = vi.spyOn(Leases.prototype, "expire")
+  for (const fire of lockTimers) fire()
+  expect(expire.mock.calls.length).toBeLessThan(count)
+  await until(() => expire.mock.calls.length === count)
+  expect(await fetch()).toEqual(indexes.map(() => 2))
 })
