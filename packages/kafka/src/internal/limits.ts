@@ -30,7 +30,7 @@ export const limits = {
   encodedCommitBytesMax: 15 * mebibyte,
   /** Of one connection. */
   shareSessionsMax: 64,
-  /** Loads and stores of share partitions that a node has under way at the coordinators of one shard group. */
+  /** Loads and stores of share partitions that a node has under way for one tenant at the coordinators of one shard group. */
   shareCallsMax: 128,
   /** Records that the share groups of a tenant have given out on one node, and that are not settled. */
   shareRecordsMax: 2_000_000,

@@ -8,8 +8,14 @@
 import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
 import { limits } from "../limits.js"
 
+/** Places that one tenant cannot take. Its calls may be slow, for example while its log is replayed or a tier is searched for a time. */
+const reservedCalls = 32
+
 export class ShareCallQueue {
-  private readonly queue = new FairQueue({ runningMax: limits.shareCallsMax })
+  private readonly queue = new FairQueue({
+    runningMax: limits.shareCallsMax + reservedCalls,
+    runningPerTenantMax: limits.shareCallsMax
+  })
 
   /** `begin` is called at once if there is room. It must call `ended` when its call is over. */
   add(tenant: string, groupId: string, begin: (ended: () => void) => void): void {

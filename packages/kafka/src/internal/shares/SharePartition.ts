@@ -3,7 +3,7 @@
  * coordinator store what they settle.
  *
  * Invariants
- * - One load or store is under way at a time. Acknowledgements that come meanwhile share the next store.
+ * - One load or store is under way at a time. Acknowledgements that come meanwhile share the next store, and consumers the next load.
  * - Nothing is given out before the group's first offset is durable, and no acknowledgement is confirmed before it is.
  */
 import { systemTime } from "@effectmq/messaging/Time"
@@ -68,7 +68,9 @@ export class SharePartition {
   private readonly calling = inTurns(1)
   private readonly committed: CommittedReader
   private loading: Deferred.Deferred<ShareRefusal | undefined> | undefined
-  private nextStore: Deferred.Deferred<StoredShare> | undefined
+  /** `loading` waits for its turn. */
+  private isLoadWaiting = false
+  private nextStore: { readonly leases: Leases | undefined; readonly stored: Deferred.Deferred<StoredShare> } | undefined
   private calls = 0
   private countedOutstanding = 0
   private recordBytes = 0
@@ -108,15 +110,15 @@ export class SharePartition {
     return this.leases === undefined || this.isDoubtful || this.loading !== undefined
   }
 
-  /** Begins a load now, unless one is under way that has begun since the last consumer came. The Effect waits for it. */
+  /** Asks for a load now, unless one still waits or has begun since the last consumer came. The Effect waits for it. */
   beginLoad(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
-    if (this.loading !== undefined && !this.isDoubtful) return Deferred.await(this.loading)
+    if (this.loading !== undefined && (this.isLoadWaiting || !this.isDoubtful)) return Deferred.await(this.loading)
     const loading = Deferred.unsafeMake<ShareRefusal | undefined>(FiberId.none)
     const ended = Effect.sync(() => {
       if (this.loading === loading) this.loading = undefined
       this.follow()
     })
-    this.isDoubtful = false
+    this.isLoadWaiting = true
     this.loading = loading
     return Deferred.await(this.call(Effect.ensuring(this.load(settings), ended), loading))
   }
@@ -228,6 +230,8 @@ export class SharePartition {
 
   private load(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
     return Effect.gen(this, function* () {
+      this.isLoadWaiting = false
+      this.isDoubtful = false
       const loaded = yield* Effect.matchEffect(this.firstOffset(settings), {
         onFailure: () => Effect.succeed<LoadedShare>("unavailable"),
         onSuccess: (firstOffset) => this.host.load({ firstOffset })
@@ -249,14 +253,15 @@ export class SharePartition {
     })
   }
 
-  /** Begins a store unless one waits for its turn already. */
+  /** Begins a store unless one of the same leases waits for its turn already. A load may have replaced them. */
   private changed(): Deferred.Deferred<StoredShare> {
     this.follow()
     this.tell()
-    if (this.nextStore !== undefined) return this.nextStore
-    const { leases } = this
+    const { leases, nextStore } = this
+    if (nextStore !== undefined && nextStore.leases === leases) return nextStore.stored
+    const stored = Deferred.unsafeMake<StoredShare>(FiberId.none)
     const store = Effect.gen(this, function* () {
-      this.nextStore = undefined
+      if (this.nextStore?.stored === stored) this.nextStore = undefined
       const outcome =
         leases === undefined || leases !== this.leases ? "fenced" : yield* this.host.store({ state: leases.state() })
       if (leases === this.leases && (outcome === "fenced" || outcome === "noGroup")) {
@@ -266,8 +271,7 @@ export class SharePartition {
       }
       return outcome
     })
-    const stored = Deferred.unsafeMake<StoredShare>(FiberId.none)
-    this.nextStore = stored
+    this.nextStore = { leases, stored }
     return this.call(store, stored)
   }
 
