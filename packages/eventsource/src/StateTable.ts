@@ -143,6 +143,10 @@ export class StateTable<V> {
     if (this.changes.length > 0) this.writer.flush()
   }
 
+  releaseBuffers(): void {
+    this.writer.releaseBuffers()
+  }
+
   private apply(key: string, value: V | undefined): void {
     if (value === undefined) this.rows.delete(key)
     else this.rows.set(key, value)

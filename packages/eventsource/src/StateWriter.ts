@@ -116,6 +116,11 @@ export class StateWriter<W> {
     finish()
   }
 
+  /** Frees the memory that is kept for the next batch. The writer stays usable. */
+  releaseBuffers(): void {
+    this.builder.releaseSlab()
+  }
+
   private rest(): void {
     if (this.isResting) return
     this.isResting = true

@@ -294,6 +294,9 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
 
     const maintain = (space: TenantSpace) => {
       if (unbound.delete(space)) run(followStreams(space))
+      // A deleted tenant keeps its space, for a successor of the same name. Its removal writes for a while, so once is not enough.
+      const { tenantsById } = metadata.image()
+      if (tenantsById.size > 0 && !tenantsById.has(space.tenant)) space.releaseMemory()
       return Effect.zipRight(tellOfRefusals(space), space.maintain)
     }
     yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.values()], maintain, { discard: true })).pipe(

@@ -238,6 +238,10 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     for (const save of again) save()
   }
 
+  releaseBuffers(): void {
+    for (const writer of this.writers) writer.releaseBuffers()
+  }
+
   private writer(session: Session): SessionWriter {
     return this.writerOf(session.clientId)
   }

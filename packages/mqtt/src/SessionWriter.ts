@@ -138,6 +138,10 @@ export class SessionWriter implements ChangedState<Write> {
     this.roundLimit = Number.POSITIVE_INFINITY
   }
 
+  releaseBuffers(): void {
+    this.writer.releaseBuffers()
+  }
+
   // --- ChangedState
 
   get hasChanged(): boolean {

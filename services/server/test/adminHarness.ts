@@ -121,7 +121,7 @@ export const layer = (overrides: Partial<Settings> = {}) => {
 }
 
 /** The whole server, on free ports and a folder of its own. */
-export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>) =>
+export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>, flags: ReadonlyArray<string> = []) =>
   Layer.unwrapScoped(
     Effect.gen(function* () {
       const data = yield* Effect.acquireRelease(
@@ -129,7 +129,11 @@ export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>) =>
         (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
       )
       const ports = ["admin.http", "mqtt.tcp", "mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.port=0`)
-      return Server.layer(ServerSettings.make(yield* resolve({ flags: [`data.dir=${data}`, ...ports] })), undefined, protocols)
+      return Server.layer(
+        ServerSettings.make(yield* resolve({ flags: [`data.dir=${data}`, ...ports, ...flags] })),
+        undefined,
+        protocols
+      )
     })
   )
 

@@ -284,6 +284,10 @@ export class Delayed {
     this.table.flush()
   }
 
+  releaseBuffers(): void {
+    this.table.releaseBuffers()
+  }
+
   private remember(entry: WaitingMessage): void {
     this.forget(entry.id)
     this.entriesById.set(entry.id, entry)

@@ -386,6 +386,10 @@ export class Retained {
     this.table.flush()
   }
 
+  releaseBuffers(): void {
+    this.table.releaseBuffers()
+  }
+
   /** Like `asNewest`, but a topic's time gains at most one millisecond per millisecond. A time in the future would win a later handover. */
   private asOwnersNewest(message: Message): Message {
     const newest = this.asNewest(message)

@@ -172,6 +172,10 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
     if (this.hasChanged) this.writer.flush()
   }
 
+  releaseBuffers(): void {
+    this.writer.releaseBuffers()
+  }
+
   // --- ChangedState
 
   get hasChanged(): boolean {
