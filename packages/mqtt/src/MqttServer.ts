@@ -257,8 +257,10 @@ const make = (given: MqttServerOptions) =>
     const telling = yield* repeater(() => {
       const snapshot = meters.snapshot()
       for (const tenant of openTenants()) {
+        const isListenersTenant = tenant.tenant === options.tenant
+        if (!isListenersTenant && ports.tenancy?.exists?.(tenant.tenant) === false) tenant.sys.clear()
         // What the node does as a whole is not other tenants' business.
-        tenant.sys.publish(figuresOf(context.counters, tenant, snapshot), tenant.tenant === options.tenant ? snapshot : new Map())
+        else tenant.sys.publish(figuresOf(context.counters, tenant, snapshot), isListenersTenant ? snapshot : new Map())
       }
     })
     const stopAlarms = (yield* Alarms).onChange((alarm) => {

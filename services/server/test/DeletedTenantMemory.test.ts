@@ -65,3 +65,15 @@ it.scopedLive("a deleted tenant frees its write buffers and cached routes", () =
     expect((yield* useTenant).retained.count).toBe(1)
   }).pipe(Effect.provide(server))
 )
+
+it.scopedLive("a deleted tenant has no $SYS messages until it is created again", () =>
+  Effect.gen(function* () {
+    const { retained } = yield* useTenant
+    const hasVersion = () => retained.match("$SYS/broker/version").length > 0
+    yield* until("the figures are published", hasVersion)
+    yield* deleteTenant
+    yield* until("the figures are removed", () => retained.match("$SYS/#").length === 0)
+    yield* useTenant
+    yield* until("the figures are published again", hasVersion)
+  }).pipe(Effect.provide(server))
+)
