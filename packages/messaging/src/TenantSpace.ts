@@ -346,7 +346,7 @@ export class TenantSpace implements StreamReaders {
   /** Frees write buffers and cached routes. The space stays usable, and pending writes are not affected. */
   releaseMemory(): void {
     for (const part of [this.log, this.retained, this.delayed, this.groupStore]) part.releaseBuffers()
-    this.routes.forgetRoutes()
+    this.routes.clear()
   }
 
   saveGroups(): void {

@@ -390,13 +390,6 @@ export class RouteTable {
     }
   }
 
-  /** Empties the cache. The subscriptions stay. */
-  forgetRoutes(): void {
-    this.recent = undefined
-    this.routes.clear()
-    this.olderRoutes.clear()
-  }
-
   private computeTimed(topic: string): Route {
     const { timer } = this
     if (timer === undefined) return this.compute(topic)
