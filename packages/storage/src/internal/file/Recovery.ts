@@ -253,9 +253,12 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
   const replay = new Replay(log, catalog, lastSequence)
   const ends: Array<number> = []
   for (const [index, one] of sequence.entries()) ends.push(await replayFile(one, sequence[index + 1]?.header, replay, synced))
-  for (const shard of log.shardsByNumber.values()) shard.replayed()
-  for (const { segment } of log.large.files()) unnamed.delete(`${segment.name}.log`)
   const steps = new Steps()
+  for (const shard of log.shardsByNumber.values()) {
+    if (steps.isDue()) await steps.pause()
+    shard.replayed()
+  }
+  for (const { segment } of log.large.files()) unnamed.delete(`${segment.name}.log`)
   for (const name of unnamed) {
     if (steps.isDue()) await steps.pause()
     log.handles.drop(join(segmentsDirectory, name))
