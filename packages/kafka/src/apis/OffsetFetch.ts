@@ -105,7 +105,7 @@ const byIdSince = 10
 const topicsAtOnceMax = 4096
 const topicUnits = 8
 
-/** The offsets of one topic, as they were when the request was read. */
+/** The offsets of one topic, as they were when it was read. */
 interface TopicRead {
   readonly wanted: Wanted
   readonly topic: Topic | undefined
@@ -120,6 +120,14 @@ const readWanted = (offsets: GroupOffsets | undefined, wanted: Wanted, topic: To
   topic,
   offsets: wanted.partitionIndexes.map((index) => offsets?.get(topic?.name ?? wanted.name, index))
 })
+
+function* readEach(
+  offsets: GroupOffsets | undefined,
+  topics: ReadonlyArray<Wanted>,
+  found: ReadonlyArray<Topic | undefined>
+): Generator<TopicRead> {
+  for (let at = 0; at < topics.length; at++) yield readWanted(offsets, topics[at], found[at])
+}
 
 const readAll = (offsets: GroupOffsets | undefined, { client }: Call): ReadonlyArray<TopicRead> => {
   const reads: Array<TopicRead> = []
@@ -154,7 +162,7 @@ const answerOf = ({ offsets, topic, wanted }: TopicRead, { client, version }: Ca
 }
 
 /** `isAll`: the client has named no topics, so those that it may not know of are left out. */
-function* answersOf(reads: ReadonlyArray<TopicRead>, isAll: boolean, call: Call): Generator<TopicAnswer> {
+function* answersOf(reads: Iterable<TopicRead>, isAll: boolean, call: Call): Generator<TopicAnswer> {
   const { client } = call
   const looking = quietly(client)
   for (const read of reads) {
@@ -232,7 +240,10 @@ const groupErrorOf = ({ groupId, memberEpoch, memberId }: WantedGroup, { client 
   return groupProblem(client, groupId, "describe") ?? (problem && ErrorCode[problem])
 }
 
-/** All offsets are read in one turn. A long answer is made and encoded in steps after that. The topics must be distinct. */
+/**
+ * A long answer is made and encoded in steps. Its offsets are read in one turn before that, unless the caller has looked up the topics and
+ * all offsets are stable. The topics must be distinct.
+ */
 const readGroup = (
   wanted: WantedGroup,
   call: Call,
@@ -248,17 +259,22 @@ const readGroup = (
     return transactions !== undefined && errorCode === ErrorCode.notCoordinator ? withRetriedPartitions(refused, topics) : refused
   }
   const offsets = call.client.groups.group(groupId)?.offsets
+  const isUnstable = transactions && unstableTest(transactions, groupId, call)
+  const encoded = (answers: Iterable<TopicAnswer>) => {
+    const path = call.version >= 8 ? ["groups", "topics"] : ["topics"]
+    return Effect.map(encodeInSteps(call, table, path, answers), (all) => ({ groupId, topics: all }))
+  }
+  if (topics !== null && found !== undefined && isUnstable === undefined)
+    return encoded(answersOf(readEach(offsets, topics, found), false, call))
   const reads =
     topics === null
       ? readAll(offsets, call)
       : topics.map((one, at) => readWanted(offsets, one, found === undefined ? topicOf(one, call) : found[at]))
-  const isUnstable = transactions && unstableTest(transactions, groupId, call)
   const all = answersOf(reads, topics === null, call)
   // Whether an offset is stable must be decided in the turn in which it was read.
   const answers = isUnstable === undefined ? all : Array.from(all, (topic) => stableOnly(topic, isUnstable, call))
   if (reads.reduce((count, read) => count + read.offsets.length, 0) <= elementsAtOnceMax) return { groupId, topics: [...answers] }
-  const path = call.version >= 8 ? ["groups", "topics"] : ["topics"]
-  return Effect.map(encodeInSteps(call, table, path, answers), (encoded) => ({ groupId, topics: encoded }))
+  return encoded(answers)
 }
 
 const fetchGroup = (wanted: WantedGroup, call: Call, transactions: TransactionsService | undefined) => {
