@@ -6,7 +6,7 @@ import { fingerprintOf } from "@effectmq/metadata/core/preconditions"
 import { isConflict } from "@effectmq/metadata/core/expectationOf"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
-import type { Messaging } from "@effectmq/messaging/Messaging"
+import { borrowSpace, type Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { CurrentSpan } from "@effectmq/metrics/Spans"
@@ -175,7 +175,7 @@ export const knownTenant = (tenantId: string): Effect.Effect<string, AdminError,
       : Effect.fail(new AdminError({ status: 404, error: "UnknownTenant", message: `there is no tenant ${tenantId}` }))
   )
 
-/** The space of a tenant that is there; asking for another one must not make it. */
+/** The space of a tenant that is there; asking for another one must not make it. It must not be kept beyond the request. */
 export const spaceOf = (
   messaging: typeof Messaging.Service,
   tenantId: string
@@ -183,7 +183,7 @@ export const spaceOf = (
   Effect.gen(function* () {
     yield* knownTenant(tenantId)
     return yield* Effect.mapError(
-      messaging.space(tenantId),
+      borrowSpace(messaging, tenantId),
       (error) => new AdminError({ status: 503, error: error._tag, message: error.message })
     )
   })

@@ -144,6 +144,8 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         const { external, superuser, user } = client.subject.principal
         return superuser || parts.authenticator.open() ? undefined : binderOf(user, request.clientId, external)
       }
+      let hasLeft = false
+      host.clientCount++
       return {
         host,
         principal: () => client.subject.principal,
@@ -159,6 +161,8 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         mechanism: request.mechanism || undefined,
         usage,
         left: () => {
+          if (!hasLeft) host.clientCount--
+          hasLeft = true
           usage?.close()
           client.close()
         },

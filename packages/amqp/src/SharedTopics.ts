@@ -491,10 +491,9 @@ export const openTopics = (
   messaging: typeof Messaging.Service,
   tenant: string,
   pressure?: WritePressure,
-  metadata?: MetadataService
+  metadata?: MetadataService,
+  opening = messaging.space(tenant)
 ): Effect.Effect<SharedTopics> =>
-  Effect.zipWith(
-    Effect.orDie(messaging.space(tenant)),
-    Effect.runtime(),
-    (space, runtime) => new Joined(space, Runtime.runFork(runtime), pressure, metadata)
-  )
+  Effect.map(Effect.all([Effect.orDie(opening), Effect.runtime<never>()]), ([space, runtime]) => {
+    return new Joined(space, Runtime.runFork(runtime), pressure, metadata)
+  })

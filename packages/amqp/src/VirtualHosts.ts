@@ -23,6 +23,7 @@ import * as Deferred from "effect/Deferred"
 import { actingAs, callingActor } from "@effectmq/security/AuditActor"
 import * as Effect from "effect/Effect"
 import { declarationOf } from "./queue/QueueArguments.js"
+import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { type Admission, absentRights } from "./internal/Binders.js"
 import { eventExchange } from "./internal/events/EventSink.js"
@@ -68,7 +69,8 @@ export interface VirtualHostsParts {
   readonly defaultTenant: string
   readonly run: (effect: Effect.Effect<void>) => void
   readonly random: () => number
-  readonly topics: (tenant: string) => Effect.Effect<SharedTopics>
+  /** With a holder, the virtual host of a deleted tenant is dropped once it is idle. */
+  readonly topics: (tenant: string, holder?: SpaceHolder) => Effect.Effect<SharedTopics>
   /** Says which topics dead letters may reach, and which bindings of `amq.topic` hold; all where it is not given. */
   readonly authorizer?: AuthorizerService
   /** With it, bindings and delayed messages also stop when their user is banned or deleted. */
@@ -107,9 +109,11 @@ const failureToKeep = (
   return new UnknownOutcome(message, (done) => run(Effect.map(Effect.zipRight(withdraw, whenApplied), done)))
 }
 
-export class VirtualHosts {
+export class VirtualHosts implements SpaceHolder {
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
+  /** Tenants whose virtual host was handed out since the last `isIdle`. The caller may not have begun to use it. */
+  protected readonly wasAskedFor = new Set<string>()
   /** For each virtual host that is being restored, the changes of queues, bindings and policies since the restore began. */
   private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
   private readonly lines = new ClientLines(() => performance.now())
@@ -175,6 +179,16 @@ export class VirtualHosts {
     }
   }
 
+  isIdle(tenant: string): boolean {
+    const host = this.hostsByTenant.get(tenant)
+    if (this.wasAskedFor.delete(tenant) || this.openingByTenant.has(tenant) || tenant === this.parts.defaultTenant) return false
+    return host === undefined || (host.isIdle && !this.backlog.isBehind(host))
+  }
+
+  forget(tenant: string): void {
+    this.hostsByTenant.delete(tenant)
+  }
+
   /** Drops the changes that are not yet applied, because the virtual hosts have left this node. */
   stopChanges(): void {
     this.backlog.stop()
@@ -189,6 +203,7 @@ export class VirtualHosts {
 
   open(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.suspend(() => {
+      this.wasAskedFor.add(tenant)
       const opening = this.openingByTenant.get(tenant)
       if (opening !== undefined) return Deferred.await(opening)
       const open = this.hostsByTenant.get(tenant)
@@ -210,7 +225,7 @@ export class VirtualHosts {
 
   private make(tenant: string): Effect.Effect<VirtualHost> {
     return Effect.gen(this, function* () {
-      const topics = yield* this.parts.topics(tenant)
+      const topics = yield* this.parts.topics(tenant, this)
       const host = this.hostOf(tenant, topics, this.parts.makeHost ?? plainHost)
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)

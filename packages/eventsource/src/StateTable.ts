@@ -138,13 +138,14 @@ export class StateTable<V> {
     else this.waiters.push({ count, done })
   }
 
+  /** Whether every change is written and answered. */
+  get isIdle(): boolean {
+    return this.changes.length === 0 && this.writer.isIdle
+  }
+
   /** Appends the changes of this tick now. */
   flush(): void {
     if (this.changes.length > 0) this.writer.flush()
-  }
-
-  releaseBuffers(): void {
-    this.writer.releaseBuffers()
   }
 
   private apply(key: string, value: V | undefined): void {

@@ -48,6 +48,11 @@ export class StateWriter<W> {
     private readonly state: ChangedState<W>
   ) {}
 
+  /** Whether every change is written and answered. */
+  get isIdle(): boolean {
+    return this.rounds === 0 && this.waiters.length === 0 && !this.state.hasChanged
+  }
+
   /** To be called when anything has changed. */
   schedule(): void {
     if (this.isScheduled || this.isResting || this.rounds > 0) return
@@ -114,11 +119,6 @@ export class StateWriter<W> {
     }
     append()
     finish()
-  }
-
-  /** Frees the memory that is kept for the next batch. The writer stays usable. */
-  releaseBuffers(): void {
-    this.builder.releaseSlab()
   }
 
   private rest(): void {

@@ -45,6 +45,9 @@ import { makePipeline } from "./pipeline/Pipeline.js"
 import { Retained, type RetainedLimits } from "./retained/Retained.js"
 import type { SharedStrategy } from "./shared/SharedGroup.js"
 import { carriedPosition } from "./internal/carriedPosition.js"
+import { registerSpaceMeters } from "./internal/registerSpaceMeters.js"
+import { Retirement } from "./internal/Retirement.js"
+import type { SpaceHolder } from "./SpaceHolder.js"
 import { StreamPositions } from "./bound/StreamPositions.js"
 import { isWorthRetry, Streams } from "./bound/Streams.js"
 import { TenantSpace } from "./TenantSpace.js"
@@ -100,9 +103,11 @@ export interface MessagingService {
   readonly accessEvents?: AccessEvents
   /** By which the records of bound topics reach subscribers now. */
   recordRules?(): PublishRules
-  /** The tenant's space; opened on first use. */
+  /** The tenant's space; opened on first use. It then stays open, even if the tenant is deleted. */
   space(tenant: string): Effect.Effect<TenantSpace, StorageError>
-  /** Those opened so far. On a node with several shard groups a tenant has one in each; `space` is that of the first. */
+  /** Like `space`, but the space of a deleted tenant is closed once `holder` is idle. Without a holder, it may be used for up to a minute. */
+  borrow?(tenant: string, holder?: SpaceHolder): Effect.Effect<TenantSpace, StorageError>
+  /** Those that are open. On a node with several shard groups a tenant has one in each; `space` is that of the first. */
   spaces(): ReadonlyArray<TenantSpace>
   /** Tells of each that is opened from now on, by whomever. Answers how to stop. */
   onOpen?(listener: (space: TenantSpace) => void): () => void
@@ -114,6 +119,13 @@ export interface MessagingService {
 }
 
 export class Messaging extends Context.Tag("@effectmq/messaging/Messaging")<Messaging, MessagingService>() {}
+
+/** Uses `borrow` if the service has it. */
+export const borrowSpace = (
+  messaging: MessagingService,
+  tenant: string,
+  holder?: SpaceHolder
+): Effect.Effect<TenantSpace, StorageError> => messaging.borrow?.(tenant, holder) ?? messaging.space(tenant)
 
 export const layer = (
   given: Options<Partial<MessagingOptions>> = {},
@@ -151,6 +163,7 @@ const ofNode = ({ accessEvents, arrivals, live }: NodeShare, groups: Activations
   arrivals,
   recordRules: () => groups.all()[0]?.recordRules?.() ?? PublishRules.ofRecords({ ...defaultMessagingOptions, ...live.current }),
   space: (tenant) => Effect.flatMap(firstOf(groups), (first) => first.space(tenant)),
+  borrow: (tenant, holder) => Effect.flatMap(firstOf(groups), (first) => borrowSpace(first, tenant, holder)),
   spaces: () => groups.all().flatMap((one) => one.spaces())
 })
 
@@ -171,7 +184,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     const opening = inTurns(1)
     let peers: PeerGroups | undefined
     const elsewhere = yield* topicPartitions
-    register(meters, spacesByTenant, group)
+    const keepCounts = registerSpaceMeters(meters, spacesByTenant, group)
     const routeSeconds = meters.histogram(
       "effectmq_messaging_route_seconds",
       "Time to match subscribers for a topic whose route was not cached",
@@ -292,14 +305,35 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       })
     )
 
-    const maintain = (space: TenantSpace) => {
+    const retirement = new Retirement({
+      metadata,
+      time,
+      opening,
+      arePeersIdle: (tenant) => peers?.isIdle(tenant) !== false,
+      close: (space) => {
+        spacesByTenant.delete(space.tenant)
+        unbound.delete(space)
+        space.stop()
+        peers?.retire(space.tenant)
+        keepCounts(space)
+      },
+      // The log and `__peers` stay. Other groups recognize duplicates by the log's offsets, and MQTT's checkpoint refers to them.
+      removeShards: (tenant) =>
+        Effect.gen(function* () {
+          const engine = yield* engines.engine(options.engine)
+          if (engine.isShared !== true) for (const topic of compactedTopics) yield* engine.remove({ tenant, topic, partition: 0 })
+        })
+    })
+    yield* Effect.forkScoped(Effect.interruptible(retirement.run))
+
+    const maintain = (tenant: string) => {
+      const space = spacesByTenant.get(tenant)
+      if (space === undefined) return Effect.void
+      retirement.review(space)
       if (unbound.delete(space)) run(followStreams(space))
-      // A deleted tenant keeps its space, for a successor of the same name. Its removal writes for a while, so once is not enough.
-      const { tenantsById } = metadata.image()
-      if (tenantsById.size > 0 && !tenantsById.has(space.tenant)) space.releaseMemory()
       return Effect.zipRight(tellOfRefusals(space), space.maintain)
     }
-    yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.values()], maintain, { discard: true })).pipe(
+    yield* Effect.suspend(() => Effect.forEach([...spacesByTenant.keys()], maintain, { discard: true })).pipe(
       Effect.catchAll((error) =>
         Effect.logError("the MQTT log cannot be trimmed").pipe(
           Effect.annotateLogs({ reason: error.reason, error: error.message })
@@ -326,7 +360,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     if (transport !== undefined) {
       // Another node's subscribers want messages of it.
       const openAgain = (tenant: string): Effect.Effect<void> =>
-        Effect.suspend(() => service.space(tenant)).pipe(
+        Effect.suspend(() => borrowSpace(service, tenant)).pipe(
           Effect.tapError((error) =>
             Effect.logError("a tenant cannot be opened for other nodes; retrying").pipe(
               Effect.annotateLogs({ tenant, reason: error.reason, error: error.message })
@@ -351,25 +385,27 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       connect = links.connect
     }
 
-    const service: MessagingService = {
-      space: (tenant) =>
-        opening(
-          Effect.suspend(() => {
-            const opened = spacesByTenant.get(tenant)
-            if (opened !== undefined) return Effect.succeed(opened)
-            const topicsBefore = metadata.image().topicsByName
-            return Effect.tap(open(tenant), (space) =>
-              Effect.sync(() => {
-                spacesByTenant.set(tenant, space)
-                // Options and topics may have changed while it was opened.
-                configure(space)
-                const { topicsByName } = metadata.image()
-                if (topicsByName !== topicsBefore) run(followStreams(space))
-                for (const listener of openListeners) listener(space)
-              })
-            )
+    /** To be run under the lock, so that the space is not retired before its user is noted. */
+    const spaceOf = (tenant: string) =>
+      Effect.suspend(() => {
+        const opened = spacesByTenant.get(tenant)
+        if (opened !== undefined) return Effect.succeed(opened)
+        const topicsBefore = metadata.image().topicsByName
+        return Effect.tap(open(tenant), (space) =>
+          Effect.sync(() => {
+            spacesByTenant.set(tenant, space)
+            // Options and topics may have changed while it was opened.
+            configure(space)
+            const { topicsByName } = metadata.image()
+            if (topicsByName !== topicsBefore) run(followStreams(space))
+            for (const listener of openListeners) listener(space)
           })
-        ),
+        )
+      })
+
+    const service: MessagingService = {
+      space: (tenant) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.pin(space))),
+      borrow: (tenant, holder) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.lend(space, holder))),
       onOpen: (listener) => {
         openListeners.add(listener)
         return () => void openListeners.delete(listener)
@@ -381,7 +417,10 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       ...(peers === undefined ? {} : { join: joined(peers) })
     }
     yield* connect
-    group.carry?.("position", carriedPosition(service.space))
+    group.carry?.(
+      "position",
+      carriedPosition((tenant) => borrowSpace(service, tenant))
+    )
     return service
   })
 
@@ -459,37 +498,3 @@ const logShardCount = (shards: ReadonlyArray<ShardId>, tenant: string): number |
 
 const trimmedWhileOpening = (error: OffsetOutOfRange) =>
   new Error(`a compacted shard lost offset ${error.offset} while it was being read`)
-
-/** Figures over all tenants: a label each would not be bounded. */
-const register = (meters: typeof Meters.Service, spaces: ReadonlyMap<string, TenantSpace>, group: ActiveGroup): void => {
-  const sum = (of: (space: TenantSpace) => number) => () => {
-    let sum = 0
-    for (const space of spaces.values()) sum += of(space)
-    return sum
-  }
-  const counter = (name: string, help: string, of: (space: TenantSpace) => number) =>
-    meters.observableCounter(`effectmq_messaging_${name}_total`, help, sum(of))
-  const gauge = (name: string, help: string, of: (space: TenantSpace) => number) =>
-    meters.gauge(`effectmq_messaging_${name}`, help, sum(of))
-  counter("messages_in", "Messages published", ({ counters }) => counters.messagesIn)
-  counter("payload_bytes_in", "Payload bytes published", ({ counters }) => counters.bytesIn)
-  counter("deliveries", "Messages delivered from memory, without the MQTT log", ({ counters }) => counters.deliveries)
-  counter("logged", "Messages appended to the MQTT log", ({ counters }) => counters.logged)
-  counter("unmatched", "Messages that no subscription matched", ({ counters }) => counters.unmatched)
-  counter(
-    "shared_dropped",
-    "Messages that no member of a shared subscription could take",
-    ({ counters }) => counters.sharedDropped
-  )
-  counter("broadcast_dropped", "QoS 0 messages dropped at a full broadcast queue", ({ counters }) => counters.broadcastDropped)
-  gauge("subscriptions", "Current subscriptions", ({ routes }) => routes.subscriptionCount)
-  // Without owners, every group has all of them.
-  const counts = ({ peers }: TenantSpace) => peers?.retained !== undefined || group.isFirst()
-  gauge("retained_messages", "Retained messages that this node stores", (space) => (counts(space) ? space.retained.count : 0))
-  gauge("retained_bytes", "Bytes of the retained messages that this node stores, with topics and properties", (space) =>
-    counts(space) ? space.retained.bytes : 0
-  )
-  counter("retained_refused", "Retained messages refused at a limit", ({ retained }) => retained.refusedCount)
-  gauge("delayed_messages", "Pending delayed messages", ({ delayed }) => delayed.count)
-  gauge("delayed_bytes", "Size of pending delayed messages, with topics and properties", ({ delayed }) => delayed.bytes)
-}

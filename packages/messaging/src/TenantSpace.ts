@@ -343,12 +343,6 @@ export class TenantSpace implements StreamReaders {
     this.peers?.flush()
   }
 
-  /** Frees write buffers and cached routes. The space stays usable, and pending writes are not affected. */
-  releaseMemory(): void {
-    for (const part of [this.log, this.retained, this.delayed, this.groupStore]) part.releaseBuffers()
-    this.routes.clear()
-  }
-
   saveGroups(): void {
     this.groups.save()
   }

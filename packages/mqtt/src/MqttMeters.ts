@@ -4,7 +4,6 @@
 import type { MetersService } from "@effectmq/metrics/Meters"
 import type { PacketLimits } from "./codec/PacketLimits.js"
 import type { ConnectionCounters } from "./core/ConnectionContext.js"
-import type { SessionCounters } from "./core/SessionPorts.js"
 import type { SysFigures } from "./features/core/SysFigures.js"
 import type { OpenTenant, TenantTable } from "./TenantTable.js"
 
@@ -14,13 +13,35 @@ const sum = (tenants: Pick<TenantTable, "values">, of: (tenant: OpenTenant) => n
   return total
 }
 
+const tenantCounts = {
+  wills: ({ registry }) => registry.willsPublished,
+  slow: ({ slow }) => slow.slowDeliveries,
+  resent: ({ counters }) => counters.resent,
+  saturated: ({ counters }) => counters.droppedQos0Saturated,
+  "queue-full": ({ counters }) => counters.droppedQueueFull,
+  expired: ({ counters }) => counters.droppedExpired,
+  "too-large": ({ counters }) => counters.droppedTooLarge,
+  retention: ({ counters }) => counters.droppedLost,
+  "offline-max": ({ counters }) => counters.droppedOffline
+} satisfies Record<string, (tenant: OpenTenant) => number>
+
+export type TenantCount = keyof typeof tenantCounts
+
+/** Adds the counts of a retired tenant to `totals`, so that no counter falls. */
+export const keepCounts = (totals: Map<TenantCount, number>, tenant: OpenTenant): void => {
+  for (const count of Object.keys(tenantCounts) as Array<TenantCount>)
+    totals.set(count, (totals.get(count) ?? 0) + tenantCounts[count](tenant))
+}
+
 /** Read at scrape time; per message only plain numbers are counted. */
 export const registerMeters = (
   meters: MetersService,
   counters: ConnectionCounters,
   packetLimits: PacketLimits,
-  tenants: Pick<TenantTable, "values">
+  tenants: Pick<TenantTable, "values">,
+  retiredCounts?: ReadonlyMap<TenantCount, number>
 ): void => {
+  const total = (count: TenantCount) => () => (retiredCounts?.get(count) ?? 0) + sum(tenants, tenantCounts[count])
   const gauge = (name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>) =>
     meters.gauge(`effectmq_mqtt_${name}`, help, read, labels)
   const counter = (name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>) =>
@@ -59,23 +80,13 @@ export const registerMeters = (
   gauge("sessions", "Sessions, connected or not", () => sum(tenants, ({ registry }) => registry.size))
   gauge("sessions_connected", "Sessions whose client is connected", () => sum(tenants, ({ registry }) => registry.connectedCount))
   gauge("sessions_persistent", "Persistent sessions", () => sum(tenants, ({ registry }) => registry.persistentCount))
-  counter("wills_published", "Wills published", () => sum(tenants, ({ registry }) => registry.willsPublished))
-  counter("slow_deliveries", "Deliveries slower than the threshold", () => sum(tenants, ({ slow }) => slow.slowDeliveries))
+  counter("wills_published", "Wills published", total("wills"))
+  counter("slow_deliveries", "Deliveries slower than the threshold", total("slow"))
   gauge("slow_subscribers", "Entries in the list of slow subscribers", () => sum(tenants, ({ slow }) => slow.size))
-  const dropped = (reason: string, read: (counters: SessionCounters) => number) =>
-    counter(
-      "dropped_messages",
-      "Messages dropped for a subscriber, by reason",
-      () => sum(tenants, (tenant) => read(tenant.counters)),
-      { reason }
-    )
-  dropped("saturated", (session) => session.droppedQos0Saturated)
-  dropped("queue-full", (session) => session.droppedQueueFull)
-  dropped("expired", (session) => session.droppedExpired)
-  dropped("too-large", (session) => session.droppedTooLarge)
-  dropped("retention", (session) => session.droppedLost)
-  dropped("offline-max", (session) => session.droppedOffline)
-  counter("resent_messages", "Messages sent again on a new connection", () => sum(tenants, (tenant) => tenant.counters.resent))
+  const dropped = (reason: TenantCount) =>
+    counter("dropped_messages", "Messages dropped for a subscriber, by reason", total(reason), { reason })
+  for (const reason of ["saturated", "queue-full", "expired", "too-large", "retention", "offline-max"] as const) dropped(reason)
+  counter("resent_messages", "Messages sent again on a new connection", total("resent"))
 }
 
 /** All series of a meter together; undefined where nobody registered it. */

@@ -48,7 +48,7 @@ import { type InvalidRewriteRule, invalidRewriteRule } from "@effectmq/messaging
 import { SharedTimer } from "./features/SharedTimer.js"
 import type { SlowSubscriber } from "./features/SlowSubscribers.js"
 import { makeLogin } from "./LoginService.js"
-import { figuresOf, registerMeters } from "./MqttMeters.js"
+import { figuresOf, keepCounts, registerMeters, type TenantCount } from "./MqttMeters.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
 import type { SessionStore } from "./SessionStore.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -200,6 +200,7 @@ const make = (given: MqttServerOptions) =>
       },
       shuttingDown: false
     }
+    const retiredCounts = new Map<TenantCount, number>()
     const groups: Activations<SessionGroup> = yield* register((group) =>
       activateSessions(group, {
         context,
@@ -208,6 +209,7 @@ const make = (given: MqttServerOptions) =>
         authorizer,
         rights,
         isOpen: () => authenticator.open(),
+        onRetired: (tenant) => keepCounts(retiredCounts, tenant),
         claimTime: cluster && (given.time ?? systemTime)
       })
     )
@@ -221,7 +223,7 @@ const make = (given: MqttServerOptions) =>
       }
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => stopTracing?.()))
-    registerMeters(meters, context.counters, context.packetLimits, { values: () => openTenants().values() })
+    registerMeters(meters, context.counters, context.packetLimits, { values: () => openTenants().values() }, retiredCounts)
 
     const every = (intervalMs: number, task: () => void) =>
       given.time === undefined ? repeatOnTicks(intervalMs, task) : repeatOn(given.time, intervalMs, task)

@@ -53,7 +53,7 @@ export class SessionRegistry {
   /** Sessions that ended because their time was over, since start. */
   sessionsExpired = 0
   /** Wills on their way. */
-  private publishing = 0
+  publishingCount = 0
   private waiting: Array<() => void> = []
   events: ClientEvents = noClientEvents
   /** Called when a session begins and when its end is durable, apart from those that are restored. */
@@ -227,7 +227,7 @@ export class SessionRegistry {
     const shiftMs = this.clockShiftMs
     this.isExpiring = true
     // The deadlines may be those of wills.
-    this.publishing++
+    this.publishingCount++
     const step = () => {
       this.isExpiring = this.timers.advanceOne(nowMs + this.clockShiftMs - shiftMs)
       if (!this.isExpiring) this.published()
@@ -262,7 +262,7 @@ export class SessionRegistry {
   endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection: number) => boolean)): void {
     const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
     // The group must not save its sessions and leave before the published wills are cancelled.
-    this.publishing++
+    this.publishingCount++
     this.outages.add({ endedAtMs: beforeMs, isWillPublished }, () => this.published())
   }
 
@@ -353,7 +353,7 @@ export class SessionRegistry {
 
   /** Calls back when no will is on its way. */
   whenWillsPublished(done: () => void): void {
-    if (this.publishing === 0) done()
+    if (this.publishingCount === 0) done()
     else this.waiting.push(done)
   }
 
@@ -459,12 +459,12 @@ export class SessionRegistry {
   }
 
   private publish(owner: SessionPublisher, will: Will, origin: string | undefined, connection: number | undefined): void {
-    this.publishing++
+    this.publishingCount++
     new WillPublication(this.context, owner, will, origin, () => this.published(), connection).publish()
   }
 
   private published(): void {
-    if (--this.publishing === 0) for (const done of this.waiting.splice(0)) done()
+    if (--this.publishingCount === 0) for (const done of this.waiting.splice(0)) done()
   }
 
   /** A restart has found that the will of that connection was published. */

@@ -93,6 +93,10 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     this.writers = shards.map((shard) => new SessionWriter(shard, time, shards.length))
   }
 
+  get shardCount(): number {
+    return this.writers.length
+  }
+
   headerChanged(session: Session): void {
     if (!session.ended) this.writer(session).marks(session).header = true
   }
@@ -156,6 +160,11 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
 
   lowestHeld(source: number): number {
     return this.checkpoint[source] ?? 0
+  }
+
+  /** Whether it has no pending writes. */
+  get isIdle(): boolean {
+    return this.saving === undefined && this.writers.every(({ isIdle }) => isIdle)
   }
 
   /** Where reading the log for origins begins after a restart. */
@@ -238,10 +247,6 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     for (const save of again) save()
   }
 
-  releaseBuffers(): void {
-    for (const writer of this.writers) writer.releaseBuffers()
-  }
-
   private writer(session: Session): SessionWriter {
     return this.writerOf(session.clientId)
   }
@@ -259,8 +264,10 @@ export interface OpenedSessions {
 }
 
 export interface SessionStoreService {
-  /** Opens the tenant's topic and reads what it holds. Once per tenant. */
+  /** Opens the tenant's topic and reads what it holds. Once per tenant, and again after the tenant was retired. */
   open(tenant: string): Effect.Effect<OpenedSessions, StorageError>
+  /** Removes the topic of a retired tenant, which has no sessions and no wills. */
+  remove?(tenant: string): Effect.Effect<void, StorageError>
   /** Tenants that have been opened before. */
   readonly tenants: Effect.Effect<ReadonlyArray<string>, StorageError>
 }
@@ -293,6 +300,7 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
       ...first,
       durability: live.current.durability ?? defaultSessionStoreOptions.durability
     })
+    const shardCountsByTenant = new Map<string, number>()
     const tenants = Effect.gen(function* () {
       const engine = yield* engines.engine(first.engine)
       return [...new Set((yield* engine.list).filter((id) => id.topic === topic).map((id) => id.tenant))]
@@ -308,7 +316,21 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
     )
     const stop = live.onChange(() => void Runtime.runFork(runtime)(configureShards))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    const service: SessionStoreService = { open: (tenant) => open(engines, now(), time, tenant), tenants }
+    // The last shard goes last, because its number gives the shard count after a crash.
+    const remove = (tenant: string) =>
+      Effect.gen(function* () {
+        const engine = yield* engines.engine(first.engine)
+        if (engine.isShared === true) return
+        const count = shardCountsByTenant.get(tenant) ?? 0
+        shardCountsByTenant.delete(tenant)
+        for (let partition = 0; partition < count; partition++) yield* engine.remove({ tenant, topic, partition })
+      })
+    const service: SessionStoreService = {
+      open: (tenant) =>
+        Effect.tap(open(engines, now(), time, tenant), ({ store }) => void shardCountsByTenant.set(tenant, store.shardCount)),
+      remove,
+      tenants
+    }
     return service
   })
 

@@ -102,6 +102,10 @@ export class SessionWriter implements ChangedState<Write> {
     return this.changes.sessionCount
   }
 
+  get isIdle(): boolean {
+    return this.writer.isIdle
+  }
+
   marks(session: Session): Marks {
     const marks = this.changes.marks(session)
     if (this.changes.clientCount > this.roundLimit && session.client !== undefined) this.connectedInBacklog.add(session)
@@ -136,10 +140,6 @@ export class SessionWriter implements ChangedState<Write> {
   /** From now on, a round takes all changes, however long that turn is. */
   liftRoundLimit(): void {
     this.roundLimit = Number.POSITIVE_INFINITY
-  }
-
-  releaseBuffers(): void {
-    this.writer.releaseBuffers()
   }
 
   // --- ChangedState

@@ -1,9 +1,10 @@
 /**
  * The tenants that are open on this node: space, sessions and timers of each. A tenant is opened, and its sessions are restored,
- * at the start of the server or when its first client comes.
+ * at the start of the server or when its first client comes. A deleted tenant is dropped together with its space.
  */
-import type { MessagingService } from "@effectmq/messaging/Messaging"
+import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
 import { makeSlices } from "@effectmq/messaging/makeSlices"
+import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { sameData } from "@effectmq/schemas/config/Live"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
@@ -39,6 +40,8 @@ export interface OpenTenant extends TenantSessions {
   readonly slow: SlowSubscribers
   /** Other options from now on. */
   configure(options: MqttOptions): void
+  /** No client is admitted from now on. */
+  retire?(): void
   readonly sys: SysTopics
   readonly store: TenantSessionStore
 }
@@ -76,7 +79,23 @@ export class TenantTable {
   private readonly allDisconnected = Effect.unsafeMakeLatch(true)
   /** Called when a session of any tenant begins or ends. */
   onSession: ((tenant: string, clientId: string, exists: boolean) => void) | undefined = undefined
+  /** Called when a deleted tenant is dropped. */
+  onRetired: ((tenant: OpenTenant) => void) | undefined = undefined
   private readonly dropping = new Set<Session>()
+  private readonly holder: SpaceHolder = {
+    isIdle: (tenant) => {
+      const open = this.tenantsByName.get(tenant)
+      if (open === undefined || tenant === this.options.tenant) return false
+      return open.registry.size + open.registry.publishingCount === 0 && open.store.isIdle
+    },
+    forget: (tenant) => {
+      const open = this.tenantsByName.get(tenant) as OpenTenant
+      this.tenantsByName.delete(tenant)
+      open.retire?.()
+      this.onRetired?.(open)
+    },
+    removeShards: (tenant) => this.sessions.remove?.(tenant) ?? Effect.void
+  }
 
   private constructor(
     private readonly messaging: MessagingService,
@@ -250,7 +269,7 @@ export class TenantTable {
 
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
     return Effect.gen(this, function* () {
-      const space: TenantSpace = yield* this.messaging.space(tenant)
+      const space: TenantSpace = yield* borrowSpace(this.messaging, tenant, this.holder)
       const opened = yield* this.sessions.open(tenant)
       const { options, clocks } = this
       const { nowMs } = this.clock
@@ -302,17 +321,22 @@ export class TenantTable {
       }
       const rate = this.quotas.rate(tenant)
       const quota = () => this.quotas.quota(tenant)
+      let isRetired = false
       const made: OpenTenant = {
         tenant,
         space,
         registry,
         rate,
         quota,
-        isClosed: () => this.isClosed,
+        // A login may have found the tenant just before it was retired.
+        isClosed: () => this.isClosed || isRetired,
         counters: context.counters,
         slow,
         sys,
         store: opened.store,
+        retire: () => {
+          isRetired = true
+        },
         configure: (now) => {
           const before = context.options
           context.options = now

@@ -56,11 +56,6 @@ export class ShardWriter<T> {
     if (this.items.length > 0) this.submit(this.builder.finish(this.batchOptions))
   }
 
-  /** Frees the memory that is kept for the next batch. The writer stays usable. */
-  releaseBuffers(): void {
-    this.builder.releaseSlab()
-  }
-
   private submit(records: Buffer): void {
     const items = this.items
     this.items = []

@@ -193,13 +193,6 @@ export class RecordBatchBuilder {
     this.#reset(0)
   }
 
-  /** Frees the slab, unless it has records. The next record takes a new one. */
-  releaseSlab(): void {
-    if (this.count > 0) return
-    this.#writer.buffer = noSlab
-    this.#nextSizeBytes = this.#slabSizeBytes
-  }
-
   #reset(keepBytesMax: number): void {
     this.#key = undefined
     this.#keySizeBytes = -1

@@ -54,17 +54,6 @@ const build = (records: ReadonlyArray<{ timestampMs: number; key?: Uint8Array | 
 }
 
 describe("record batch", () => {
-  it("keeps pending records when the builder is asked to free its slab", () => {
-    const records = [{ timestampMs: 1, value: Buffer.from("x") }]
-    const builder = new RecordBatchBuilder()
-    for (let round = 0; round < 2; round++) {
-      builder.append(1, undefined, records[0].value)
-      builder.releaseSlab()
-      expect(builder.finish()).toEqual(build(records))
-      builder.releaseSlab()
-    }
-  })
-
   it("brings records back", () => {
     const builder = new RecordBatchBuilder({ sizeBytes: 1 })
     fc.assert(

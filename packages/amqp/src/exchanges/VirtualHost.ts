@@ -41,6 +41,8 @@ export class VirtualHost implements QueueHost {
   readonly router: Router
   readonly policies: Array<Policy> = []
   isRestoring = false
+  /** Connections of this node that have opened it. */
+  clientCount = 0
   /** In a cluster. */
   readonly peers?: HostPeers
   private readonly opening = new OpeningQueues((binding) => this.addBinding(binding))
@@ -67,6 +69,13 @@ export class VirtualHost implements QueueHost {
       awaitsBindings: ({ declaration }) => ports.awaitsBindings?.(declaration) === true,
       end: (exchange) => this.endExchange(exchange, true, () => {})
     })
+  }
+
+  /** It has no clients, no queues, and nothing else that only its memory holds. */
+  get isIdle(): boolean {
+    const { queuesByName, transientBindingCount, transientExchanges } = this.topology
+    const count = this.clientCount + queuesByName.size + this.opening.size + transientExchanges.size + transientBindingCount
+    return count === 0 && !this.removals.isClearing
   }
 
   get topicsLoad(): TopicsLoad | undefined {

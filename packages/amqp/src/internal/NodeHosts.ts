@@ -6,7 +6,7 @@ import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import { type Activations, type ActiveGroup, areMoving, register } from "@effectmq/cluster/ShardGroups"
-import { Messaging } from "@effectmq/messaging/Messaging"
+import { borrowSpace, Messaging } from "@effectmq/messaging/Messaging"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { amqpHomesTopic, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -35,7 +35,8 @@ const partsOf = (common: CommonParts, metadata: MetadataService | undefined) =>
       ...common,
       definitions,
       queues,
-      topics: (tenant) => openTopics(messaging, tenant, queues.pressure, metadata)
+      topics: (tenant, holder) =>
+        openTopics(messaging, tenant, queues.pressure, metadata, holder && borrowSpace(messaging, tenant, holder))
     })
   )
 

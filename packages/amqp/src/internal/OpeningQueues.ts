@@ -33,6 +33,11 @@ export class OpeningQueues {
 
   constructor(private readonly bind: (binding: Binding) => void) {}
 
+  /** The number of queues that are being opened. */
+  get size(): number {
+    return this.waitersByName.size
+  }
+
   begin(name: string, done: Done<HostedQueue>): void {
     this.waitersByName.set(name, [done])
   }

@@ -60,6 +60,11 @@ export class StreamPositions {
     })
   }
 
+  /** It has no positions and no pending writes. */
+  get isIdle(): boolean {
+    return this.positionsByKey.size === 0 && this.table.isIdle
+  }
+
   get(topicId: number, partition: number, reader?: string): number | undefined {
     return this.positionsByKey.get(keyOf(topicId, partition, reader))
   }

@@ -98,6 +98,11 @@ export class Streams {
     return this.takers.hold()
   }
 
+  /** No topic is bound, opening or being replayed. */
+  get isIdle(): boolean {
+    return this.wantedByName.size + this.busyTopicIds.size + this.replayCount === 0 && this.following?.positions.isIdle !== false
+  }
+
   /** Appends of QoS 0 messages that failed. */
   get failedCount(): number {
     return this.sum(({ failedCount }) => failedCount) + this.openingFailedCount

@@ -57,6 +57,11 @@ export class OwnRoutes {
     return this.changed.size + this.changedGroups.size > 0
   }
 
+  /** The group has no routes, and has reported that. */
+  get isEmpty(): boolean {
+    return this.countsByFilter.size + this.toldByGroup.size === 0 && !this.hasChanges
+  }
+
   /** So many subscriptions more, or fewer. */
   subscribed(filter: string, isStored: boolean, by: 1 | -1): void {
     if (isOwnAffair(filter)) return

@@ -155,6 +155,11 @@ export class RouteTable {
     return this.count
   }
 
+  /** It has no subscriptions and no bindings. */
+  get isEmpty(): boolean {
+    return this.filters.size === 0
+  }
+
   /** Whether anything is subscribed below `$SYS/`: what is told only to whoever listens needs not be made where nobody does. */
   get watchesSys(): boolean {
     return this.sysFilters > 0

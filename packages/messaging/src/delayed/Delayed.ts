@@ -202,6 +202,10 @@ export class Delayed {
     return this.entriesById.size
   }
 
+  get isIdle(): boolean {
+    return this.count === 0 && this.table.isIdle
+  }
+
   /** What those that wait cost to keep. */
   get bytes(): number {
     return this.sizeBytes + (this.limits.countsOverhead === true ? this.overheadBytes : 0)
@@ -282,10 +286,6 @@ export class Delayed {
   /** Appends what has gathered in this tick. */
   flush(): void {
     this.table.flush()
-  }
-
-  releaseBuffers(): void {
-    this.table.releaseBuffers()
   }
 
   private remember(entry: WaitingMessage): void {

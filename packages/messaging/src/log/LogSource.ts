@@ -124,10 +124,6 @@ export class LogSource {
     this.writer.flush()
   }
 
-  releaseBuffers(): void {
-    this.writer.releaseBuffers()
-  }
-
   /** Nothing more is given out of what others append. */
   stop(): void {
     this.follower.stop()

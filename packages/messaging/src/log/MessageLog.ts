@@ -42,8 +42,6 @@ export interface TrimRecorder {
    * log is not trimmed past that.
    */
   released(source: number, offset: number): number
-  /** No writes are expected, so the recorder may free the memory that it keeps for them. */
-  releaseBuffers?(): void
 }
 
 export type ReadCallback = (entries: ReadonlyArray<LogEntry>, nextOffset: number, lostCount: number) => void
@@ -270,11 +268,6 @@ export class MessageLog {
   /** Appends what has gathered in this tick. */
   flush(): void {
     for (const source of this.sources) source.flush()
-  }
-
-  releaseBuffers(): void {
-    for (const source of this.sources) source.releaseBuffers()
-    this.recorder?.releaseBuffers?.()
   }
 
   /** Nothing more is told of what others append. */

@@ -29,9 +29,10 @@ import { makeExchangeRoute } from "../internal/ExchangeRoute.js"
 import { TopicWriters } from "../internal/TopicWriters.js"
 import { Message } from "../Message.js"
 import { propertiesOfHeaders } from "../MessageHeaders.js"
-import { Messaging, type MessagingService } from "../Messaging.js"
+import { borrowSpace, Messaging, type MessagingService } from "../Messaging.js"
 import { makePipeline, type Pipeline } from "../pipeline/Pipeline.js"
 import { TopicDraft } from "../pipeline/TopicDraft.js"
+import type { SpaceHolder } from "../SpaceHolder.js"
 import type { TenantSpace } from "../TenantSpace.js"
 import { systemTime } from "../Time.js"
 import type { TopicPartitions } from "@effectmq/topics/TopicPartitions"
@@ -83,7 +84,7 @@ const toSubscribers = (space: TenantSpace, pipeline: Pipeline, [sender, to, cont
 }
 
 /** The tenants' spaces in one shard group, and the publishes that wait for them. */
-class GroupSpaces {
+class GroupSpaces implements SpaceHolder {
   private readonly spacesByTenant = new Map<string, TenantSpace | Array<Queued>>()
   private readonly open = new Set<PublishDone>()
 
@@ -106,7 +107,7 @@ class GroupSpaces {
     const waiting = [queued]
     this.spacesByTenant.set(tenant, waiting)
     this.run(
-      Effect.match(this.messaging.space(tenant), {
+      Effect.match(borrowSpace(this.messaging, tenant, this), {
         onFailure: (error) => {
           this.spacesByTenant.delete(tenant)
           for (const one of waiting) one[3](unavailable(error.message))
@@ -117,6 +118,14 @@ class GroupSpaces {
         }
       })
     )
+  }
+
+  isIdle(tenant: string): boolean {
+    return !Array.isArray(this.spacesByTenant.get(tenant))
+  }
+
+  forget(tenant: string): void {
+    this.spacesByTenant.delete(tenant)
   }
 
   leave(): void {

@@ -124,6 +124,11 @@ export class Retained {
     return this.entries.size - this.volatileCount
   }
 
+  /** It has no messages and no pending writes. */
+  get isIdle(): boolean {
+    return this.count === 0 && this.table.isIdle
+  }
+
   /** That of the newest entry. */
   get sequence(): number {
     return this.lastSequence
@@ -384,10 +389,6 @@ export class Retained {
   /** Appends what has gathered in this tick: every entry has its offset then. */
   flush(): void {
     this.table.flush()
-  }
-
-  releaseBuffers(): void {
-    this.table.releaseBuffers()
   }
 
   /** Like `asNewest`, but a topic's time gains at most one millisecond per millisecond. A time in the future would win a later handover. */

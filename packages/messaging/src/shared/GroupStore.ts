@@ -167,13 +167,14 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
     }
   }
 
+  /** It has no groups and no pending writes. */
+  get isIdle(): boolean {
+    return this.loadedByKey.size + this.logsByKey.size === 0 && this.writer.isIdle
+  }
+
   /** The last thing before the engine closes. */
   flush(): void {
     if (this.hasChanged) this.writer.flush()
-  }
-
-  releaseBuffers(): void {
-    this.writer.releaseBuffers()
   }
 
   // --- ChangedState

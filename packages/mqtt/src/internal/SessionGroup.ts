@@ -13,7 +13,7 @@ import * as ClientClaims from "../cluster/ClientClaims.js"
 import type { ConnectionContext } from "../core/ConnectionContext.js"
 import { RightsReview } from "../RightsReview.js"
 import { SessionStore } from "../SessionStore.js"
-import { type MayStay, type TenantClocks, TenantTable } from "../TenantTable.js"
+import { type MayStay, type OpenTenant, type TenantClocks, TenantTable } from "../TenantTable.js"
 import type { RoutedGroup } from "./ClientRouter.js"
 
 export interface SessionGroup extends RoutedGroup {
@@ -28,6 +28,7 @@ export interface SessionGroupParts {
   readonly rights: ReturnType<typeof rightsOf>
   /** No user is configured. */
   readonly isOpen: () => boolean
+  readonly onRetired: (tenant: OpenTenant) => void
   /** Absent where no other group can have a client's id. */
   readonly claimTime: Time | undefined
 }
@@ -42,6 +43,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
       rights.lossOf({ principal: { tenant, user, external, superuser: false }, clientId, address, isAway: true }, nowMs()) ===
       undefined
     const tenants = yield* TenantTable.make(messaging, sessions, options, clocks, quotas, authorizer, mayStay)
+    tenants.onRetired = parts.onRetired
     // Wills, expiry and delayed messages of every tenant go on from the start.
     for (const tenant of new Set([options.tenant, ...(yield* sessions.tenants)])) yield* tenants.open(tenant)
     yield* tenants.followSpaces

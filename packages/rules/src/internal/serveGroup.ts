@@ -58,7 +58,7 @@ const witnessTopic = "__effectmq_lives"
 const bindRules = (works: WorkList) =>
   Effect.gen(function* () {
     const messaging = yield* Messaging
-    const takersBySpace = new Map<TenantSpace, Map<string, ReadonlyArray<FilterTaker>>>()
+    const takersBySpace = new WeakMap<TenantSpace, Map<string, ReadonlyArray<FilterTaker>>>()
     const readersBySpace = new WeakMap<TenantSpace, OutcomeReaders>()
     const bind = (space: TenantSpace, key: string) => {
       const takersByKey = takersBySpace.get(space) ?? new Map<string, ReadonlyArray<FilterTaker>>()

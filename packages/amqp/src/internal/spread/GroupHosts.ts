@@ -107,10 +107,21 @@ export class GroupHosts extends VirtualHosts {
     this.group.server.forEachKept(visit)
   }
 
+  override isIdle(tenant: string): boolean {
+    return super.isIdle(tenant) && !this.mirroringByTenant.has(tenant) && this.mirrorsByTenant.get(tenant)?.isIdle !== false
+  }
+
+  override forget(tenant: string): void {
+    const mirror = this.mirrorsByTenant.get(tenant)
+    super.forget(tenant)
+    this.mirrorsByTenant.delete(tenant)
+    mirror?.close("the virtual host is deleted")
+  }
+
   /** Tries to make `mirrorOf` answer. */
   openMirror(tenant: string): Effect.Effect<void> {
     return Effect.gen(this, function* () {
-      if (this.mirrorsByTenant.has(tenant)) return
+      if (this.mirrorsByTenant.has(tenant)) return void this.wasAskedFor.add(tenant)
       const known = this.mirroringByTenant.get(tenant)
       const mirroring = known ?? (yield* Deferred.make<void>())
       if (known === undefined) {
@@ -136,7 +147,7 @@ export class GroupHosts extends VirtualHosts {
 
   private connectMirror(tenant: string): Effect.Effect<void> {
     const { group, mirrorsByTenant, pressure, spread } = this
-    return Effect.flatMap(this.parts.topics(tenant), (topics) =>
+    return Effect.flatMap(this.parts.topics(tenant, this), (topics) =>
       Effect.async<void>((resume) => {
         const finish = () => resume(Effect.void)
         const ready = (): void => {

@@ -104,6 +104,11 @@ export class HomeHost extends PlacingHost {
     return this.used.size > 0
   }
 
+  /** A mirror may have clients. It closes by itself when its shard group retires the tenant. */
+  override get isIdle(): boolean {
+    return super.isIdle && this.mirrorsByGroup.size === 0
+  }
+
   get delay(): HostPorts["delay"] {
     return this.ports.delay
   }

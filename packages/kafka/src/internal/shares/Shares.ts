@@ -130,7 +130,8 @@ const make = Effect.gen(function* () {
       expireSoon,
       count: (more) => {
         const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
-        outstandingByTenant.set(tenant, outstanding)
+        if (outstanding === 0) outstandingByTenant.delete(tenant)
+        else outstandingByTenant.set(tenant, outstanding)
         return Math.max(0, limits.shareRecordsMax - outstanding)
       },
       dropped: (count) => {

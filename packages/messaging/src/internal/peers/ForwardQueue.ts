@@ -21,6 +21,8 @@ interface Contents {
 
 interface Batch extends Contents {
   readonly builder: ForwardFrameBuilder
+  /** The number of the last message in the tenant's newest frame. */
+  last: number
 }
 
 interface Frame extends Contents {
@@ -49,7 +51,7 @@ export class ForwardQueue {
 
   /** `publish` is given if the publisher waits for the other group. */
   append(tenant: number, message: Message, publish: OpenPublish | undefined, isStored = false): void {
-    const batch = (this.batches[tenant] ??= { tenant, builder: new ForwardFrameBuilder(), waiting: [], stored: [] })
+    const batch = (this.batches[tenant] ??= { tenant, builder: new ForwardFrameBuilder(), waiting: [], stored: [], last: 0 })
     if (batch.builder.count === 0) this.begun.push(batch)
     batch.builder.append(message)
     if (publish !== undefined) {
@@ -96,6 +98,17 @@ export class ForwardQueue {
     for (const frame of this.frames.values()) for (const publish of frame.stored.splice(0)) take(frame.tenant, publish)
   }
 
+  /** Whether the other group has acknowledged all messages of the tenant. */
+  isIdle(tenant: number): boolean {
+    const batch = this.batches[tenant]
+    return batch === undefined || (batch.builder.count === 0 && batch.last <= this.acknowledgedUpTo)
+  }
+
+  /** Frees the buffer of an idle tenant. */
+  forget(tenant: number): void {
+    if (tenant < this.batches.length) this.batches[tenant] = undefined
+  }
+
   /** The clients that the messages were for are gone. */
   drop(): void {
     this.flush(undefined)
@@ -110,6 +123,7 @@ export class ForwardQueue {
     batch.stored = []
     const bytes = builder.finish(tenant, this.newest + 1)
     this.newest += count
+    batch.last = this.newest
     this.frames.push({ tenant, waiting, stored, last: this.newest, bytes })
     this.sizeBytes += bytes.length
   }

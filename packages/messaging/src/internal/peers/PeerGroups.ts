@@ -19,33 +19,15 @@ import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
 import type { LogPositions } from "./LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
+import type { GroupRetained, OutgoingLink, PeerGroupsParts } from "./PeerGroupsParts.js"
 import type { PeerOrigin } from "./PeerInbox.js"
 import { encodeMessage, type NamedTenant } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
 import { everyGroup, noGroup } from "./PeerWills.js"
-import { type GateParts, PublishGate } from "./PublishGate.js"
+import { PublishGate } from "./PublishGate.js"
 import { RouteFeed, wholeTable } from "./RouteFeed.js"
 import type { Router, RouterMember } from "./Router.js"
 import { type TenantHost, TenantPeers } from "./TenantPeers.js"
-
-export interface PeerGroupsParts extends GateParts {
-  readonly groupId: number
-  /** Identifies this activation. */
-  readonly start: string
-  readonly router: Router
-  /** Opens a tenant. `join` follows. */
-  readonly open: (tenant: string) => void
-  readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void
-}
-
-/** A link that this group has opened to another. */
-export interface OutgoingLink {
-  readonly group: PeerGroup
-  readonly welcome: LogPositions | undefined
-  tell(tenant: NamedTenant): void
-  checkSynced(): void
-  close(reason: string): void
-}
 
 interface Waiter {
   readonly number: number
@@ -77,9 +59,11 @@ export class PeerGroups implements TenantHost, RouterMember {
   isMixed = false
   /** The number of the latest change of this group's routes. */
   routeNumber = 0
-  retained: { of(tenant: TenantPeers): RetainedOwners | undefined; tick(): void } | undefined
+  retained: GroupRetained | undefined
   private readonly groupsById = new Map<number, PeerGroup>()
   private readonly tenantsByName = new Map<string, TenantPeers>()
+  /** A tenant that is opened again keeps its index and the name of its log, so the links need not hear of its retirement. */
+  private readonly indexesByName = new Map<string, number>()
   private readonly openingByName = new Map<string, Array<(tenant: TenantPeers) => void>>()
   private readonly feedsByRouter = new Map<string, RouteFeed>()
   private readonly changedRoutes = new Set<TenantPeers>()
@@ -170,10 +154,9 @@ export class PeerGroups implements TenantHost, RouterMember {
     if (isOwnOffline !== this.isOwnOffline) this.joinDeadline.restart()
     this.isOwnOffline = isOwnOffline
     for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
-    const jobs = lost.flatMap(({ groupId }) =>
+    const jobsOf = ({ groupId }: PeerGroup) =>
       Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest, isMixed))
-    )
-    runInSteps(oneAfterAnother(jobs))
+    runInSteps(oneAfterAnother(lost.flatMap(jobsOf)))
     this.placeWills(known, isMixed !== wasMixed)
     this.confirmed()
     this.look()
@@ -255,12 +238,16 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   /** A tenant is open in this group. */
   join(space: TenantSpace, store: PeerStore, found: ReadonlyArray<PeerOrigin>): TenantPeers {
-    const word = { name: space.tenant, log: store.log }
-    const tenant = new TenantPeers(space, this.namedTenants.push(word) - 1, this, this.router.table(space.tenant), store, found)
+    const index = this.indexesByName.get(space.tenant) ?? this.namedTenants.length
+    const announced = this.namedTenants[index]
+    this.indexesByName.set(space.tenant, index)
+    this.namedTenants[index] = { name: space.tenant, log: store.log }
+    const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
     space.peers = tenant
     this.tenantsByName.set(space.tenant, tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
-    for (const link of this.outbound) link.tell(this.namedTenants[tenant.index] as NamedTenant)
+    if (announced === undefined) for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant)
+    else if (announced.log !== store.log) for (const link of this.outbound) link.close("a log has a new name")
     for (const group of this.groupsById.values()) {
       tenant.add(group)
       if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
@@ -269,6 +256,20 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.openingByName.delete(space.tenant)
     for (const use of waiting ?? []) use(tenant)
     return tenant
+  }
+
+  /** No tenant is idle during an outage, because the returning group must learn which retained messages were removed. */
+  isIdle(name: string): boolean {
+    const isSteady = this.retained?.isSettled === true && !this.isMixed && !this.isOwnOffline && this.gate.heldCount === 0
+    return isSteady && [...this.groupsById.values()].every(({ isAwaited }) => isAwaited) && this.tenant(name)?.isIdle === true
+  }
+
+  retire(name: string): void {
+    const tenant = this.tenantsByName.get(name) as TenantPeers
+    this.tenantsByName.delete(name)
+    tenant.retire()
+    this.retained?.forget(tenant)
+    this.router.release(name)
   }
 
   /** Returns false if the welcome has made a log change its name. All links are then closed, because they have announced the former name. */

@@ -60,6 +60,10 @@ export class PeerStore {
     return this.found.get("log") as string
   }
 
+  get isIdle(): boolean {
+    return this.table.isIdle
+  }
+
   /** Gives the log a new name, under which the other groups count its offsets anew. */
   rename(): void {
     this.table.set("log", this.newName())

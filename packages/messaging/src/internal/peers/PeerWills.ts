@@ -108,6 +108,12 @@ export class PeerWills {
     for (const [groupId, handled] of records?.takeRecalled() ?? []) this.handledByGroup.set(groupId, handled)
   }
 
+  /** It keeps no will of any group, and has nothing to report. */
+  get isEmpty(): boolean {
+    const { backlogs, changed, dueByClientId, handledByGroup, own, willsByGroup } = this
+    return [own, changed, backlogs, dueByClientId, handledByGroup, ...willsByGroup.values()].every(({ size }) => size === 0)
+  }
+
   /** Sets or withdraws the will of a client of this group. */
   set(clientId: string, will: KeptWill | undefined): void {
     const before = this.own.get(clientId)

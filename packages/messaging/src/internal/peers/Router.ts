@@ -76,6 +76,12 @@ export class Router {
     return table
   }
 
+  /** Drops the tenant's table if it is empty and no group of this process reads it. */
+  release(tenant: string): void {
+    const table = this.tablesByTenant.get(tenant)
+    if (table?.size === 0 && table.listeners.size === 0) this.tablesByTenant.delete(tenant)
+  }
+
   /** Whether the tables have all changes of an activation up to the number. */
   has(groupId: number, start: string, number: number): boolean {
     const reports = [...(this.reportsByGroup.get(groupId) ?? [])]

@@ -67,6 +67,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   /** The topics of a fleet match the same shared subscriptions, and share what is prepared for them. */
   private readonly routesBySignature = new Map<string, PeerRoute>()
   private preparedCount = 0
+  /** Writes of retained messages that their holders have not answered. */
+  retainedWriteCount = 0
 
   constructor(
     readonly space: TenantSpace,
@@ -137,6 +139,22 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   stop(): void {
     this.table.listeners.delete(this)
     this.store.wills.stop()
+  }
+
+  /** No group has a route or a will in the tenant, and nothing is being sent or written. */
+  get isIdle(): boolean {
+    const isEmpty = this.own.isEmpty && this.table.size === 0 && this.wills.isEmpty && this.retainedWriteCount === 0
+    return isEmpty && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
+  }
+
+  /** Detaches an idle tenant from the other groups. Their inboxes keep its positions. */
+  retire(): void {
+    this.stop()
+    for (const forwarder of this.forwarders.values()) {
+      forwarder.end()
+      forwarder.group.forwarders.delete(this.index)
+      forwarder.group.queue.forget(this.index)
+    }
   }
 
   // --- SpacePeers

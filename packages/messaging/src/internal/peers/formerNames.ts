@@ -7,11 +7,8 @@ export { InboundLink as PeerHost } from "./InboundLink.js"
 export type { KnownGroup as KnownNode } from "./KnownGroup.js"
 export { OutboundLink as PeerCall } from "./OutboundLink.js"
 export { type IncomingLink, PeerCounters, PeerGroup as PeerNode, type TenantMessages, type TenantRetained } from "./PeerGroup.js"
-export {
-  type OutgoingLink,
-  PeerGroups as Peers,
-  type PeerGroupsParts as PeersParts
-} from "./PeerGroups.js"
+export { PeerGroups as Peers } from "./PeerGroups.js"
+export type { OutgoingLink, PeerGroupsParts as PeersParts } from "./PeerGroupsParts.js"
 export * from "./PeerInbox.js"
 export * from "./PeerLinks.js"
 export * from "./PeerMessages.js"

@@ -14,7 +14,8 @@ import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { RetainedOwners, RetainedWritten } from "../../SpacePeers.js"
 import type { Time } from "../../Time.js"
-import type { PeerGroups, PeerGroupsParts } from "../peers/PeerGroups.js"
+import type { PeerGroups } from "../peers/PeerGroups.js"
+import type { PeerGroupsParts } from "../peers/PeerGroupsParts.js"
 import type { TenantPeers } from "../peers/TenantPeers.js"
 import { type CursorHost, MergedCursor } from "./MergedCursor.js"
 import { RetainedCaller, type State, type Written } from "./RetainedCaller.js"
@@ -67,7 +68,8 @@ export class ClusterRetained {
   private writes = new Set<Write>()
   /** Topics with an open removal that went to all groups: the last such removal, and the last write that is stored. */
   private openRemovals = new Map<string, { readonly last: number; storedUpTo: number }>()
-  private isSettled = false
+  private readonly storedTenants: Set<string>
+  isSettled = false
   private plan = 0
   private ticks = 0
   private unsettledAtTick = 0
@@ -78,11 +80,12 @@ export class ClusterRetained {
   constructor(
     private readonly peers: PeerGroups,
     readonly time: Time,
-    private readonly storedTenants: ReadonlyArray<string>,
+    storedTenants: ReadonlyArray<string>,
     private readonly warn: PeerGroupsParts["warn"],
     whenOwned?: WhenOwned
   ) {
     this.groupId = peers.groupId
+    this.storedTenants = new Set(storedTenants)
     this.pages = new RetainedPages(peers.start, time, undefined, whenOwned)
     this.order = new WriteOrder(time)
     this.order.watch()
@@ -97,6 +100,12 @@ export class ClusterRetained {
     let owners = this.ownersByTenant.get(tenant)
     if (owners === undefined) this.ownersByTenant.set(tenant, (owners = this.ownersOf(tenant)))
     return owners
+  }
+
+  /** The tenant is retired, and has no retained messages here. */
+  forget(tenant: TenantPeers): void {
+    this.ownersByTenant.delete(tenant)
+    this.storedTenants.delete(tenant.space.tenant)
   }
 
   /** `wasOffline`: the other groups may have used another layout meanwhile. */
@@ -159,7 +168,7 @@ export class ClusterRetained {
   }
 
   withStores(use: (stores: ReadonlyArray<readonly [string, Retained]>) => void): void {
-    let open = this.storedTenants.length + 1
+    let open = this.storedTenants.size + 1
     const opened = () => --open === 0 && use(Array.from(this.peers.tenants(), ({ space }) => [space.tenant, space.retained]))
     for (const tenant of this.storedTenants) this.peers.withTenant(tenant, opened)
     opened()
@@ -288,6 +297,7 @@ export class ClusterRetained {
   }
 
   private finish(write: Write): void {
+    write.tenant.retainedWriteCount--
     this.peers.barrier.end(write.operation)
     if (write.done !== undefined) return write.done(write.error, write.isRefused)
     if (write.error !== noRoom) return
@@ -337,8 +347,10 @@ export class ClusterRetained {
       released: (cursor) => readers.released(cursor)
     }
     return {
-      write: (message, done) =>
-        this.dispatch({ tenant, message, done, operation: peers.barrier.begin(), open: 0, error: undefined, isRefused: false }),
+      write: (message, done) => {
+        tenant.retainedWriteCount++
+        this.dispatch({ tenant, message, done, operation: peers.barrier.begin(), open: 0, error: undefined, isRefused: false })
+      },
       noteLive: (message) => {
         liveAtTick = this.ticks
         readers.noteLive(name, message)

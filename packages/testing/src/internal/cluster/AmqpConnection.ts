@@ -43,7 +43,7 @@ export class Missing extends Disconnected {}
 export class AmqpConnection {
   private constructor(private readonly socket: ClientSocket) {}
 
-  static async open(client: Client): Promise<AmqpConnection> {
+  static async open(client: Client, virtualHost = "/"): Promise<AmqpConnection> {
     const socket = client.connect(5672, (bytes) => (bytes.length < 7 ? undefined : 8 + bytes.readUInt32BE(3)))
     const connection = new AmqpConnection(socket)
     socket.write(concat(Buffer.from("AMQP"), int8(0, 0, 9, 1)))
@@ -56,7 +56,7 @@ export class AmqpConnection {
       text8("en_US")
     )
     connection.send(id(10, 31), int16(1), int32(131_072), int16(0))
-    await connection.call(id(10, 40), text8("/"), int8(0, 0))
+    await connection.call(id(10, 40), text8(virtualHost), int8(0, 0))
     await connection.call(id(20, 10), int8(0))
     return connection
   }

@@ -57,10 +57,16 @@ export class MqttConnection {
     readonly hasSession: boolean
   ) {}
 
-  static async open(client: Client, clientId: string, options: { readonly isClean: boolean; readonly isKept: boolean }) {
+  static async open(
+    client: Client,
+    clientId: string,
+    options: { readonly isClean: boolean; readonly isKept: boolean; readonly username?: string }
+  ) {
     const socket = client.connect(1883, frameSize)
-    const header = [text16("MQTT"), int8(5, options.isClean ? 2 : 0), int16(0), options.isKept ? neverExpires : noProperties]
-    new MqttConnection(socket, false).send(0x10, header, text16(clientId))
+    const username = options.username === undefined ? [] : [text16(options.username)]
+    const flags = (options.isClean ? 2 : 0) | (username.length << 7)
+    const header = [text16("MQTT"), int8(5, flags), int16(0), options.isKept ? neverExpires : noProperties]
+    new MqttConnection(socket, false).send(0x10, header, text16(clientId), username)
     const { code, hasSession } = decode(await socket.next())
     if (code !== 0) throw new Disconnected(`CONNACK ${code}`)
     return new MqttConnection(socket, hasSession)

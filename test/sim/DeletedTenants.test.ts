@@ -1,0 +1,358 @@
+/** The retirement of deleted tenants, on simulated time: their memory and shards go, and successors of the same name lose nothing. */
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
+import { AmqpServer } from "@effectmq/amqp/AmqpServer"
+import { borrowSpace, Messaging } from "@effectmq/messaging/Messaging"
+import { Message } from "@effectmq/messaging/Message"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { Meters } from "@effectmq/metrics/Meters"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { resolve } from "@effectmq/schemas/config/Settings"
+import { Machine } from "@effectmq/server/Machine"
+import * as Server from "@effectmq/server/Server"
+import * as ServerSettings from "@effectmq/server/ServerSettings"
+import type { Composition } from "@effectmq/testing/SimulatedMachine"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import { expect, it } from "vitest"
+import { AmqpConnection } from "../../packages/testing/src/internal/cluster/AmqpConnection.js"
+import { ClientSocket } from "../../packages/testing/src/internal/cluster/ClientSocket.js"
+import type { ClusterNode } from "../../packages/testing/src/internal/cluster/ClusterNode.js"
+import { KafkaConnection } from "../../packages/testing/src/internal/cluster/KafkaConnection.js"
+import { MqttConnection, packetTypes } from "../../packages/testing/src/internal/cluster/MqttConnection.js"
+import { command, unsettledGroups } from "../../packages/testing/src/internal/cluster/operator.js"
+import { type Client, Run } from "../../packages/testing/src/internal/cluster/Run.js"
+
+setFlagsFromString("--expose-gc")
+const collect: () => void = runInNewContext("gc")
+
+const serverWith =
+  (more: ReadonlyArray<string>): Composition =>
+  (machine, { address, founders, nodeId }) => {
+    const flags = [`node.id=${nodeId}`, `node.host=host-${nodeId}`, "data.dir=/simulated", "kafka.tenant=shop", ...more]
+    if (founders.length > 1)
+      flags.push(`cluster.nodes=${founders.map((one) => `${one.nodeId}@${one.address}`)}`, `cluster.rpc.advertised=${address}`)
+    return Layer.provide(Server.node(ServerSettings.make(Either.getOrThrow(resolve({ flags })))), Layer.succeed(Machine, machine))
+  }
+
+const serviceOf = <I, S>({ services }: ClusterNode, tag: Context.Tag<I, S>): S =>
+  Context.unsafeGet(services as Context.Context<never>, tag)
+
+const labels = (prefix: string, count = 4) => Array.from({ length: count }, (_, at) => `${prefix}${at}`)
+
+class Tenants {
+  readonly run: Run
+  private sockets: Array<ClientSocket> = []
+
+  constructor(nodeCount: number, flags: ReadonlyArray<string> = []) {
+    const nodes = Array.from({ length: nodeCount }, () => ["meta", "journal", "broker"] as const)
+    this.run = new Run(serverWith(flags), { seed: 1, nodes, faults: [] }, [])
+  }
+
+  simulate(test: () => Promise<void>): Promise<void> {
+    return this.run.world.run(async () => {
+      await this.settled()
+      await test()
+    })
+  }
+
+  settled(): Promise<void> {
+    return this.run.until("the groups are replicated", () => unsettledGroups(this.run))
+  }
+
+  get live(): ReadonlyArray<ClusterNode> {
+    return this.run.nodes.filter(({ services }) => services !== undefined)
+  }
+
+  /** Of the live nodes. The default tenant is open in each. */
+  get groupCount(): number {
+    return this.spaces("default").length
+  }
+
+  async submit(_tag: "CreateTenant" | "DeleteTenant", tenant: string): Promise<void> {
+    const submit = Effect.gen(function* () {
+      yield* (yield* Controller).submit({ _tag, ...(yield* stamp), tenant, quota: {} })
+    })
+    while (!(await command(this.run, submit))) await this.run.world.sleep(100)
+    for (const node of this.live) await node.run(Effect.flatMap(Metadata, ({ sync }) => sync))
+  }
+
+  spaces(tenant: string, nodes = this.live) {
+    return nodes.flatMap((node) => serviceOf(node, Messaging).spaces()).filter((space) => space.tenant === tenant)
+  }
+
+  retired(tenant: string, nodes?: ReadonlyArray<ClusterNode>): Promise<void> {
+    return this.run.until(`${tenant} is retired`, () => this.spaces(tenant, nodes).map(() => "a space is open"), 180_000)
+  }
+
+  /** A client of the node with this index, counted among the live nodes. */
+  client(index: number): Client {
+    const { network, nodes, world } = this.run
+    const connect: Client["connect"] = (port, frameSize, nodeId) => {
+      const node = nodeId === undefined ? this.live[index % this.live.length] : nodes[nodeId - 1]
+      const socket = new ClientSocket(world.root, network, node, port, frameSize)
+      this.sockets.push(socket)
+      return socket
+    }
+    return { name: "client", successes: 0, connect, succeeded: () => {} }
+  }
+
+  disconnect(): void {
+    for (const socket of this.sockets.splice(0)) socket.close()
+  }
+
+  mqtt(tenant: string, clientId: string, index: number, isKept = true): Promise<MqttConnection> {
+    return MqttConnection.open(this.client(index), clientId, { isClean: !isKept, isKept, username: `${tenant}:ann` })
+  }
+
+  /** A new persistent session on each node. */
+  async subscribe(tenant: string): Promise<ReadonlyArray<MqttConnection>> {
+    const readers: Array<MqttConnection> = []
+    for (const index of this.run.nodes.keys()) {
+      const reader = await this.mqtt(tenant, `reader-${index}`, index)
+      reader.subscribe(["t/#"], 2)
+      expect([reader.hasSession, (await reader.next()).code, await reader.poll(100)]).toEqual([false, 2, undefined])
+      readers.push(reader)
+    }
+    return readers
+  }
+
+  /** Publishes through every node at QoS 1 and 2. Returns the payloads of each publisher. */
+  async publish(tenant: string, round: string): Promise<ReadonlyArray<ReadonlyArray<string>>> {
+    const publishers = this.live.flatMap((_, index) => [1, 2].map((qos) => ({ index, qos, name: `${round}-${index}-${qos}` })))
+    return Promise.all(
+      publishers.map(async ({ index, name, qos }) => {
+        const writer = await this.mqtt(tenant, name, index, false)
+        const payloads = labels(`${name}#`)
+        for (const [at, payload] of payloads.entries())
+          writer.publish(at + 1, `t/${name}`, payload, { qos, isRetained: at === 0 })
+        for (let doneCount = 0; doneCount < payloads.length; ) {
+          const { code, id, type } = await writer.next()
+          expect(code).toBe(0)
+          if (type === packetTypes.pubrec) writer.acknowledge(packetTypes.pubrel, id)
+          else doneCount++
+        }
+        return payloads
+      })
+    )
+  }
+
+  /** Every reader must get exactly these payloads, and those of each publisher in order. */
+  async receive(readers: ReadonlyArray<MqttConnection>, sent: ReadonlyArray<ReadonlyArray<string>>): Promise<void> {
+    const read = async (reader: MqttConnection) => {
+      const got: Array<string> = []
+      for (let packet = await reader.poll(3000); packet !== undefined; packet = await reader.poll(3000)) {
+        const { id, payload, qos, type } = packet
+        if (type === packetTypes.publish) got.push(payload)
+        const answer = type === packetTypes.pubrel ? "pubcomp" : qos === 2 ? "pubrec" : "puback"
+        reader.acknowledge(packetTypes[answer], id)
+      }
+      expect(sent.map((own) => got.filter((payload) => own.includes(payload)))).toEqual(sent)
+      expect(got).toHaveLength(sent.flat().length)
+    }
+    await Promise.all(readers.map(read))
+  }
+
+  /** Creates the tenant, and leaves sessions, retained messages and a queue in it. */
+  async use(tenant: string, round: string): Promise<void> {
+    await this.submit("CreateTenant", tenant)
+    const readers = await this.subscribe(tenant)
+    await this.receive(readers, await this.publish(tenant, round))
+    for (const index of this.live.keys()) {
+      const amqp = await AmqpConnection.open(this.client(index), tenant)
+      await amqp.declare(`q${index}`, "classic", { durable: false })
+      await amqp.bind(`q${index}`, "amq.topic", "t.amqp")
+      await amqp.selectConfirms()
+      amqp.publish("t.amqp", round, "amq.topic")
+      expect((await amqp.confirmed()).isAck).toBe(true)
+      await this.receive(readers, [[round]])
+      await amqp.consume(`q${index}`, false)
+      expect(await amqp.poll(1000)).toMatchObject({ body: round })
+    }
+  }
+
+  /** The tenant's topics in all shard groups. */
+  async shards(tenant: string): Promise<ReadonlyArray<string>> {
+    const found = new Set<string>()
+    const list = Effect.flatMap(ShardEngines, ({ all }) => Effect.forEach(all, (engine) => engine.list))
+    for (const node of this.live) {
+      for (const id of (await Effect.runPromise(await node.run(list))).flat()) if (id.tenant === tenant) found.add(id.topic)
+    }
+    return [...found].sort()
+  }
+
+  watch(tenant: string): ReadonlyArray<WeakRef<object>> {
+    const all = this.live
+      .map((node) => serviceOf(node, AmqpServer).hosts)
+      .flatMap((hosts) => [...hosts.all(), ...hosts.mirrors()])
+    const hosts = all.flatMap(([name, host]) => (name === tenant ? [host] : []))
+    expect([hosts.length, this.spaces(tenant).length]).toEqual([this.live.length, this.groupCount])
+    return [...hosts, ...this.spaces(tenant)].map((one) => new WeakRef(one))
+  }
+}
+
+const isCollected = async ({ world }: Run, references: ReadonlyArray<WeakRef<object>>) => {
+  await world.sleep(1000)
+  collect()
+  return references.map((one) => one.deref()?.constructor.name).filter((name) => name !== undefined)
+}
+
+it.each([1, 3])(
+  "on %i nodes, a deleted tenant frees its memory and shards, and its successor works",
+  (nodeCount) => {
+    const tenants = new Tenants(nodeCount)
+    const { run } = tenants
+    const counted = () => tenants.live.map((node) => serviceOf(node, Meters).snapshot().get("effectmq_messaging_logged_total"))
+    return tenants.simulate(async () => {
+      await tenants.use("shop", "old")
+      const references = tenants.watch("shop")
+      await tenants.submit("DeleteTenant", "shop")
+      tenants.disconnect()
+      const before = counted()
+      await tenants.retired("shop")
+      expect(await isCollected(run, references)).toEqual([])
+      expect(await tenants.shards("shop")).toEqual(nodeCount === 1 ? ["__mqtt"] : ["__mqtt", "__peers"])
+      expect(counted()).toEqual(before)
+
+      await tenants.use("shop", "new")
+      const kafka = new KafkaConnection(tenants.client(0))
+      const readers = await Promise.all(run.nodes.map((_, index) => tenants.mqtt("shop", `reader-${index}`, index)))
+      const partition = { topic: "bound", index: 0 }
+      await kafka.createTopic(partition.topic, 1, -1, "t/kafka")
+      await run.world.sleep(1000)
+      const leader = new KafkaConnection(tenants.client(0), (await kafka.leaderOf(partition)).nodeId)
+      const builder = new RecordBatchBuilder()
+      builder.append(Date.now(), "t/kafka", Buffer.from("record"))
+      leader.produce(partition, builder.finish())
+      expect((await leader.produced()).errorCode).toBe(0)
+      await tenants.receive(readers, [["record"]])
+    })
+  },
+  120_000
+)
+
+it("does not open a retired tenant at a start, and keeps a space that a program has taken", () => {
+  const tenants = new Tenants(1)
+  const [node] = tenants.run.nodes
+  return tenants.simulate(async () => {
+    for (const tenant of ["pinned", "shop"]) await tenants.use(tenant, "old")
+    await node.run(serviceOf(node, Messaging).space("pinned"))
+    for (const tenant of ["pinned", "shop"]) await tenants.submit("DeleteTenant", tenant)
+    await tenants.retired("shop")
+    await tenants.run.world.sleep(70_000)
+    expect(tenants.spaces("pinned")).toHaveLength(1)
+    node.kill("lost")
+    node.start()
+    await tenants.settled()
+    expect(tenants.spaces("shop")).toEqual([])
+    await tenants.retired("pinned")
+    await tenants.use("shop", "new")
+  })
+}, 120_000)
+
+it.each([1, 3])(
+  "on %i nodes, successors that race with the retirement lose nothing",
+  (nodeCount) => {
+    const tenants = new Tenants(nodeCount)
+    const { world } = tenants.run
+    const names = labels("shop", 6)
+    return tenants.simulate(async () => {
+      await Promise.all(names.map((name) => tenants.use(name, "old")))
+      await Promise.all(names.map((name) => tenants.submit("DeleteTenant", name)))
+      for (const name of names) expect(tenants.spaces(name)).toHaveLength(tenants.groupCount)
+      tenants.disconnect()
+      const untilMs = world.nowMs + 180_000
+      while (names.every((name) => tenants.spaces(name).length === tenants.groupCount)) {
+        expect(world.nowMs).toBeLessThan(untilMs)
+        await world.sleep(2)
+      }
+      // This request for the space meets the removal of its shards.
+      for (const node of tenants.live) {
+        for (const name of names.filter((one) => tenants.spaces(one, [node]).length < tenants.spaces("default", [node]).length))
+          void node.run(borrowSpace(serviceOf(node, Messaging), name))
+      }
+      await Promise.all(names.map((name, at) => world.sleep(at * at).then(() => tenants.use(name, "new"))))
+    })
+  },
+  120_000
+)
+
+it("delivers a successor's messages once and in order if groups retire at different times and nodes fail", () => {
+  const tenants = new Tenants(3)
+  const { nodes, world } = tenants.run
+  const [first, second, third] = nodes
+  const resume = () => Promise.all(nodes.map((_, index) => tenants.mqtt("shop", `reader-${index}`, index)))
+  return tenants.simulate(async () => {
+    await tenants.submit("CreateTenant", "shop")
+    await tenants.receive(await tenants.subscribe("shop"), await tenants.publish("shop", "old"))
+    tenants.disconnect()
+    third.kill("lost")
+    await tenants.submit("DeleteTenant", "shop")
+    await world.sleep(50_000)
+    expect(tenants.spaces("shop")).toHaveLength(tenants.groupCount)
+    await second.run(borrowSpace(serviceOf(second, Messaging), "shop"))
+    await tenants.run.until("a group retires the tenant", () =>
+      tenants.spaces("shop").length < tenants.groupCount ? [] : ["all are open"]
+    )
+    expect(tenants.spaces("shop", [second])).not.toEqual([])
+    third.start()
+    await tenants.settled()
+    await world.sleep(5000)
+
+    await tenants.submit("CreateTenant", "shop")
+    await tenants.receive(await tenants.subscribe("shop"), await tenants.publish("shop", "new"))
+    for (const node of [first, second]) {
+      tenants.disconnect()
+      // Acknowledgements at QoS 1 are stored a few seconds later.
+      await world.sleep(6000)
+      const early = await tenants.publish("shop", `before${node.nodeId}`)
+      node.kill("lost")
+      await world.sleep(15_000)
+      const late = await tenants.publish("shop", `after${node.nodeId}`)
+      await tenants.receive(await resume(), [...early, ...late])
+      node.start()
+      await tenants.settled()
+    }
+  })
+}, 120_000)
+
+it("keeps a space that has a message, although the metadata lack its tenant", () => {
+  const tenants = new Tenants(1)
+  const [node] = tenants.run.nodes
+  const payload = Buffer.from("x")
+  return tenants.simulate(async () => {
+    const fill = Effect.gen(function* () {
+      const borrow = (tenant: string) => borrowSpace(serviceOf(node, Messaging), tenant)
+      const message = (retain: boolean) => new Message("t", payload, 0, 1, 1, retain, undefined, Date.now(), 0, "", undefined)
+      ;(yield* borrow("retained")).publish(message(true))
+      ;(yield* borrow("delayed")).delayed.schedule(message(false), Date.now() + 3_600_000, undefined, 0)
+      yield* borrow("empty")
+    })
+    await node.run(fill)
+    await tenants.retired("empty")
+    await tenants.run.world.sleep(70_000)
+    expect(["retained", "delayed"].map((tenant) => tenants.spaces(tenant).length)).toEqual([1, 1])
+  })
+}, 120_000)
+
+it("retires no tenant while a shard group is offline, and does so after its return", () => {
+  const tenants = new Tenants(3, ["cluster.replicas=1"])
+  const { nodes, world } = tenants.run
+  return tenants.simulate(async () => {
+    await tenants.submit("CreateTenant", "shop")
+    await tenants.receive(await tenants.subscribe("shop"), await tenants.publish("shop", "old"))
+    tenants.disconnect()
+    nodes[2].kill("lost")
+    await tenants.submit("DeleteTenant", "shop")
+    await world.sleep(80_000)
+    expect(tenants.spaces("shop")).toHaveLength(tenants.groupCount)
+    nodes[2].start()
+    await tenants.settled()
+    await tenants.retired("shop")
+    await tenants.use("shop", "new")
+  })
+}, 120_000)
