@@ -8,7 +8,7 @@ import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { AmqpError } from "./codec/ReplyCode.js"
-import type { DefinitionsError, DefinitionsService, LargeChange } from "./Definitions.js"
+import { countOf, type DefinitionsError, type DefinitionsService, type LargeChange } from "./Definitions.js"
 import type { Binder, Binding } from "./exchanges/Binding.js"
 import type { DefinitionChange } from "./exchanges/Definitions.js"
 import { UnknownOutcome } from "./exchanges/HostPorts.js"
@@ -182,6 +182,8 @@ export class VirtualHosts implements SpaceHolder {
   isIdle(tenant: string): boolean {
     const host = this.hostsByTenant.get(tenant)
     if (this.wasAskedFor.delete(tenant) || this.openingByTenant.has(tenant) || tenant === this.parts.defaultTenant) return false
+    // Definitions may have tenants that the metadata lack. Their durable exchanges can hold messages in memory.
+    if (countOf(this.parts.definitions, tenant) !== undefined) return false
     return host === undefined || (host.isIdle && !this.backlog.isBehind(host))
   }
 

@@ -23,9 +23,9 @@ const queueOf = (name: string, given = emptyTable): QueueDefinition => ({
 })
 
 /** Opening a queue takes a second, and finds one message. */
-const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false, whileReading = () => {}) => {
+const make = (queues: ReadonlyArray<QueueDefinition>, isCutOff = false, whileReading = () => {}, tenants = ["default"]) => {
   const { time, turns } = new QueueWorld()
-  const definitions = Effect.runSync(Effect.provide(Definitions, layerMemory()))
+  const definitions = Effect.runSync(Effect.provide(Definitions, layerMemory(tenants)))
   for (const queue of queues)
     Effect.runSync(definitions.submit("default", [{ change: "put", definition: { kind: "queue", queue } }]))
   const pass = () => {
@@ -176,4 +176,17 @@ it.each([
   const head = { exchange: "", routingKey: "work", mandatory: false }
   publish(channel as never, head as never, messageOf(1, { routingKey: "work" }), { hasHeaders: false } as never)
   expect(outcomes).toEqual([isConfirmed])
+})
+
+it("keeps an idle virtual host for as long as the definitions have its tenant", async () => {
+  const { definitions, hosts } = make([], false, undefined, ["default", "shop"])
+  const isIdle = async (tenant: string) => {
+    await Effect.runPromise(hosts.open(tenant))
+    return [hosts.isIdle(tenant), hosts.isIdle(tenant)]
+  }
+  expect(definitions.tenants()).not.toContain("deleted")
+  expect([await isIdle("deleted"), await isIdle("shop")]).toEqual([
+    [false, true],
+    [false, false]
+  ])
 })

@@ -266,7 +266,7 @@ export interface OpenedSessions {
 export interface SessionStoreService {
   /** Opens the tenant's topic and reads what it holds. Once per tenant, and again after the tenant was retired. */
   open(tenant: string): Effect.Effect<OpenedSessions, StorageError>
-  /** Removes the topic of a retired tenant, which has no sessions and no wills. */
+  /** Removes the topic of a retired tenant, which has no sessions and no wills. Without it, no tenant is retired. */
   remove?(tenant: string): Effect.Effect<void, StorageError>
   /** Tenants that have been opened before. */
   readonly tenants: Effect.Effect<ReadonlyArray<string>, StorageError>

@@ -85,7 +85,8 @@ export class TenantTable {
   private readonly holder: SpaceHolder = {
     isIdle: (tenant) => {
       const open = this.tenantsByName.get(tenant)
-      if (open === undefined || tenant === this.options.tenant) return false
+      // A store without `remove` expects one `open` for each tenant.
+      if (open === undefined || tenant === this.options.tenant || this.sessions.remove === undefined) return false
       return open.registry.size + open.registry.publishingCount === 0 && open.store.isIdle
     },
     forget: (tenant) => {

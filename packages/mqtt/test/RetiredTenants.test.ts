@@ -1,0 +1,34 @@
+/** When MQTT gives up the space of a tenant that has no sessions. */
+import type { MessagingService } from "@effectmq/messaging/Messaging"
+import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import type { SessionStoreService } from "../src/SessionStore.js"
+import { TenantTable } from "../src/TenantTable.js"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const isIdleWith = async (members: Pick<SessionStoreService, "remove">) => {
+  const { options, tenant, time } = await MqttWorld.make()
+  const { space, store } = tenant
+  const holders: Array<SpaceHolder | undefined> = []
+  const messaging: MessagingService = {
+    space: () => Effect.succeed(space),
+    borrow: (_, holder) => {
+      holders.push(holder)
+      return Effect.succeed(space)
+    },
+    spaces: () => [space]
+  }
+  const sessions: SessionStoreService = {
+    open: () => Effect.succeed({ store, sessionsByClientId: new Map(), willsByOrigin: new Map() }),
+    tenants: Effect.succeed([]),
+    ...members
+  }
+  const clocks = { nowMs: () => time.nowMs(), uptimeMs: () => time.uptimeMs() }
+  await Effect.runPromise(Effect.flatMap(TenantTable.make(messaging, sessions, options, clocks), (table) => table.open("shop")))
+  return holders[0]?.isIdle("shop")
+}
+
+it("keeps the tenant if the session store has no `remove`, because such a store expects one `open` for each tenant", async () => {
+  expect([await isIdleWith({ remove: () => Effect.void }), await isIdleWith({})]).toEqual([true, false])
+})
