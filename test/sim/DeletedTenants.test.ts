@@ -1,4 +1,6 @@
 /** The retirement of deleted tenants, on simulated time: their memory and shards go, and successors of the same name lose nothing. */
+import files from "node:fs/promises"
+import { syncBuiltinESMExports } from "node:module"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { AmqpServer } from "@effectmq/amqp/AmqpServer"
@@ -18,7 +20,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { FileLog } from "../../packages/storage/src/internal/file/FileLog.js"
 import { AmqpConnection } from "../../packages/testing/src/internal/cluster/AmqpConnection.js"
 import { ClientSocket } from "../../packages/testing/src/internal/cluster/ClientSocket.js"
 import type { ClusterNode } from "../../packages/testing/src/internal/cluster/ClusterNode.js"
@@ -356,3 +359,65 @@ it("retires no tenant while a shard group is offline, and does so after its retu
     await tenants.use("shop", "new")
   })
 }, 120_000)
+
+/** Simulated time does not wait for a real file, so the key file is read from memory. */
+const encryptionFlags = (): ReadonlyArray<string> => {
+  const { readFile } = files
+  const spy = vi
+    .spyOn(files, "readFile")
+    .mockImplementation(async (path, options) => (path === "/master.key" ? "ab".repeat(32) : readFile(path, options)))
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    spy.mockRestore()
+    syncBuiltinESMExports()
+  })
+  return ["encryption.keyFile=/master.key"]
+}
+
+it.each([
+  { nodeCount: 1, isEncrypted: false, removalCounts: [1, 2, 5] },
+  { nodeCount: 1, isEncrypted: true, removalCounts: [3, 4] },
+  { nodeCount: 3, isEncrypted: true, removalCounts: [4, 25] }
+])(
+  "serves a successor after a crash during the removal of shards: $nodeCount nodes, encrypted $isEncrypted",
+  ({ isEncrypted, nodeCount, removalCounts }) => {
+    const tenants = new Tenants(nodeCount, isEncrypted ? encryptionFlags() : [])
+    const { nodes, world } = tenants.run
+    const { remove } = FileLog.prototype
+    let removalsLeft = 0
+    let crashed: ReadonlyArray<ClusterNode> = []
+    const spy = vi.spyOn(FileLog.prototype, "remove").mockImplementation(function (this: FileLog, id) {
+      if (!id.tenant.startsWith("shop") || --removalsLeft !== 0) return remove.call(this, id)
+      const isRetiring = (node: ClusterNode) => tenants.spaces("shop", [node]).length < tenants.spaces("default", [node]).length
+      crashed = nodes.filter(isRetiring).slice(-1)
+      world.root.post(() => crashed[0].kill("lost"))
+      return new Promise((resolve, reject) => void setTimeout(() => remove.call(this, id).then(resolve, reject), 1))
+    })
+    onTestFinished(() => spy.mockRestore())
+    return tenants.simulate(async () => {
+      await tenants.use("shop", "first")
+      for (const count of removalCounts) {
+        await tenants.submit("DeleteTenant", "shop")
+        tenants.disconnect()
+        await world.sleep(10_000)
+        removalsLeft = count
+        crashed = []
+        await tenants.run.until("a node crashes", () => (crashed.length === 0 ? ["none has"] : []), 180_000)
+        await world.sleep(15_000)
+        crashed[0].start()
+        await tenants.settled()
+        await tenants.use("shop", `after${count}`)
+
+        tenants.disconnect()
+        // Acknowledgements at QoS 1 are stored a few seconds later.
+        await world.sleep(6000)
+        const sent = await tenants.publish("shop", `stored${count}`)
+        for (const node of nodes) node.kill("lost")
+        for (const node of nodes) node.start()
+        await tenants.settled()
+        await tenants.receive(await Promise.all(nodes.map((_, index) => tenants.mqtt("shop", `reader-${index}`, index))), sent)
+      }
+    })
+  },
+  120_000
+)
