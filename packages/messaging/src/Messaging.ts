@@ -317,7 +317,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         peers?.retire(space.tenant)
         keepCounts(space)
       },
-      // The log and `__peers` stay. Other groups recognize duplicates by the log's offsets, and MQTT's checkpoint refers to them.
+      // The log stays, because MQTT's checkpoint refers to its offsets.
       removeShards: (tenant) =>
         Effect.gen(function* () {
           const engine = yield* engines.engine(options.engine)

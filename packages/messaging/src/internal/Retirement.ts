@@ -89,6 +89,9 @@ export class Retirement {
       this.due.delete(space)
       parts.close(space)
       for (const holder of holders) holder.forget(tenant)
+      // Another group may be rolled back. The tombstones of retained messages must then reject its old copies, and this group's first
+      // welcome must have its positions in that group's log (see `LogName`). So the shards stay, and the next start opens the tenant.
+      if (space.peers !== undefined) return
       // MQTT's shards go last: after a crash in between, they make the next start open the tenant and retire it again.
       yield* parts.removeShards(tenant)
       for (const holder of holders) yield* holder.removeShards?.(tenant) ?? Effect.void
