@@ -47,7 +47,7 @@ import type { SharedStrategy } from "./shared/SharedGroup.js"
 import { carriedPosition } from "./internal/carriedPosition.js"
 import { registerSpaceMeters } from "./internal/registerSpaceMeters.js"
 import { Retirement } from "./internal/Retirement.js"
-import type { SpaceHolder } from "./SpaceHolder.js"
+import type { OpenSpace, SpaceHolder } from "./SpaceHolder.js"
 import { StreamPositions } from "./bound/StreamPositions.js"
 import { isWorthRetry, Streams } from "./bound/Streams.js"
 import { TenantSpace } from "./TenantSpace.js"
@@ -104,9 +104,7 @@ export interface MessagingService {
   /** By which the records of bound topics reach subscribers now. */
   recordRules?(): PublishRules
   /** The tenant's space; opened on first use. It then stays open, even if the tenant is deleted. */
-  space(tenant: string): Effect.Effect<TenantSpace, StorageError>
-  /** Like `space`, but the space of a deleted tenant is closed once `holder` is idle. Without a holder, it may be used for up to a minute. */
-  borrow?(tenant: string, holder?: SpaceHolder): Effect.Effect<TenantSpace, StorageError>
+  space: OpenSpace
   /** Those that are open. On a node with several shard groups a tenant has one in each; `space` is that of the first. */
   spaces(): ReadonlyArray<TenantSpace>
   /** Tells of each that is opened from now on, by whomever. Answers how to stop. */
@@ -120,12 +118,12 @@ export interface MessagingService {
 
 export class Messaging extends Context.Tag("@effectmq/messaging/Messaging")<Messaging, MessagingService>() {}
 
-/** Uses `borrow` if the service has it. */
+/** Uses `space.borrow` if the service has it. */
 export const borrowSpace = (
   messaging: MessagingService,
   tenant: string,
   holder?: SpaceHolder
-): Effect.Effect<TenantSpace, StorageError> => messaging.borrow?.(tenant, holder) ?? messaging.space(tenant)
+): Effect.Effect<TenantSpace, StorageError> => messaging.space.borrow?.(tenant, holder) ?? messaging.space(tenant)
 
 export const layer = (
   given: Options<Partial<MessagingOptions>> = {},
@@ -162,8 +160,9 @@ const ofNode = ({ accessEvents, arrivals, live }: NodeShare, groups: Activations
   accessEvents,
   arrivals,
   recordRules: () => groups.all()[0]?.recordRules?.() ?? PublishRules.ofRecords({ ...defaultMessagingOptions, ...live.current }),
-  space: (tenant) => Effect.flatMap(firstOf(groups), (first) => first.space(tenant)),
-  borrow: (tenant, holder) => Effect.flatMap(firstOf(groups), (first) => borrowSpace(first, tenant, holder)),
+  space: Object.assign((tenant: string) => Effect.flatMap(firstOf(groups), (first) => first.space(tenant)), {
+    borrow: (tenant: string, by?: SpaceHolder) => Effect.flatMap(firstOf(groups), (first) => borrowSpace(first, tenant, by))
+  }),
   spaces: () => groups.all().flatMap((one) => one.spaces())
 })
 
@@ -404,8 +403,9 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       })
 
     const service: MessagingService = {
-      space: (tenant) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.pin(space))),
-      borrow: (tenant, holder) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.lend(space, holder))),
+      space: Object.assign((tenant: string) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.pin(space))), {
+        borrow: (tenant: string, by?: SpaceHolder) => opening(Effect.tap(spaceOf(tenant), (space) => retirement.lend(space, by)))
+      }),
       onOpen: (listener) => {
         openListeners.add(listener)
         return () => void openListeners.delete(listener)

@@ -11,14 +11,11 @@ const isIdleWith = async (members: Pick<SessionStoreService, "remove">) => {
   const { options, tenant, time } = await MqttWorld.make()
   const { space, store } = tenant
   const holders: Array<SpaceHolder | undefined> = []
-  const messaging: MessagingService = {
-    space: () => Effect.succeed(space),
-    borrow: (_, holder) => {
-      holders.push(holder)
-      return Effect.succeed(space)
-    },
-    spaces: () => [space]
+  const borrow = (_: string, holder?: SpaceHolder) => {
+    holders.push(holder)
+    return Effect.succeed(space)
   }
+  const messaging: MessagingService = { space: Object.assign(() => Effect.succeed(space), { borrow }), spaces: () => [space] }
   const sessions: SessionStoreService = {
     open: () => Effect.succeed({ store, sessionsByClientId: new Map(), willsByOrigin: new Map() }),
     tenants: Effect.succeed([]),
