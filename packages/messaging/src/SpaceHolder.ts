@@ -1,3 +1,6 @@
+/**
+ * How a part of the broker gets a tenant's space, and gives it up when the tenant is deleted.
+ */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Effect } from "effect/Effect"
 import type { TenantSpace } from "./TenantSpace.js"
