@@ -8,6 +8,9 @@ export const partSizeMax = 65_000
 
 const partCount = 64
 
+/** The parts get unequal shares of the keys, from one to two. With equal shares they would all double their tables in the same turn. */
+const partIndexesByHash = Uint8Array.from({ length: 4096 }, (_, hash) => partCount * Math.log2(1 + hash / 4096))
+
 /**
  * A lookup asks only the one further map that the hash of the key's text selects. Keys without a text share the first further map, so each
  * `partSizeMax` of them add one more map to every lookup.
@@ -15,7 +18,7 @@ const partCount = 64
 const partIndexOf = (key: unknown): number => {
   let hash = 0
   if (typeof key === "string") for (let at = 0; at < key.length; at++) hash = (Math.imul(hash, 31) + key.charCodeAt(at)) | 0
-  return (Math.imul(hash, 0x9e3779b1) >>> 16) % partCount
+  return partIndexesByHash[Math.imul(hash, 0x9e3779b1) >>> 20]
 }
 
 function* chained<A>(first: Iterable<A>, rest: Iterable<Iterable<A>>): Generator<A, undefined> {
