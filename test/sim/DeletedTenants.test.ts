@@ -71,7 +71,7 @@ class Tenants {
     return this.run.nodes.filter(({ services }) => services !== undefined)
   }
 
-  /** Of the live nodes. The default tenant is open in each. */
+  /** The number of shard groups on the live nodes. Each group has one space of the default tenant. */
   get groupCount(): number {
     return this.spaces("default").length
   }
