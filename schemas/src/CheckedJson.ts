@@ -78,6 +78,12 @@ export const predicateOf = (ast: AST.AST): Predicate => {
   }
 }
 
+/** For a long list in a call between nodes. Effect's parser would copy every element, and take ten times as long as the predicate. */
+export const quicklyChecked = <A>(schema: Schema.Schema<A>): Schema.Schema<A> => {
+  const accepts = predicateOf(schema.ast)
+  return Schema.declare((value): value is A => accepts(value), { identifier: String(schema.ast) })
+}
+
 const predicates = new WeakMap<AST.AST, Predicate>()
 
 /** Throws `SyntaxError` if the JSON is malformed or does not match. The message of a mismatch names the field, and not its value. */

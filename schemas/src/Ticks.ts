@@ -89,6 +89,20 @@ export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
   return Effect.sync(() => clearImmediate(turn))
 })
 
+/** Makes a wait that lets one fiber pass in each turn of the event loop, for work that cannot be divided. A lone fiber does not wait. */
+export const makeOnePerTurn = (): Effect.Effect<void> => {
+  let isTaken = false
+  const take: Effect.Effect<void> = Effect.suspend(() => {
+    if (isTaken) return Effect.zipRight(nextTurn, take)
+    isTaken = true
+    setImmediate(() => {
+      isTaken = false
+    })
+    return Effect.void
+  })
+  return take
+}
+
 const burstMsMax = 2000
 const burstBytesMax = 4 * 1024 * 1024
 

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
-import { parseChecked, predicateOf } from "../src/CheckedJson.js"
+import { parseChecked, predicateOf, quicklyChecked } from "../src/CheckedJson.js"
 import { OwnerMessage, ReplicaMessage } from "../src/journal/JournalMessage.js"
 import { PrimaryMessage, RemoteOwnerMessage } from "../src/journal/RemoteShards.js"
 import { DirectoryGrants, DirectoryRequests } from "../src/rpc/ClientDirectory.js"
@@ -103,4 +103,11 @@ it("passes on a kind of a later release, but not a known kind with a wrong field
     "the field after.index is missing or invalid"
   )
   expect(() => parseChecked(QueueRequest, '{"is":"get","call":1}')).toThrow("the field handle is missing or invalid")
+})
+
+it("decodes a long list without copying it, and refuses a wrong element", () => {
+  const decode = Schema.decodeUnknownSync(quicklyChecked(Schema.Array(Schema.Tuple(Schema.String, Schema.Number))))
+  const list = [["a", 1.5]]
+  expect(decode(list)).toBe(list)
+  for (const wrong of [[["a"]], [["a", "b"]], [["a", 1, 2]], [null], {}]) expect(() => decode(wrong)).toThrow("Expected")
 })

@@ -6,6 +6,7 @@ import { sortInSteps } from "../src/sortInSteps.js"
 import {
   finishAtOnce,
   finishInSteps,
+  makeOnePerTurn,
   makeRatePause,
   msUntilTick,
   repeatOnTicks,
@@ -105,6 +106,18 @@ it("shares the time of a turn among the jobs that continue in it", async () => {
   await jobs
   clock.mockRestore()
   expect(Math.max(...turnsMs)).toBe(20)
+})
+
+it("lets one fiber pass in each turn, and the first at once", async () => {
+  const ownTurn = makeOnePerTurn()
+  let passedCount = 0
+  for (let count = 0; count < 4; count++) Effect.runFork(Effect.map(ownTurn, () => passedCount++))
+  const countsByTurn = [passedCount]
+  while (passedCount < 4) {
+    await new Promise((resolve) => setImmediate(resolve))
+    countsByTurn.push(passedCount)
+  }
+  expect([...new Set(countsByTurn)]).toEqual([1, 2, 3, 4])
 })
 
 it("cuts items into slices, of which only the last may be shorter", () => {

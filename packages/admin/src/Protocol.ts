@@ -52,7 +52,7 @@ export interface Protocol<A, E, R, Listen extends AnyFurtherListenOptions = AnyF
   memoryBytes?(settings: Settings): number
   /**
    * For a protocol with stored subscriptions, which must be restored before the node joins its cluster. `joins`: it calls
-   * `Messaging.join` itself; one of a list may. Absent: it starts afterwards.
+   * `Messaging.expectJoin` and `Messaging.join` itself; one of a list may. Absent: it starts afterwards.
    */
   readonly subscriptions?: "restores" | "joins"
   /** Serves until the scope ends. */

@@ -58,11 +58,18 @@ const startAll = <E, R>(protocols: ReadonlyArray<Protocol<never, E, R>>) =>
     const startedByName = new Map<string, Started<never>>()
     const startOne = (protocol: Protocol<never, E, R>) =>
       Effect.map(start(protocol), (started) => void startedByName.set(protocol.name, started))
+    // A fixed shard group is active already, while the protocols have yet to restore their subscriptions.
+    if (protocols.length > 0) (yield* Messaging).expectJoin?.()
     const restored = Effect.forEach(having("restores"), startOne, { discard: true })
     if (joining !== undefined) yield* joinedTogether(startOne(joining), restored)
     else if (protocols.length > 0) {
       yield* restored
-      yield* register((group) => Effect.flatMap(Messaging, ({ join = Effect.void }) => group.afterActivation(join)))
+      yield* register((group) =>
+        Effect.flatMap(Messaging, (messaging) => {
+          messaging.expectJoin?.()
+          return group.afterActivation(messaging.join ?? Effect.void)
+        })
+      )
     }
     yield* Effect.forEach(having(undefined), startOne, { discard: true })
     const served = new Map([...startedByName].map(([name, { admin }]) => [name, admin]))

@@ -22,6 +22,7 @@ import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import { repairChannel } from "@effectmq/schemas/journal/RepairMessage"
 import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { groupLinkChannel, sharedLinksChannel } from "@effectmq/schemas/rpc/GroupLink"
+import { makeOnePerTurn } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -107,6 +108,7 @@ const make = (options: MovingGroupsOptions) =>
     const host: TenureHost = {
       nodeId,
       meterOf: balancer.meterOf,
+      turnToClose: makeOnePerTurn(),
       turnOf: (groupId) =>
         turns.get(groupId) ?? (turns.set(groupId, Effect.unsafeMakeSemaphore(1)).get(groupId) as Effect.Semaphore),
       metadata,

@@ -30,6 +30,7 @@ import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { Arrivals } from "./log/Arrivals.js"
 import { type PeerOrigin, readPeerOrigin } from "./internal/peers/PeerInbox.js"
+import { makeJoining } from "./internal/peers/makeJoining.js"
 import * as PeerLinks from "./internal/peers/PeerLinks.js"
 import type { PeerGroups } from "./internal/peers/PeerGroups.js"
 import { Router } from "./internal/peers/Router.js"
@@ -114,6 +115,8 @@ export interface MessagingService {
    * then. Done when this node knows what the subscribers of the others want, or they do not say in time.
    */
   readonly join?: Effect.Effect<void>
+  /** Announces a call of `join`, however long the restore takes. Otherwise the group joins by itself 30 s after its activation. */
+  expectJoin?(): void
 }
 
 export class Messaging extends Context.Tag("@effectmq/messaging/Messaging")<Messaging, MessagingService>() {}
@@ -414,7 +417,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       arrivals,
       recordRules: () => recordRules,
       spaces: () => [...spacesByTenant.values()],
-      ...(peers === undefined ? {} : { join: joined(peers) })
+      ...(peers === undefined ? {} : yield* makeJoining(peers, group, time))
     }
     yield* connect
     group.carry?.(
@@ -423,9 +426,6 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     )
     return service
   })
-
-const joined = (peers: PeerGroups): Effect.Effect<void> =>
-  Effect.async<void>((resume) => peers.restored(() => resume(Effect.void)))
 
 /** Clients before MQTT 5, and those of QoS 0, cannot be told. */
 const tellOfRefusals = ({ retained, tenant }: TenantSpace): Effect.Effect<void> =>

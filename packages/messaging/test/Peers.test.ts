@@ -3,15 +3,34 @@
  */
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it, vi } from "vitest"
+import { unannouncedJoinMsMax } from "../src/internal/peers/makeJoining.js"
 import { OutboundLink } from "../src/internal/peers/OutboundLink.js"
 import { PeerGroups } from "../src/internal/peers/PeerGroups.js"
 import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
+import { systemTime, type Time } from "../src/Time.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
 
 describe("subscribers on other nodes", () => {
   let cluster: PeerCluster
   afterEach(() => cluster.remove())
+
+  const peerGroupsOf = (nodeId: number) => (cluster.space(nodeId).peers as TenantPeers)["peers"] as PeerGroups
+
+  /** The result lets the time pass after which the next node that starts would join by itself. */
+  const holdJoinDeadline = (): (() => void) => {
+    const tasks: Array<() => void> = []
+    const after: Time["after"] = (delayMs, task) => {
+      if (delayMs !== unannouncedJoinMsMax) return systemTime.after(delayMs, task)
+      tasks.push(task)
+      return () => {}
+    }
+    cluster.time = { ...systemTime, after }
+    return () => {
+      expect(tasks).not.toEqual([])
+      for (const task of tasks) task()
+    }
+  }
 
   it("get what is published once they are known everywhere, in order and once, at every QoS", async () => {
     cluster = await PeerCluster.start(1, 2, 3)
@@ -100,12 +119,41 @@ describe("subscribers on other nodes", () => {
     await eventually(() => expect(cluster.node(1).acknowledged).toContain(token))
     cluster.say(2, undefined)
     await cluster.start(2, async () => {
-      await eventually(() =>
-        expect(((cluster.space(2).peers as TenantPeers)["peers"] as PeerGroups).group(1)?.host).toBeDefined()
-      )
+      await eventually(() => expect(peerGroupsOf(2).group(1)?.host).toBeDefined())
       subscriber = session()
     })
     await eventually(() => expect(subscriber.received).toEqual(["away"]))
+  })
+
+  it("get it however long the restore of their sessions takes", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    const session = () => cluster.subscriber(2, "session", true).subscribe("s/#").follow()
+    let subscriber = session()
+    await cluster.routed(2)
+    await cluster.stop(2)
+    const passDeadline = holdJoinDeadline()
+    await cluster.start(2, async () => {
+      cluster.node(2).messaging?.expectJoin?.()
+      passDeadline()
+      await cluster.send(1, "s/1", "during the restore")
+      await cluster.send(1, "s/2", "later")
+      expect(peerGroupsOf(2).isRestored).toBe(false)
+      subscriber = session()
+    })
+    await eventually(() => expect(subscriber.received).toEqual(["during the restore", "later"]))
+  })
+
+  it("are announced by a group without a protocol that joins", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    await cluster.stop(2)
+    const passDeadline = holdJoinDeadline()
+    await cluster.start(2, async () => {
+      const subscriber = cluster.subscriber(2, "session", true).subscribe("s/#").follow()
+      passDeadline()
+      await cluster.routed(2)
+      await cluster.send(1, "s/1", "routed")
+      await eventually(() => expect(subscriber.received).toEqual(["routed"]))
+    })
   })
 
   it("do not take the id of another node's delayed message for one of their own, which a restart would cancel", async () => {

@@ -4,6 +4,7 @@
 import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
+import { quicklyChecked } from "../CheckedJson.js"
 
 export const claimsChannel = "clients/2"
 /** To and from release 0.5: the same payloads and results, as `NodeQuestions`. */
@@ -54,7 +55,7 @@ const Compare = Rpc.make("compare", {
   payload: {
     is: Schema.Literal("compare"),
     tenant: Schema.String,
-    sessions: Schema.Array(Schema.Tuple(Schema.String, Schema.Number))
+    sessions: quicklyChecked(Schema.Array(Schema.Tuple(Schema.String, Schema.Number)))
   },
   /** Clients with a newer session at who answers. */
   success: Schema.Struct({ older: Schema.Array(Schema.String) })

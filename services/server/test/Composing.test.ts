@@ -140,6 +140,25 @@ describe("a broker wired by hand", () => {
       })
     }).pipe(Effect.scoped, Effect.runPromise))
 
+  it("lets MQTT announce its join before it restores any session", async () => {
+    const calls: Array<string> = []
+    const watch = (inner: Messaging.MessagingService): Messaging.MessagingService => ({
+      ...inner,
+      expectJoin: () => void calls.push("expectJoin"),
+      space: (tenant) => Effect.tap(inner.space(tenant), () => calls.push("space")),
+      join: Effect.sync(() => void calls.push("join"))
+    })
+    const watched = Layer.effect(Messaging.Messaging, Effect.map(Messaging.Messaging, watch))
+    const server = MqttServer.layerStrict({ listeners: [] }).pipe(
+      Layer.provide(Layer.mergeAll(AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff, watched)),
+      Layer.provide(Layer.mergeAll(Messaging.layer({ engine: "memory" }), SessionStore.layerMemory, Network.layer)),
+      Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
+      Layer.provide([OptionalParts.layerNone, PrometheusMeters.layer(), Presets.passwords(() => true)])
+    )
+    await Effect.runPromise(Effect.scoped(Layer.build(server)))
+    expect([...new Set(calls)]).toEqual(["expectJoin", "space", "join"])
+  })
+
   it("does not compile where a part is forgotten", () => {
     const withoutAuthenticator = MqttServer.layerStrict({ listeners: [] }).pipe(
       Layer.provide(Layer.mergeAll(AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)),

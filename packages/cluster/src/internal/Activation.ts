@@ -44,6 +44,8 @@ export interface ActivationHost {
   readonly nodeId: number
   /** Lets one activation of the group run at a time. */
   turnOf(groupId: number): Effect.Semaphore
+  /** Closing a group takes tens of milliseconds, so groups that end together begin to close in different turns of the event loop. */
+  readonly turnToClose: Effect.Effect<void>
   meterOf(groupId: number): TrafficMeter
 }
 
@@ -130,7 +132,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       gate.onTraffic = (bytes) => meter.add(bytes, performance.now())
       this.isServing = true
       return yield* Effect.never
-    }).pipe(Effect.ensuring(Effect.sync(() => this.leave())), Effect.scoped, host.turnOf(groupId).withPermits(1))
+    }).pipe(Effect.ensuring(Effect.map(host.turnToClose, () => this.leave())), Effect.scoped, host.turnOf(groupId).withPermits(1))
   }
 
   /** At once: no client, peer or engine hears of this activation again. */

@@ -9,6 +9,7 @@ import { Message, type QoS } from "@effectmq/messaging/Message"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { systemTime, type Time } from "@effectmq/messaging/Time"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
@@ -53,6 +54,8 @@ export class PeerCluster {
   readonly disksByNode = new Map<number, SimulatedDisk>()
   /** The engine's limit on the nodes without a disk that start from now on. */
   batchBytesMax: number | undefined
+  /** The time of the nodes that start from now on. */
+  time: Time = systemTime
   private readonly nodes = new Map<number, OneNode>()
   private readonly listeners = new Set<Parameters<MetadataService["onChange"]>[0]>()
   private readonly staleNodes = new Set<number>()
@@ -123,7 +126,7 @@ export class PeerCluster {
     }
     node.scope = Effect.runSync(Scope.make())
     const storage = disk === undefined ? ({ engine: "memory" } as const) : ({ engine: "file", durability: "os" } as const)
-    const layer = Messaging.layer({ ...storage, maintainIntervalMs: 20 }).pipe(
+    const layer = Messaging.layer({ ...storage, maintainIntervalMs: 20 }, this.time).pipe(
       Layer.provide(this.links.layer(nodeId)),
       Layer.provide(Layer.succeedContext(node.engines)),
       Layer.provide(Layer.merge(Layer.succeed(Metadata, metadata), PrometheusMeters.layer()))

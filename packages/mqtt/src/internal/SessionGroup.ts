@@ -38,6 +38,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     const { authorizer, claimTime: time, clocks, context, quotas, rights } = parts
     const { log, nowMs, options } = context
     const messaging = yield* Messaging
+    messaging.expectJoin?.()
     const sessions = yield* SessionStore
     const mayStay: MayStay = (tenant, { address, clientId, external, user }) =>
       rights.lossOf({ principal: { tenant, user, external, superuser: false }, clientId, address, isAway: true }, nowMs()) ===

@@ -37,7 +37,6 @@ interface Waiter {
 
 /** How long a client waits for groups that are online and do not answer. */
 const tellMsMax = 10_000
-const restoreMsMax = 30_000
 
 function* oneAfterAnother(jobs: Iterable<Iterable<void>>): Generator<void> {
   for (const job of jobs) yield* job
@@ -89,10 +88,6 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
     this.outage = new OwnOutage(time, () => this.tenants())
     this.gate = new PublishGate(parts, this.outage, () => this.look())
-    // Without a protocol that keeps sessions, nothing calls `restored`.
-    time.after(restoreMsMax, () => {
-      if (!this.isRestored) this.restored(() => {})
-    })
   }
 
   get peerCount(): number {
