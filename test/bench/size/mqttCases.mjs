@@ -5,6 +5,7 @@ import assert from "node:assert/strict"
 import { fileURLToPath } from "node:url"
 import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
+import { sleep } from "../processes.mjs"
 import { pooled, range, until } from "../scale/tasks.mjs"
 import { MqttClient } from "./MqttClient.mjs"
 import { openDashboard } from "./openDashboard.mjs"
@@ -86,6 +87,8 @@ const devices = async (run, count) => {
   )
 }
 
+const commandTopicOf = (index) => `devices/${index}/commands`
+
 const visitsPerRequest = 250_000
 
 /** One request for all would exceed the probe's timeout on a busy machine. */
@@ -98,18 +101,41 @@ const inParts = async (run, action, count) => {
 const someSessionsArePresent = (visit, count) =>
   Promise.all(range(Math.min(count - 1, 12)).map((at) => visit(at, (client) => assert(client.isSessionPresent))))
 
+/** Kills a node while a client keeps publishing to sessions that are restored late. They must hold every acknowledged message afterwards. */
+const crashWhilePublishing = async (run, visit, count, queuedBefore) => {
+  const firstIndex = Math.floor(0.8 * count)
+  const indexes = range(Math.min(12, count - 1 - firstIndex)).map((at) => firstIndex + at)
+  let acknowledgedCount = 0
+  let isOver = false
+  const publishRound = () => withClient(run, "commands", {}, (client) => client.publish(indexes.map(commandTopicOf)))
+  const publishing = (async () => {
+    for (; !isOver; await sleep(500))
+      acknowledgedCount += await publishRound()
+        .then(() => 1)
+        .catch(() => 0)
+  })()
+  await run.crash(() => someSessionsArePresent(visit, count)).finally(() => (isOver = true))
+  await publishing
+  await run.step("messages from the outage have arrived", async () => {
+    for (const index of indexes) {
+      const queuedOf = async () => (await run.api("GET", `/sessions/device-${index}`)).queued - queuedBefore
+      await retried(async () => assert((await queuedOf()) >= acknowledgedCount, `device-${index} has lost messages`), 60)
+    }
+    return `${acknowledgedCount} for each of ${indexes.length} sessions`
+  })
+}
+
 const sessions = async (run, count) => {
-  const topicOf = (at) => `devices/${at}/commands`
   const visit = (index, use) => withClient(run, `device-${index}`, { clean: false, index }, use)
   await run.step("each connects, subscribes and leaves", () => inParts(run, "visit", count))
   await run.memory("filled", count)
   await run.settleAndIdle()
-  await run.step("one message to each", () => publishMany(run, count, topicOf))
+  await run.step("one message to each", () => publishMany(run, count, commandTopicOf))
   await run.memory("with messages", count)
   await run.settleAndIdle("idle, with messages")
   await run.read("/metrics", "/sessions?contains=99&limit=50", "/subscriptions?contains=none", "/backlog", "/status")
   await openDashboard(run)
-  await run.crash(() => someSessionsArePresent(visit, count))
+  await crashWhilePublishing(run, visit, count, 1)
   const last = `device-${count - 1}`
   await run.step("the backlog is counted", () =>
     retried(async () => assert.equal((await run.api("GET", `/sessions/${last}`)).queued, 1), 60)
@@ -140,7 +166,7 @@ const broadcast = async (run, count) => {
   })
   await run.step("10 more messages to all", () => publishMany(run, 10, () => "all").then(() => receiveAll(70)))
   await Promise.all(connected.map((client) => client.close()))
-  await run.crash(() => someSessionsArePresent(visit, count))
+  await crashWhilePublishing(run, visit, count, 70)
   await run.step("the backlog is counted", () =>
     retried(async () => assert.equal((await run.api("GET", `/sessions/device-${count - 1}`)).queued, 70), 60)
   )
