@@ -6,7 +6,18 @@ import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
 
-export const dynamicConnections = ({ shows, api, set, unset, open, connect, told, answered, published }: DynamicWorld): void => {
+export const dynamicConnections = ({
+  shows,
+  api,
+  logs,
+  set,
+  unset,
+  open,
+  connect,
+  told,
+  answered,
+  published
+}: DynamicWorld): void => {
   describe("what CONNACK tells: a connection keeps it, new ones are told anew", () => {
     shows("mqtt.maxPacketSizeBytes", "larger and smaller packets", async () => {
       const topic = unique()
@@ -163,6 +174,17 @@ export const dynamicConnections = ({ shows, api, set, unset, open, connect, told
       expect(ended).toContain(true)
       await unset("limits.connectionsPerSecond")
       await Promise.all(Array.from({ length: 20 }, () => connect()))
+    })
+
+    shows("mqtt.flapping.clientsMax", "a client's count is forgotten among too many others", async () => {
+      const clientIds = [unique(), unique()]
+      await set("log.level", "warn")
+      await set("mqtt.flapping.connectsMax", 1)
+      await set("mqtt.flapping.clientsMax", 1)
+      await set("mqtt.flapping.enabled", true)
+      for (const clientId of [...clientIds, ...clientIds]) await connect({ clientId })
+      await logs("see mqtt.flapping.clientsMax")
+      expect(await answered({ clientId: clientIds[1] })).toBe(0x8a)
     })
 
     shows(

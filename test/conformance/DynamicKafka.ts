@@ -4,6 +4,7 @@
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, describe, expect } from "vitest"
+import { ShareMember } from "../../packages/kafka/test/support/ShareMember.js"
 import { Transacting } from "../../packages/kafka/test/support/Transacting.js"
 import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
@@ -305,6 +306,47 @@ export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): vo
       })
       await set("kafka.groups.partitionsMax", 3)
       expect(await joined()).toMatchObject({ errorCode: ErrorCode.none })
+    })
+
+    shows("kafka.requestElementsMax", "larger requests and share sessions are refused", async () => {
+      const client = await open()
+      const member = new ShareMember(client, { groupId: unique(), memberId: "m" }, { topicId: "0".repeat(32), partitionIndex: 0 })
+      const openSession = (length: number) => {
+        const partitions = Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))
+        return member.request("ShareFetch", [], {
+          shareSessionEpoch: 0,
+          maxRecords: 0,
+          topics: [{ ...member.place, partitions }]
+        })
+      }
+      const errorMessage = expect.stringContaining("kafka.requestElementsMax")
+      await set("log.level", "warn")
+      await set("kafka.requestElementsMax", 100)
+      expect([await openSession(100), await openSession(101), await openSession(10_000), await openSession(1)]).toMatchObject([
+        { errorCode: ErrorCode.none },
+        { errorCode: ErrorCode.shareSessionLimitReached, errorMessage },
+        { errorCode: ErrorCode.invalidRequest, errorMessage },
+        { errorCode: ErrorCode.none }
+      ])
+      await expect(client.call("DescribeGroups", 5, { groups: Array.from({ length: 101 }, unique) })).rejects.toThrow()
+      await logs("DescribeGroups request has more than 100 topics, partitions and other elements: see kafka.requestElementsMax")
+    })
+
+    shows("kafka.groups.unsettledRecordsMax", "how many records share groups may hold", async () => {
+      const [client, name, groupId] = [await open(), unique(), unique()]
+      await client.topic(name)
+      const { topicId } = (await client.call("Metadata", 12, { topics: [{ name }] })).topics[0]
+      const member = new ShareMember(client, { groupId, memberId: "m" }, { topicId, partitionIndex: 0 })
+      await member.heartbeat(0, [name])
+      expect(await member.fetch()).toEqual([])
+      for (let count = 0; count < 3; count++) await client.produced(name, 10)
+      await set("log.level", "warn")
+      await set("kafka.groups.unsettledRecordsMax", 2)
+      expect([await member.fetch(), await member.fetch()]).toEqual([["0-1#1"], []])
+      await logs("see kafka.groups.unsettledRecordsMax")
+      await unset("kafka.groups.unsettledRecordsMax")
+      expect(await member.fetch()).toEqual(["2-2#1"])
+      await member.closeSession()
     })
 
     shows("kafka.transactions.bytesMax", "the memory of transactional ids", async () => {

@@ -26,6 +26,18 @@ export const dynamicMessages = ({ api, shows, set, unset, metric, connect, publi
       expect(await client.subscribe([unique(), unique()])).toEqual([0, 0x97])
     })
 
+    shows("mqtt.replaysMax", "one more is refused", async () => {
+      const [client, name] = [await connect(), unique()]
+      await api("PUT", `topics/${name}`, { mqttFilter: `${name}/#` })
+      const replay = async (level: string) => (await client.subscribe(`$replay/0/${name}/${level}`))[0]
+      await set("mqtt.replaysMax", 1)
+      await until(async () => (await replay("a")) === 0, "the topic is bound")
+      expect(await replay("b")).toBe(0x97)
+      await set("mqtt.replaysMax", 2)
+      expect(await replay("b")).toBe(0)
+      await api("DELETE", `topics/${name}`)
+    })
+
     shows("mqtt.rewrite", "the next message goes where the rules say", async () => {
       const [from, to] = [unique(), unique()]
       const client = await connect()

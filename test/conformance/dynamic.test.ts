@@ -51,6 +51,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     const ofLimits = [
       "limits.amqpParametersMax",
       "limits.amqpUserSettingsMax",
+      "limits.dedicatedGroupsPerNodeMax",
       "limits.shardGroupsMax",
       "limits.tenant.accessKeysMax",
       "limits.tenant.connectorsMax",
@@ -59,9 +60,19 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "limits.tenant.mirrorsMax",
       "limits.tenant.rocketMqGroupsMax"
     ]
+    // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
+    const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(
-      [...world.shown, ...ofClusters, ...ofConnectors, ...ofLargeNodes, ...ofLimits, "node.clockGraceMinutes"].sort()
+      [
+        ...world.shown,
+        ...ofClusters,
+        ...ofConnectors,
+        ...ofLargeNodes,
+        ...ofLimits,
+        ...ofPackages,
+        "node.clockGraceMinutes"
+      ].sort()
     ).toEqual([...dynamic].sort())
   })
 })

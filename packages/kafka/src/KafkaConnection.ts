@@ -20,9 +20,16 @@ import { RequestFrames } from "./codec/RequestFrames.js"
 import { readRequestHeader } from "./codec/RequestHeader.js"
 import { WireReader } from "./codec/WireReader.js"
 import { Exchange } from "./Exchange.js"
-import { limitNames } from "./internal/groups/core/limitNames.js"
-import { elementBytes, isConsumerApi, isGroupHeartbeat, limits, requestElementsMaxOf } from "./internal/limits.js"
+import {
+  elementBytes,
+  elementsSetting,
+  isConsumerApi,
+  limits,
+  raisedWithElements,
+  requestElementsMaxOf
+} from "./internal/limits.js"
 import { noMemoryForRequest, SteppedRequest } from "./internal/SteppedRequest.js"
+import { TooManyElements } from "./internal/TooManyElements.js"
 import { PendingAnswer } from "./PendingAnswer.js"
 import type { ServedApi, ServerContext } from "./ServerContext.js"
 import { Session } from "./Session.js"
@@ -147,7 +154,8 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   private allows(length: number): boolean {
-    if (length > this.context.options.current.requestBytesMax) return false
+    if (length > this.context.options.current.requestBytesMax)
+      throw new BytesError(`a request of ${length} bytes: see kafka.maxRequestBytes`)
     if (length <= strangerBytesMax) return true
     const { client, sasl } = this.session
     if (client !== undefined) return true
@@ -198,9 +206,11 @@ export class KafkaConnection implements ConnectionHandler {
     if (last !== undefined && !(last.served === served && last.isOverlapping)) return false
     if (this.begun.length >= limits.overlappingMax) return false
     if (served === undefined) throw new BytesError(`API ${apiKey} is not known`)
-    if (frame.length > limits.controlRequestBytesMax && !isProduce(frame)) {
-      throw new BytesError(`a ${served.table.name} request of ${frame.length} bytes`)
+    const { groups, requestElementsMax: elementsMax = limits.requestElementsMax } = this.context.options.current
+    if (frame.length > raisedWithElements(limits.controlRequestBytesMax, elementsMax) && !isProduce(frame)) {
+      throw new BytesError(`a ${served.table.name} request of ${frame.length} bytes: see ${elementsSetting}`)
     }
+    this.session.elementsMax = elementsMax
     this.session.clientId = clientId
     if (!served.table.has(version)) {
       if (apiKey !== apiVersionsKey) throw new BytesError(`${served.table.name} has no version ${version}`)
@@ -215,18 +225,27 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.stepped === undefined) served.requests++
     // Clients open connections ahead and leave them silent: it may stay for as long as any other.
     if (apiKey === apiVersionsKey) this.connection.established()
-    const { partitionsPerGroupMax } = this.context.options.current.groups
-    reader.elementsMax = requestElementsMaxOf(served.table.name, this.topicCountFor(frame), partitionsPerGroupMax)
+    reader.elementsMax = requestElementsMaxOf(
+      served.table.name,
+      elementsMax,
+      this.topicCountFor(frame),
+      groups.partitionsPerGroupMax
+    )
     if (version >= served.table.flexibleSince) reader.begin(version, true).skipTags()
     const request = this.readRequest(served, version, frame.length)
-    if (request === undefined) this.yieldTurn()
-    else this.handle(served, new Exchange(this, served, version, correlationId, clientId), request, frame.length)
-    return request !== undefined
+    if (request === undefined) {
+      this.yieldTurn()
+      return false
+    }
+    const exchange = new Exchange(this, served, version, correlationId, clientId)
+    if (request instanceof TooManyElements) this.refuse(exchange, request, frame.length)
+    else this.handle(served, exchange, request, frame.length)
+    return true
   }
 
   /** A short request is below every limit on elements, and is spared the lookup. */
   private topicCountFor(frame: Buffer): number {
-    return frame.length < limits.requestElementsMax ? 0 : (this.session.client?.topics.count ?? 0)
+    return frame.length < this.session.elementsMax ? 0 : (this.session.client?.topics.count ?? 0)
   }
 
   /** Returns undefined if the request needs another turn. */
@@ -237,13 +256,22 @@ export class KafkaConnection implements ConnectionHandler {
     try {
       return this.stepped === undefined ? table.readRequest(reader, version) : this.stepped.read()
     } catch (error) {
-      // A correct client can get here, because it may subscribe to any number of names.
-      if (reader.elements > reader.elementsMax && isGroupHeartbeat(table.name)) {
-        const message = `a consumer's heartbeat lists too many topics and partitions: see ${limitNames.partitions}`
-        this.log("warn", message, { elementsMax: reader.elementsMax })
-      }
+      if (reader.elements > reader.elementsMax) return new TooManyElements(table, reader.elementsMax)
       throw error
     }
+  }
+
+  /** A correct client can exceed the limit. It gets an error where the response can carry one, and is disconnected otherwise. */
+  private refuse(exchange: Exchange, refusal: TooManyElements, frameBytes: number): void {
+    const { clientId, correlationId, served, version } = exchange
+    this.stepped = undefined
+    this.reader.reset(noBytes)
+    this.session.budget.charge(frameBytes >> 4)
+    this.session.budget.memory.give(frameBytes)
+    this.log("warn", refusal.message, { clientId })
+    const answer = refusal.answer(version)
+    if (answer === undefined || this.begun.length > 0 || this.session.client === undefined) throw new BytesError(refusal.message)
+    this.write(served.table, version, correlationId, answer)
   }
 
   private handle(served: ServedApi, exchange: Exchange, request: RequestOf<ApiTable>, frameBytes: number): void {

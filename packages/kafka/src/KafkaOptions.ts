@@ -42,6 +42,10 @@ export interface KafkaOptions {
   readonly retentionMs: number | undefined
   /** Largest request [socket.request.max.bytes]. */
   readonly requestBytesMax: number
+  /** The limit on the elements of a request, and on the partitions of a fetch session or share session. Default 100,000. */
+  readonly requestElementsMax?: number | undefined
+  /** The limit on the unsettled records of one tenant's share groups on this node. Default 2,000,000. */
+  readonly unsettledRecordsMax?: number | undefined
   /** Memory for requests that are not whole yet, of all connections [queued.max.request.bytes]. */
   readonly unfinishedBytesMax: number
   /** Largest answer to a fetch, but for a single batch that is larger [fetch.max.bytes]. */

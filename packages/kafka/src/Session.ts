@@ -14,6 +14,7 @@ import type { FetchSet } from "./fetch/FetchSet.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { ConsumerTraces } from "./internal/ConsumerTraces.js"
+import { limits } from "./internal/limits.js"
 import type { RefusedBatches } from "./internal/RefusedBatches.js"
 import type { TakeBytes } from "./internal/admin/ByteRates.js"
 
@@ -63,6 +64,8 @@ export class Session {
   sasl: SaslState | undefined = undefined
   /** As the client called itself last. */
   clientId = ""
+  /** The value of `KafkaOptions.requestElementsMax` when the latest request began. */
+  elementsMax: number = limits.requestElementsMax
 
   /** The client was refused: it is told, and then the connection ends. */
   endsAfterAnswer = false

@@ -36,11 +36,13 @@ it("a member that names more topics than its group may have partitions is told t
   expect(errorMessage).toContain("kafka.groups.partitionsMax")
 })
 
-it("the log names the setting that limits the elements of a heartbeat", async () => {
+it("the answer and the log name the setting that limits the elements of a heartbeat", async () => {
   const { client, logged } = await start()
   const topicPartitions = [{ topicId: "0".repeat(32), partitions: range(600_000) }]
-  client.send("ConsumerGroupHeartbeat", 1, { groupId: "g", memberId: "m", memberEpoch: 1, topicPartitions })
-  expect(await until(() => logged.find((message) => /protocol error|heartbeat/.test(message)))).toContain("partitionsMax")
+  const answer = await client.call("ConsumerGroupHeartbeat", 1, { groupId: "g", memberId: "m", memberEpoch: 1, topicPartitions })
+  expect(answer).toMatchObject({ errorCode: 42, errorMessage: expect.stringContaining("kafka.groups.partitionsMax") })
+  expect(await client.call("ConsumerGroupHeartbeat", 1, { ...join, subscribedTopicNames: ["t"] })).toMatchObject({ errorCode: 0 })
+  expect(await until(() => logged.find((message) => /protocol error|Heartbeat/.test(message)))).toContain("partitionsMax")
 })
 
 it("a long heartbeat is not decoded at once", async () => {

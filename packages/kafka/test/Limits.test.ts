@@ -38,6 +38,12 @@ it.each([
   await closed(client)
 })
 
+it("a higher limit on elements raises the limit on the bytes of a request too", async () => {
+  const client = await open({ kafka: { requestElementsMax: 110_000 } })
+  const { results } = await client.call("DeleteGroups", 2, { groupsNames: times(1700, (at) => String(at).padEnd(10_000, "g")) })
+  expect(results).toHaveLength(1700)
+})
+
 describe("another client is answered during", () => {
   const partitions = times(5000, (partition) => ({ partition, index: 0, timestamp: -1, records: batchOf(["v"]) }))
   const topics = [{ name: "t", topic: "t", partitions, partitionData: partitions }]

@@ -6,7 +6,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
-import { batchOf, KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
+import { batchOf, KafkaWorld, produceOf, type TestClient, until } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld
 let client: TestClient
@@ -87,4 +87,29 @@ it("a gap gets a retriable error while the broker cannot confirm that it is the 
   onTestFinished(() => confirm.mockRestore())
   expect(await send(2)).toEqual([notLeaderOrFollower])
   expect(await send(2, 4, 6, 1)).toEqual([outOfOrderSequenceNumber, outOfOrderSequenceNumber, outOfOrderSequenceNumber, none])
+})
+
+/** Sends one batch for each of the first partitions, and returns the error codes. */
+const sendToMany = async (count: number, baseSequence: number, producerId = 1): Promise<Array<number>> => {
+  const partitionData = Array.from({ length: count }, (_, index) => ({
+    index,
+    records: batchOf(["v"], { producerId, producerEpoch: 0, baseSequence })
+  }))
+  const { responses } = await client.call("Produce", 9, { acks: -1, topicData: [{ name: "t", partitionData }] })
+  return responses[0].partitionResponses.map(({ errorCode }: { errorCode: number }) => errorCode)
+}
+
+it("a refusal is remembered behind those of thousands of other partitions", async () => {
+  await sendToMany(4100, 0)
+  await world.createTopic("t")
+  expect(await send(1)).toEqual([unknownTopicOrPartition])
+})
+
+it("a connection with more refusals than its limit is closed after its answer", async () => {
+  await world.close()
+  world = await KafkaWorld.make({ kafka: { requestElementsMax: 100 } })
+  client = world.connect()
+  for (const baseSequence of [0, 0, 1]) await sendToMany(60, baseSequence)
+  expect(await sendToMany(60, 0, 2)).toHaveLength(60)
+  await until(() => client.socket.closed())
 })

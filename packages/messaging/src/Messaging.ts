@@ -7,9 +7,6 @@
 import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, type ActiveGroup, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
-import { groupOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
-import { willRecordsSince } from "@effectmq/schemas/state/PeerState"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { groupTime } from "./groupTime.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -33,7 +30,8 @@ import { type PeerOrigin, readPeerOrigin } from "./internal/peers/PeerInbox.js"
 import * as PeerLinks from "./internal/peers/PeerLinks.js"
 import type { PeerGroups } from "./internal/peers/PeerGroups.js"
 import { Router } from "./internal/peers/Router.js"
-import { PeerStore } from "./internal/peers/PeerStore.js"
+import { openPeerStore } from "./internal/peers/openPeerStore.js"
+import type { PeerStore } from "./internal/peers/PeerStore.js"
 import { RouteTable } from "./core/RouteTable.js"
 import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import { Delayed, type DelayedLimits } from "./delayed/Delayed.js"
@@ -78,6 +76,8 @@ export interface MessagingOptions extends PublishRuleOptions {
   readonly feedQueueBytesMax: number
   /** The maximum number of messages kept for an offline durable subscriber. Above it, the oldest messages are dropped. */
   readonly offlineMax: number
+  /** The limit on the records of one tenant's wills that a shard group has published for offline groups. Default 64 MiB. */
+  readonly willRecordsBytesMax?: number | undefined
   readonly maintainIntervalMs: number
 }
 
@@ -239,9 +239,8 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         )
         space.pipeline = pipeline
         if (peers !== undefined) {
-          const history = groupOf(metadata.image(), group.groupId)?.history
-          const recordsWills = () => isEveryNodeAtLeast(metadata.image(), willRecordsSince)
-          const store = yield* PeerStore.open(yield* shard(peersTopic), time, () => newName(Math.random), history, recordsWills)
+          const owner = { tenant, groupId: group.groupId, time, metadata }
+          const store = yield* openPeerStore(yield* shard(peersTopic), owner, () => options.willRecordsBytesMax)
           peers.join(space, store, yield* heardSince(log, store))
         }
         // A bound topic whose store is down must not hold up its tenant.
@@ -459,7 +458,6 @@ const heardSince = (log: MessageLog, store: PeerStore) =>
     return found
   })
 
-const newName = (random: () => number): string => Math.floor(random() * 2 ** 52).toString(36)
 const compactedTopics = ["__retained", "__delayed", "__groups", "__streams"] as const
 
 const dayMs = 24 * 60 * 60 * 1000

@@ -141,17 +141,19 @@ it("a report without news of an outage reaches the restored sessions", () => {
 })
 
 /** Has room for two records. */
-const smallRecords = () => {
+const smallRecords = (onFull = () => {}) => {
   const rows = new Map<string, unknown>()
   const set = (key: string, value: unknown) => void (value === undefined ? rows.delete(key) : rows.set(key, value))
-  return new WillRecords({ set }, rows, () => true, 300)
+  return new WillRecords({ set }, rows, () => true, { bytesMax: () => 300, onFull })
 }
 
 it("wills beyond the limit are reported without a record", () => {
-  const records = smallRecords()
+  const onFull = vi.fn()
+  const records = smallRecords(onFull)
   const handled = new HandledWills(1, records)
-  for (const clientId of ["a", "b", "c"]) handled.begin(clientId, connection).end("stored")
-  expect([[...handled.report()].filter(Boolean).length, [...records.all()].length]).toEqual([3, 2])
+  for (const clientId of ["a", "b", "c", "e"]) handled.begin(clientId, connection).end("stored")
+  expect([[...handled.report()].filter(Boolean).length, [...records.all()].length]).toEqual([4, 2])
+  expect(onFull).toHaveBeenCalledOnce()
   handled.resume("a", connection + 1)
   handled.cancel("d", connection)
   expect(Array.from(records.all(), ([, clientId]) => clientId)).toEqual(["b", "d"])

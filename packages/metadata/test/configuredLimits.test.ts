@@ -102,6 +102,27 @@ it("the limit of shard groups refuses new groups, but not changes of existing on
   expect(outcome(after(image, put(1)), put(2), { groupsMax: 0 })).toBe("taken")
 })
 
+it("the limit of dedicated groups applies to manual assignments, and names its setting", () => {
+  const nodeIds = [1, 2, 3]
+  const registered = nodeIds.reduce(
+    (image, nodeId) =>
+      after(image, command("RegisterNode", { nodeId, name: `n${nodeId}`, version: "0.8.0", roles: ["broker"], addresses: [] })),
+    begun
+  )
+  const locations = nodeIds.map((nodeId) => ({ nodeId, host: `h${nodeId}`, groups: 1, isDraining: false }))
+  const groups = [{ ...newGroup(registered, [], 1, 3), revision: 1 }]
+  const image = after(registered, command("ChangeGroups", { groups, locations }))
+  const assignment = [
+    [1, 2],
+    [2, 1],
+    [1, 3],
+    [3, 1]
+  ]
+  const wish = command("CreateTopic", { tenant, name: "t", partitions: 4, assignment })
+  expect(outcome(image, wish, { dedicatedGroupsPerNodeMax: 8 })).toContain("(limits.dedicatedGroupsPerNodeMax)")
+  expect(outcome(image, wish, { dedicatedGroupsPerNodeMax: 9 })).toBe("taken")
+})
+
 const raised = { partitionsPerTopicMax: 5000 }
 const create = (partitions: number) => command("CreateTopic", { tenant, name: "t", partitions })
 const grow = (partitions: number) => command("ConfigureTopic", { tenant, name: "t", partitions })

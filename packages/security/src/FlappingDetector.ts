@@ -9,6 +9,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import { Audit } from "./Audit.js"
@@ -38,6 +39,8 @@ export class FlappingDetector extends Context.Tag("@effectmq/security/FlappingDe
 
 const clientsMaxDefault = 20_000
 const waitingMax = 1000
+const warningIntervalMs = 60_000
+const tooManyClients = "the flapping detector forgets clients within their window: see mqtt.flapping.clientsMax"
 const reason = "connected too often"
 
 export const layer = (
@@ -83,9 +86,21 @@ export const layer = (
 
       yield* Queue.take(waiting).pipe(Effect.flatMap(write), Effect.forever, Effect.forkScoped)
 
+      const run = yield* FiberSet.makeRuntime<never>()
+      let warnedAtMs = Number.NEGATIVE_INFINITY
+      const warnOfEvictions = (nowMs: number): void => {
+        if (table.evictedCount === 0 || Math.abs(nowMs - warnedAtMs) < warningIntervalMs) return
+        run(Effect.annotateLogs(Effect.logWarning(tooManyClients), { count: table.evictedCount }))
+        table.evictedCount = 0
+        warnedAtMs = nowMs
+      }
+
       return {
         connected: (tenant, clientId, nowMs) => {
-          if (options.current.enabled === false || !table.connected(`${tenant}/${clientId}`, nowMs)) return false
+          if (options.current.enabled === false) return false
+          const isFlapping = table.connected(`${tenant}/${clientId}`, nowMs)
+          warnOfEvictions(nowMs)
+          if (!isFlapping) return false
           const ban = { tenant, clientId, reason, untilMs: nowMs + options.current.banSeconds * 1000 }
           bans.banHere(ban)
           waiting.unsafeOffer(ban)

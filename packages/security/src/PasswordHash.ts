@@ -42,7 +42,7 @@ export interface PasswordHashOptions {
   readonly costLog2?: number
   /** The scrypt parameter p. Default 5, as OWASP recommends for N = 2^14, or 1 if only `costLog2` is given. */
   readonly parallelism?: number
-  /** PBKDF2 iterations of new SCRAM keys, at least 4,096 (RFC 7677). Default 15,000. Only this option can change at run time. */
+  /** PBKDF2 iterations of new SCRAM keys, at least 4,096 (RFC 7677). Default 15,000. Only this option and `rememberedMax` can change at run time. */
   readonly scramIterations?: number
   /** The maximum number of verified passwords that are cached. Default 100,000. 0 turns the cache off. */
   readonly rememberedMax?: number
@@ -136,12 +136,14 @@ const longSalt = (salt: Uint8Array = new Uint8Array(0)): Uint8Array =>
 const costOf = ({ blockSize, costLog2, parallelism }: Pick<ScryptHash, "blockSize" | "costLog2" | "parallelism">): number =>
   2 ** costLog2 * blockSize * parallelism
 
+const evictionsMax = 10_000
+
 /** Right passwords of late: digest by hash string. When it is full the one that was learned first goes. */
 class Remembered {
   private readonly key = randomBytes(32)
   private readonly digestByHash = new Map<string, Buffer>()
 
-  constructor(private readonly entriesMax: number) {}
+  constructor(private readonly entriesMax: () => number) {}
 
   private digest(password: Uint8Array): Buffer {
     return createHmac("sha256", this.key).update(password).digest()
@@ -149,16 +151,21 @@ class Remembered {
 
   knows(password: Uint8Array, hash: string): boolean {
     const digest = this.digestByHash.get(hash)
-    return digest !== undefined && timingSafeEqual(digest, this.digest(password))
+    return digest !== undefined && this.entriesMax() > 0 && timingSafeEqual(digest, this.digest(password))
   }
 
   remember(password: Uint8Array, hash: string): void {
-    if (this.entriesMax === 0) return
-    if (this.digestByHash.size >= this.entriesMax && !this.digestByHash.has(hash)) {
-      const [oldest] = this.digestByHash.keys()
-      if (oldest !== undefined) this.digestByHash.delete(oldest)
+    const { digestByHash } = this
+    const entriesMax = this.entriesMax()
+    if (entriesMax === 0) return digestByHash.clear()
+    digestByHash.set(hash, this.digest(password))
+    // After the limit was lowered, the cache shrinks over several logins.
+    const size = Math.max(entriesMax, digestByHash.size - evictionsMax)
+    if (digestByHash.size <= size) return
+    for (const oldest of digestByHash.keys()) {
+      digestByHash.delete(oldest)
+      if (digestByHash.size <= size) return
     }
-    this.digestByHash.set(hash, this.digest(password))
   }
 
   forget(hash: string): void {
@@ -175,7 +182,7 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
   const parallelism = options.parallelism ?? (options.costLog2 === undefined ? 5 : 1)
   const iterationsNow = () => live.current.scramIterations ?? scramIterationsDefault
   if (memoryBytesOf({ costLog2, blockSize }) > memoryBytesMax) throw new Error(`costLog2 ${costLog2} takes too much memory`)
-  const remembered = new Remembered(options.rememberedMax ?? 100_000)
+  const remembered = new Remembered(() => live.current.rememberedMax ?? 100_000)
   const refusal = () => new PasswordHashBusy({ waitingMax })
   const line = new FairQueue({ runningMax: concurrencyMax, waiting: { max: waitingMax, refusal } })
 

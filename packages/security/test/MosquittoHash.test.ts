@@ -1,6 +1,7 @@
 /**
  * Passwords that were taken over from other brokers: what `mosquitto_passwd` 2.0 wrote, and a hash of RabbitMQ.
  */
+import { LiveCell } from "@effectmq/schemas/config/Live"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -74,7 +75,8 @@ describe("a password file of Mosquitto", () => {
       const maker = PasswordHash.make({ costLog2: 4 })
       const hashes = yield* Effect.forEach(["a", "b", "c"], (text) => maker.hash(bytes(text)))
       const options = { costLog2: 4, rememberedMax: 2, concurrencyMax: 1, waitingMax: 0 }
-      const passwords = PasswordHash.make(options)
+      const live = new LiveCell(options)
+      const passwords = PasswordHash.make(live)
       for (const [index, text] of ["a", "b", "c"].entries()) yield* passwords.verify(bytes(text), hashes[index] as string)
       // While another has the only turn, only what is remembered is answered.
       const isKnown = (text: string, hash: string | undefined) =>
@@ -88,6 +90,11 @@ describe("a password file of Mosquitto", () => {
       expect(yield* isKnown("a", hashes[0])).toBe(false)
       expect(yield* isKnown("c", hashes[2])).toBe(true)
       passwords.forget?.(hashes[2] as string)
+      expect(yield* isKnown("c", hashes[2])).toBe(false)
+      live.set({ ...options, rememberedMax: 3 })
+      for (const [index, text] of ["a", "b", "c"].entries()) yield* passwords.verify(bytes(text), hashes[index] as string)
+      expect([yield* isKnown("a", hashes[0]), yield* isKnown("b", hashes[1])]).toEqual([true, true])
+      live.set({ ...options, rememberedMax: 0 })
       expect(yield* isKnown("c", hashes[2])).toBe(false)
     })
   )

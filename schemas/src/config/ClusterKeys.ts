@@ -88,6 +88,13 @@ export const clusterKeys = {
     unit: "seconds",
     doc: "How long a node can be silent before it is fenced and its work moves to other nodes. A node whose port refuses connections is fenced immediately."
   }),
+  "cluster.willRecordsBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1024,
+    max: 1024 * 1024 * 1024,
+    unit: "bytes per tenant and shard group",
+    doc: "Maximum memory for the records of wills that a shard group has published for an offline one. A record takes about 140 bytes plus its client id. Further wills are published without a record and with a warning, and can arrive twice if this group restarts too."
+  }),
   "cluster.commandTimeoutSeconds": integer({
     fallback: 10,
     min: 1,

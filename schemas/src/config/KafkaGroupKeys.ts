@@ -38,6 +38,13 @@ export const kafkaGroupKeys = {
     max: 500_000,
     doc: "Maximum number of partitions that a share group, or a group with `group.protocol=consumer`, subscribes to. When a group above this limit rebalances, the member with the most partitions is removed."
   }),
+  "kafka.groups.unsettledRecordsMax": integer({
+    fallback: 2_000_000,
+    min: 1,
+    max: 100_000_000,
+    unit: "per tenant and node",
+    doc: "Maximum number of records that share groups have delivered and that are not settled yet. At this limit, no new records are delivered, and the broker logs a warning."
+  }),
   "kafka.groups.initialDelayMs": integer({
     fallback: 3000,
     min: 0,

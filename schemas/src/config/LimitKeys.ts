@@ -44,6 +44,11 @@ export const limitKeys = {
   "limits.tenantsMax": metadataCount("Maximum number of tenants in the cluster", 10_000, 100_000),
   "limits.partitionsPerTopicMax": raisable("Maximum number of partitions of a topic", 1024, partitionsPerTopicCeiling),
   "limits.shardGroupsMax": raisable("Maximum number of shard groups in the cluster", 10_000, 100_000),
+  "limits.dedicatedGroupsPerNodeMax": raisable(
+    "Maximum number of shard groups for topics that choose their replicas, for each node that stores data. Manual replica assignments can use 7 fewer",
+    16,
+    256
+  ),
   "limits.amqpUserSettingsMax": metadataCount(
     "Maximum number of users with RabbitMQ tags, and likewise of users with RabbitMQ limits",
     100_000,

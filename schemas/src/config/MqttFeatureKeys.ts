@@ -96,7 +96,13 @@ export const mqttFeatureKeys = {
     min: 1,
     max: 86_400,
     unit: "seconds",
-    doc: "Period over which a client's connections are counted. A node counts those of 20,000 clients at a time, and forgets the earliest beyond that."
+    doc: "Period over which a client's connections are counted."
+  }),
+  "mqtt.flapping.clientsMax": integer({
+    fallback: 20_000,
+    min: 1,
+    max: 2_000_000,
+    doc: "Maximum number of clients whose connections a node counts at a time. Above it, the earliest counts are forgotten with a warning. Set it to the number of clients that connect within `mqtt.flapping.windowSeconds`."
   }),
   "mqtt.flapping.banSeconds": integer({
     fallback: 300,

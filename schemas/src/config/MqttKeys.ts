@@ -174,6 +174,13 @@ export const mqttKeys = {
     max: 10_000_000,
     doc: "Maximum number of subscriptions of one client."
   }),
+  "mqtt.replaysMax": integer({
+    fallback: 256,
+    min: 1,
+    max: 10_000,
+    unit: "per tenant and shard group",
+    doc: "Maximum number of `$replay` subscriptions. Each reads its topic separately, and holds about 256 KiB or one batch of it."
+  }),
   "mqtt.filtersPerPacketMax": integer({
     fallback: 10_000,
     min: 1,

@@ -140,6 +140,12 @@ export const nodeKeys = {
     max: 1_000_000,
     doc: "Number of PBKDF2 iterations for SCRAM logins. Clients compute them at each login. A lower number suits small devices, but makes passwords easier to guess from stolen keys."
   }),
+  "auth.cachedPasswordsMax": integer({
+    fallback: 100_000,
+    min: 0,
+    max: 5_000_000,
+    doc: "Maximum number of verified passwords that a node caches. Above it, the oldest are evicted, and are hashed again at their next login. 0 turns the cache off."
+  }),
   "auth.defaultAcl": oneOf(["allow", "deny"], {
     fallback: "allow",
     doc: "Whether an action is allowed or denied when no ACL rule applies."

@@ -28,6 +28,7 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
     rewrite: settings["mqtt.rewrite"],
     delayedEnabled: settings["mqtt.delayed.enabled"],
     delayedSecondsMax: settings["mqtt.delayed.secondsMax"],
+    willRecordsBytesMax: settings["cluster.willRecordsBytesMax"],
     offlineMax: settings["mqtt.session.offlineMax"]
   }
 }

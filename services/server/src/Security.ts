@@ -60,11 +60,15 @@ const clientRates = (settings: Settings) => ({
   bytesPerSecond: settings["limits.client.bytesPerSecond"]
 })
 
-const passwords = (settings: Settings) => ({ scramIterations: settings["auth.scramIterations"] })
+const passwords = (settings: Settings) => ({
+  scramIterations: settings["auth.scramIterations"],
+  rememberedMax: settings["auth.cachedPasswordsMax"]
+})
 
 const flapping = (settings: Settings) => ({
   enabled: settings["mqtt.flapping.enabled"],
   connectsMax: settings["mqtt.flapping.connectsMax"],
+  clientsMax: settings["mqtt.flapping.clientsMax"],
   windowSeconds: settings["mqtt.flapping.windowSeconds"],
   banSeconds: settings["mqtt.flapping.banSeconds"]
 })

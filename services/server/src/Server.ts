@@ -124,7 +124,8 @@ const metadataLimits = (settings: Settings) => ({
   amqpUserSettingsMax: settings["limits.amqpUserSettingsMax"],
   amqpParametersMax: settings["limits.amqpParametersMax"],
   partitionsPerTopicMax: settings["limits.partitionsPerTopicMax"],
-  groupsMax: settings["limits.shardGroupsMax"]
+  groupsMax: settings["limits.shardGroupsMax"],
+  dedicatedGroupsPerNodeMax: settings["limits.dedicatedGroupsPerNodeMax"]
 })
 
 /** Parts that take the place of the server's own, which they may use: an `Authenticator`, an `Authorizer`, `ShardEngines`... */

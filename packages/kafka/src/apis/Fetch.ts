@@ -248,7 +248,7 @@ const poll = Effect.fnUntraced(function* (
   sent: Counter
 ) {
   yield* follow(set, request, call)
-  if (set.id !== 0 && !set.reserve()) {
+  if (set.id !== 0 && !set.reserve(call.session.elementsMax)) {
     call.session.fetches = undefined
     set.id = 0
     if (!isFull) return refused(ErrorCode.fetchSessionIdNotFound)

@@ -37,7 +37,7 @@ import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
 import { makeHoldDelayed } from "../internal/DelayedRecords.js"
 import { limits } from "../internal/limits.js"
 import { PassedBatch } from "../internal/passBatch.js"
-import { type NumberedBatch, numberedBatch, RefusedBatches } from "../internal/RefusedBatches.js"
+import { type NumberedBatch, numberedBatch, RefusedBatches, tooManyRefused } from "../internal/RefusedBatches.js"
 import { Enlistment, needsConfirmedLeader, plainProblem } from "../internal/transactions/Enlistment.js"
 import { Transactions } from "../internal/transactions/Transactions.js"
 import { forEachInTurns } from "../internal/turns.js"
@@ -291,8 +291,9 @@ class Production {
   private refuse({ numbered, outcome, topic }: Attempt, errorCode: number, problem?: string, summary = problem): void {
     const { session } = this.call
     if (numbered !== undefined) {
-      session.refusedBatches ??= new RefusedBatches()
+      session.refusedBatches ??= new RefusedBatches(session)
       session.refusedBatches.answered(numbered, errorCode)
+      if (session.endsAfterAnswer) this.call.log("warn", tooManyRefused, {})
     }
     outcome.errorCode = errorCode
     outcome.errorMessage = problem ?? null

@@ -76,7 +76,8 @@ export class RequestFrames {
     const { frame } = this
     if (frame !== undefined && frame.length >= arrivedBytes) return frame
     const size = Math.min(this.length, arrivedBytes * growth)
-    if (!this.memory.take(size - this.unfinishedBytes)) throw new BytesError("too many requests in flight")
+    if (!this.memory.take(size - this.unfinishedBytes))
+      throw new BytesError("too many requests in flight: see kafka.unfinishedRequests.bytesMax")
     this.frame = takeFrame(size)
     if (frame !== undefined) {
       frame.copy(this.frame, 0, 0, this.filled)

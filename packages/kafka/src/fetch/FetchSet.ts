@@ -92,9 +92,9 @@ export class FetchSet {
   ) {}
 
   /** Counts the entries in the memory budget until `close`. A session is only a cache: false where memory is getting short. */
-  reserve(): boolean {
+  reserve(partitionsMax: number = limits.requestElementsMax): boolean {
     const more = this.sizeBytes - this.heldBytes
-    if (this.size > limits.sessionPartitionsMax) return false
+    if (this.size > partitionsMax) return false
     if (more <= 0) this.memory.give(-more)
     else if (this.sizeBytes > this.memory.freeBytes / 4 || !this.memory.take(more)) return false
     this.heldBytes = this.sizeBytes

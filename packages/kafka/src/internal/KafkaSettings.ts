@@ -24,6 +24,8 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     partitions: settings["kafka.topic.partitions"],
     retentionMs: retentionSeconds === undefined ? undefined : retentionSeconds * 1000,
     requestBytesMax: settings["kafka.maxRequestBytes"],
+    requestElementsMax: settings["kafka.requestElementsMax"],
+    unsettledRecordsMax: settings["kafka.groups.unsettledRecordsMax"],
     unfinishedBytesMax: settings["kafka.unfinishedRequests.bytesMax"],
     fetchBytesMax: settings["kafka.fetchBytesMax"],
     batchBytesMax: settings["kafka.maxBatchBytes"],

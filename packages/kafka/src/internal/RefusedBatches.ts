@@ -6,6 +6,8 @@
  * partition does for a producer that it does not know, makes librdkafka report the first one as delivered.
  *
  * An entry is used once, so a producer that really has skipped a batch is told so at its next attempt.
+ *
+ * No entry is evicted. A connection that has too many is closed, after which its producer sends all unanswered batches again in order.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type BatchHeader, batchHeaderSizeBytes, batchLayout, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
@@ -34,8 +36,19 @@ const retriableCodes: ReadonlySet<number> = new Set([
   ErrorCode.kafkaStorageError
 ])
 
-/** A connection needs one entry for each partition that it writes to. Beyond the limit the oldest entry is dropped. */
-const entriesMax = 4096
+/** What an entry counts in the memory budget. */
+const entryBytes = 128
+
+export const tooManyRefused =
+  "disconnecting a producer that has refused batches for too many partitions: see kafka.requestElementsMax and limits.memoryBytesMax"
+
+/** The connection. It needs one entry for each partition that it writes to. */
+interface Owner {
+  readonly elementsMax: number
+  readonly budget: { readonly memory: { give(bytes: number): void } }
+  endsAfterAnswer: boolean
+  takeMemory(bytes: number): boolean
+}
 
 /** The checksum stands for the topic, whose name may be of any length here. */
 const keyOf = ({ header, partition, topic }: NumberedBatch, sequence: number): string =>
@@ -44,6 +57,9 @@ const keyOf = ({ header, partition, topic }: NumberedBatch, sequence: number): s
 export class RefusedBatches {
   /** The key names the batch that follows the refused one. */
   private readonly errorCodesBySuccessor = new Map<string, number>()
+  private chargedCount = 0
+
+  constructor(private readonly owner: Owner) {}
 
   /** The error with which the batch directly before this one was refused, if it was. */
   errorBefore(batch: NumberedBatch): number | undefined {
@@ -55,8 +71,11 @@ export class RefusedBatches {
     const codes = this.errorCodesBySuccessor
     const { baseSequence, lastOffsetDelta } = batch.header
     if (codes.size > 0) codes.delete(keyOf(batch, baseSequence))
-    if (!retriableCodes.has(errorCode)) return
-    codes.set(keyOf(batch, (baseSequence + lastOffsetDelta + 1) % 2 ** 31), errorCode)
-    if (codes.size > entriesMax) codes.delete(codes.keys().next().value as string)
+    if (retriableCodes.has(errorCode)) codes.set(keyOf(batch, (baseSequence + lastOffsetDelta + 1) % 2 ** 31), errorCode)
+    const { owner } = this
+    const more = codes.size - this.chargedCount
+    if (more < 0) owner.budget.memory.give(-more * entryBytes)
+    if (more <= 0 || (codes.size <= owner.elementsMax && owner.takeMemory(more * entryBytes))) this.chargedCount = codes.size
+    else owner.endsAfterAnswer = true
   }
 }

@@ -10,7 +10,7 @@ import { elementBytes } from "./limits.js"
 /** Work units of decoding one struct or string. */
 const stepUnits = 8
 
-export const noMemoryForRequest = "connection memory budget exhausted: no room for a request"
+export const noMemoryForRequest = "connection memory budget exhausted: no room for a request (limits.memoryBytesMax)"
 
 export class SteppedRequest {
   readonly reader = new WireReader()

@@ -9,7 +9,7 @@ import type { ApiTable } from "../codec/ApiTable.js"
 import type { Fields, Sent } from "../codec/Field.js"
 import type { Struct } from "../codec/Struct.js"
 import { EncodedArray, WireWriter } from "../codec/WireWriter.js"
-import { limits } from "./limits.js"
+import { elementsSetting, limits, raisedWithElements } from "./limits.js"
 import { logged } from "./logged.js"
 import { nextTurn, stepUnits } from "./turns.js"
 
@@ -27,6 +27,7 @@ const encode = Effect.fnUntraced(function* <A>(
   each: (item: A) => unknown
 ) {
   const { budget } = call.session
+  const bytesMax = raisedWithElements(limits.answerBytesMax, call.session.elementsMax)
   const pieces: Array<Uint8Array> = []
   let count = 0
   let heldBytes = 0
@@ -42,7 +43,7 @@ const encode = Effect.fnUntraced(function* <A>(
     const writtenBytes = writer.position + writer.sharedBytes
     if (writtenBytes >= pieceBytes || writer.sharedBytes > 0) {
       heldBytes += writtenBytes
-      if (heldBytes > limits.answerBytesMax || !budget.memory.take(writtenBytes)) return undefined
+      if (heldBytes > bytesMax || !budget.memory.take(writtenBytes)) return undefined
       pieces.push(...writer.takePieces(2 * pieceBytes))
     }
     if (isTurnOver) yield* nextTurn(call)
@@ -87,7 +88,10 @@ export const answerList = <Req extends Fields, Res extends Fields, Name extends 
   const writer = new WireWriter().begin(call.version, call.version >= table.flexibleSince)
   return Effect.map(encode(call, writer, table.fields.response[field].wire.struct as Struct, items, each), (encoded) => {
     if (encoded !== undefined) return { ...rest, [field]: encoded } as unknown as Sent<Res>
-    call.log("warn", "a response to a Kafka client is too large", { api: table.name })
+    call.log("warn", "a response to a Kafka client is too large", {
+      api: table.name,
+      limit: `${elementsSetting} or limits.memoryBytesMax`
+    })
     call.session.connection.close("closed-by-broker")
     return undefined
   })

@@ -1,16 +1,20 @@
 /**
  * Fixed limits on what one request may hold or cause, and the defaults of some options. docs/reference/protocols/kafka.md lists them.
  */
+import type { KeyName } from "@effectmq/schemas/config/Settings"
+
 const mebibyte = 1024 * 1024
 
+export const elementsSetting: KeyName = "kafka.requestElementsMax"
+
 export const limits = {
-  /** Array elements and tagged fields of one request: topics, partitions, groups, configs. */
+  /** The default of `KafkaOptions.requestElementsMax`, which counts array elements and tagged fields. */
   requestElementsMax: 100_000,
-  /** The same for the requests in which a consumer names all its partitions: 100,000 of them, and their topics. See `requestElementsMaxOf`. */
-  consumerRequestElementsMax: 120_000,
-  /** Of every request but Produce. */
+  /** A member may always have this many elements in a heartbeat, and subscribe to as many names. See `requestElementsMaxOf`. */
+  heartbeatElementsMin: 120_000,
+  /** Of every request but Produce. See `raisedWithElements`. */
   controlRequestBytesMax: 16 * mebibyte,
-  /** Of an answer other than to Fetch. */
+  /** Of an answer other than to Fetch. See `raisedWithElements`. */
   answerBytesMax: 100 * mebibyte,
   /** Produce requests of one connection that wait for storage. */
   overlappingMax: 4096,
@@ -22,8 +26,6 @@ export const limits = {
   transactionsBytesMax: 256 * mebibyte,
   /** Refused records that one answer names. */
   recordErrorsMax: 10_000,
-  /** A fetch session that grows past this ends: its client names all partitions anew. */
-  sessionPartitionsMax: 100_000,
   /** Of the offsets of one commit. Kafka takes 1 MiB of records. */
   commitBytesMax: 4 * mebibyte,
   /** The maximum size of the records of a large commit, which is encoded in steps and stored as one batch. */
@@ -32,7 +34,7 @@ export const limits = {
   shareSessionsMax: 64,
   /** Loads and stores of share partitions that a node has under way for one tenant at the coordinators of one shard group. */
   shareCallsMax: 128,
-  /** Records that the share groups of a tenant have given out on one node, and that are not settled. */
+  /** The default of `KafkaOptions.unsettledRecordsMax`. */
   shareRecordsMax: 2_000_000,
   protocolsPerMemberMax: 100,
   /** Of a subscription's pattern, as written and as compiled. */
@@ -75,12 +77,17 @@ export const isConsumerApi = (api: string): boolean => consumerApis.has(api) || 
  */
 export const requestElementsMaxOf = (
   api: string,
+  configuredMax: number,
   topicCount: number,
   groupPartitionsMax: number = limits.groupPartitionsMax
 ): number => {
-  if (heartbeatApis.has(api)) return Math.max(limits.consumerRequestElementsMax, 3 * groupPartitionsMax)
-  return consumerApis.has(api) ? limits.consumerRequestElementsMax + topicCount : limits.requestElementsMax
+  if (heartbeatApis.has(api)) return Math.max(limits.heartbeatElementsMin, 3 * groupPartitionsMax)
+  return consumerApis.has(api) ? configuredMax + Math.floor(configuredMax / 5) + topicCount : configuredMax
 }
+
+/** A limit in bytes grows in proportion when the limit on elements is above its default. */
+export const raisedWithElements = (bytesMax: number, elementsMax: number): number =>
+  Math.floor(bytesMax * Math.max(1, elementsMax / limits.requestElementsMax))
 
 /** What a decoded element of a request, with its part of the answer, counts in the memory budget. */
 export const elementBytes = 256

@@ -48,7 +48,7 @@ export interface StreamFollowing {
 const takeoverReplayMs = 15_000
 
 /** Each replay reads the log by itself, and holds up to a batch of it. */
-const replaysMax = 256
+const defaultReplaysMax = 256
 
 export type { ReplayRequest }
 
@@ -156,7 +156,7 @@ export class Streams {
   }
 
   /** Replays the first topic, by name, whose filter covers the request's. Nothing is delivered within the call. */
-  replay(request: ReplayRequest): RunningReplay | "unbound" | "denied" | "busy" {
+  replay(request: ReplayRequest, replaysMax = defaultReplaysMax): RunningReplay | "unbound" | "denied" | "busy" {
     const { elsewhere, engines, following, time } = this
     // A connector's own topic is trimmed as it is sent, so its replay would have gaps.
     const covering = [...this.wantedByName.values()].filter(

@@ -33,6 +33,7 @@ export interface ConfiguredLimits {
   readonly amqpParametersMax?: number
   readonly partitionsPerTopicMax?: number
   readonly groupsMax?: number
+  readonly dedicatedGroupsPerNodeMax?: number
 }
 
 /** A refusal names the setting of its limit. */
@@ -60,7 +61,8 @@ export const settingByLimit: Readonly<Record<keyof ConfiguredLimits, KeyName>> =
   amqpUserSettingsMax: "limits.amqpUserSettingsMax",
   amqpParametersMax: "limits.amqpParametersMax",
   partitionsPerTopicMax: "limits.partitionsPerTopicMax",
-  groupsMax: "limits.shardGroupsMax"
+  groupsMax: "limits.shardGroupsMax",
+  dedicatedGroupsPerNodeMax: "limits.dedicatedGroupsPerNodeMax"
 }
 
 /** Earlier releases had these fixed limits, and were not built for more. */
@@ -88,7 +90,8 @@ const earlierLimits: Required<ConfiguredLimits> = {
   amqpUserSettingsMax: 100_000,
   amqpParametersMax: 1000,
   partitionsPerTopicMax: 1024,
-  groupsMax: 10_000
+  groupsMax: 10_000,
+  dedicatedGroupsPerNodeMax: 16
 }
 
 export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>

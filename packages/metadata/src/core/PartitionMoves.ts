@@ -61,7 +61,7 @@ const placed = (
   }
 }
 
-export const movePartition: DecideOne<"MovePartition"> = (image, command) => {
+export const movePartition: DecideOne<"MovePartition"> = (image, command, _passedMs, configured) => {
   const { name, partition, replicas, tenant } = command
   const topic = topicFor(image, command)
   if (topic === undefined) return refuse(new UnknownTopic({ tenant, name }))
@@ -74,7 +74,7 @@ export const movePartition: DecideOne<"MovePartition"> = (image, command) => {
     return refused("the partition cannot move: its node is not in a cluster, or runs an earlier release")
   if (isInternalTopic(name) || isStream(image, topic))
     return refused("a stream stays with its virtual host, which `effectmq cluster` moves")
-  const target = checkNodes(image, replicas) ?? placeAsAssigned(image, [replicas])
+  const target = checkNodes(image, replicas) ?? placeAsAssigned(image, [replicas], configured)
   if ("_tag" in target) return refuse(target)
   const groupId = target.owners[0] as number
   if (groupId === move?.groupId) return done()

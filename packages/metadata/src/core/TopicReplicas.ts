@@ -5,6 +5,7 @@
 import { LimitReached, type MetadataRefusal } from "@effectmq/schemas/errors/MetadataError"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { type ConfiguredLimits, limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, newGroup, storageNodesOf, usualCopiesOf } from "./Groups.js"
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
@@ -74,11 +75,19 @@ const withinLimit = (image: Image, placed: Placed, perNodeMax: number): Placed |
   const max = perNodeMax * storageNodesOf(image).length
   const added = placed.groups.filter(({ groupId }) => groupOf(image, groupId) === undefined).length
   const count = groupsOf(image).filter(({ isDedicated }) => isDedicated).length + added
-  return added > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max }) : placed
+  const setting = settingByLimit.dedicatedGroupsPerNodeMax
+  return added > 0 && count > max ? new LimitReached({ what: "shard groups for chosen replicas", max, setting }) : placed
 }
 
 /** Spreads `count` partitions from `first` on. */
-export const placeOnReplicas = (image: Image, name: string, first: number, count: number, replicas: number | undefined) => {
+export const placeOnReplicas = (
+  image: Image,
+  name: string,
+  first: number,
+  count: number,
+  replicas: number | undefined,
+  configured?: ConfiguredLimits
+) => {
   const existing = groupsFor(image, replicas)
   if (existing === undefined || replicas === undefined) return { owners: spread(image, name, first, count), groups: [] }
   const available = availableNodesOf(image)
@@ -90,7 +99,7 @@ export const placeOnReplicas = (image: Image, name: string, first: number, count
   return withinLimit(
     image,
     { owners: spread(image, name, first, count, [...existing, ...groups]), groups },
-    limits.dedicatedGroupsPerNodeMax
+    limitInForce(image, "dedicatedGroupsPerNodeMax", configured)
   )
 }
 
@@ -112,10 +121,14 @@ const unusedOf = (image: Image, among: ReadonlyArray<ShardGroup>): ReadonlyArray
 }
 
 /** Each partition in a group with exactly its replicas. At the limit of groups, one that is unused is given these replicas. */
-export const placeAsAssigned = (image: Image, assignment: Assignment): Placed | MetadataRefusal => {
+export const placeAsAssigned = (
+  image: Image,
+  assignment: Assignment,
+  configured?: ConfiguredLimits
+): Placed | MetadataRefusal => {
   const existing = groupsOf(image).filter((group) => !isImplicit(group) && !isOffline(image, group))
   // Assignments leave room for a group of each size on each node.
-  const perNodeMax = limits.dedicatedGroupsPerNodeMax - limits.replicasMax
+  const perNodeMax = limitInForce(image, "dedicatedGroupsPerNodeMax", configured) - limits.replicasMax
   const groups: Array<ShardGroup> = []
   const owners: Array<number> = []
   const lists = new Set(assignment.map(String))

@@ -20,6 +20,7 @@ import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { type Image, isEveryNodeAtLeast, topicOf, topicWithId } from "./Image.js"
 import { limits } from "./limits.js"
+import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import { configuredShareReached } from "./TenantShare.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { isOnLostNode, leaderEpochOf, ownerOf, sharesPartitions, spread } from "./Placement.js"
@@ -70,12 +71,15 @@ const checkOwners = (image: Image, owners: ReadonlyArray<number> | undefined, pa
 const place = (
   image: Image,
   { assignment, name, owners }: CommandOf<"CreateTopic" | "ConfigureTopic">,
-  { count, first, replicas }: { readonly first: number; readonly count: number; readonly replicas: number | undefined }
+  { count, first, replicas }: { readonly first: number; readonly count: number; readonly replicas: number | undefined },
+  configured: ConfiguredLimits | undefined
 ): Placed | MetadataRefusal => {
   const wrong = checkOwners(image, owners, count) ?? checkAssignment(image, assignment, count, replicas ?? 1)
   if (wrong !== undefined) return wrong
   if (owners !== undefined || count === 0) return { owners: owners ?? [], groups: [] }
-  return assignment === undefined ? placeOnReplicas(image, name, first, count, replicas) : placeAsAssigned(image, assignment)
+  return assignment === undefined
+    ? placeOnReplicas(image, name, first, count, replicas, configured)
+    : placeAsAssigned(image, assignment, configured)
 }
 
 const groupPut = (group: ShardGroup) => ({ _tag: "GroupPut", ...group }) as const
@@ -100,7 +104,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
     checkConfig(config) ??
     checkReplicas(image, replicas)
   if (wrong !== undefined) return refuse(wrong)
-  const placed = place(image, command, { first: 0, count: partitions, replicas })
+  const placed = place(image, command, { first: 0, count: partitions, replicas }, configured)
   if ("_tag" in placed) return refuse(placed)
   const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
@@ -171,7 +175,7 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _pas
     return refuse(new InvalidTopic({ name, reason: `it has ${topic.partitions} partitions, and partitions cannot be removed` }))
   }
   const added = config.partitions - topic.partitions
-  const placed = place(image, command, { first: topic.partitions, count: added, replicas: config.replicas })
+  const placed = place(image, command, { first: topic.partitions, count: added, replicas: config.replicas }, configured)
   if ("_tag" in placed) return refuse(placed)
   const owners = topic.owners && [...topic.owners, ...placed.owners]
   const groups = [...placed.groups, ...(command.replicas === undefined ? [] : resized(image, topic, command.replicas))]

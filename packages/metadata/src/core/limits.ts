@@ -6,7 +6,7 @@ export const limits = {
   nodesMax: 1_000,
   /** This is a default. See `ConfiguredLimits`. */
   groupsMax: 10_000,
-  /** For topics that choose their replicas. Each costs its owner memory. */
+  /** For topics that choose their replicas. Each costs its owner memory. This is a default. */
   dedicatedGroupsPerNodeMax: 16,
   replicasMax: 7,
   /** A default: see `ConfiguredLimits`. */

@@ -39,6 +39,7 @@ export const mqttOptions = (settings: Settings): MqttOptions => ({
   topicLevelsMax: settings["mqtt.topicLevelsMax"],
   topicLengthMax: settings["mqtt.topicLengthMax"],
   clientIdLengthMax: settings["mqtt.clientIdLengthMax"],
+  replaysMax: settings["mqtt.replaysMax"],
   subscriptionsPerClientMax: settings["mqtt.subscriptionsPerClientMax"],
   filtersPerPacketMax: settings["mqtt.filtersPerPacketMax"],
   strictClientIds: settings["mqtt.strictClientIds"],

@@ -36,37 +36,53 @@ export interface Nodes {
 
 /** Clients wait 3 s or more for their answer. */
 const callTimeoutMs = 2500
-const listedMax = 10_000
+/** A list is sent in one frame between nodes, which holds 16 MiB. A client id has up to 1,024 characters, and a group name 240. */
+const listedClientsMax = 10_000
+const listedGroupsMax = 60_000
+
+const listed = <A>(tenant: string, all: ReadonlyArray<A>, max: number): Effect.Effect<ReadonlyArray<A>> =>
+  all.length <= max
+    ? Effect.succeed(all)
+    : Effect.logWarning("a list for RocketMQ's admin tools is cut short").pipe(
+        Effect.annotateLogs({ tenant, count: all.length, max }),
+        Effect.as(all.slice(0, max))
+      )
 
 const localCalls = (clients: Clients, consumers: Consumers, requests: PendingRequests): Calls => {
   const matching = (tenant: string, isWanted: (client: Client) => boolean) =>
-    [...clients.all].filter((client) => client.tenant === tenant && isWanted(client)).slice(0, listedMax)
+    Effect.suspend(() =>
+      listed(
+        tenant,
+        [...clients.all].filter((client) => client.tenant === tenant && isWanted(client)),
+        listedClientsMax
+      )
+    )
   const shown = ({ clientId, host }: Client): GroupClient => ({ clientId, address: host })
   return {
     GroupsOfTopic: ({ tenant, topic }) =>
-      Effect.sync(() =>
-        consumers
+      Effect.suspend(() => {
+        const groups = consumers
           .homes()
           .filter((home) => home.tenant === tenant)
           .flatMap(({ coordinator }) => [...coordinator.groups()].filter((group) => coordinator.hasPositionIn(group, topic)))
-          .slice(0, listedMax)
-      ),
+        return listed(tenant, groups, listedGroupsMax)
+      }),
     ConsumersOfGroup: ({ group, tenant }) =>
-      Effect.sync(() =>
-        matching(tenant, ({ groups }) => groups.has(group)).map((client, at) => {
-          // The members of a group subscribe alike, so the first one's subscriptions stand for all.
-          const consumption = client.consumptions.get(group)
-          return { ...shown(client), consumption: consumption && at > 0 ? { ...consumption, subscriptions: [] } : consumption }
-        })
+      Effect.map(
+        matching(tenant, ({ groups }) => groups.has(group)),
+        (members) =>
+          members.map((client, at) => {
+            // The members of a group subscribe alike, so the first one's subscriptions stand for all.
+            const consumption = client.consumptions.get(group)
+            return { ...shown(client), consumption: consumption && at > 0 ? { ...consumption, subscriptions: [] } : consumption }
+          })
       ),
     ProducersOfGroup: ({ group, tenant, user }) =>
-      Effect.sync(() =>
-        matching(
-          tenant,
-          (client) =>
-            (user === undefined || user === (client.user ?? "")) && client.producers.has(client.producerKey("group", group))
-        ).map(shown)
-      ),
+      matching(
+        tenant,
+        (client) =>
+          (user === undefined || user === (client.user ?? "")) && client.producers.has(client.producerKey("group", group))
+      ).pipe(Effect.map((producers) => producers.map(shown))),
     MoveConsumers: ({ group, offsets, tenant, topic }) =>
       Effect.sync(() => {
         const command = moveCommand(group, topic, offsets)

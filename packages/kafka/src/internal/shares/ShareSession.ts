@@ -57,7 +57,7 @@ export class ShareSession {
   chargePlaces(): boolean {
     const more = Math.max(this.fetched.size, this.entered.size) - this.chargedPlaces
     if (more <= 0) return true
-    const fits = this.chargedPlaces + more <= limits.sessionPartitionsMax && this.connection.takeMemory(more * placeBytes)
+    const fits = this.chargedPlaces + more <= this.connection.elementsMax && this.connection.takeMemory(more * placeBytes)
     if (fits) this.chargedPlaces += more
     else this.close()
     return fits

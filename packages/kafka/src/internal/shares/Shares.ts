@@ -7,6 +7,7 @@ import { makeSlices } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { type LoadShareCall, ShareRpcs, type StoreShareCall, shareChannel } from "@effectmq/schemas/rpc/ShareRpcs"
@@ -15,6 +16,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
+import { Broker } from "../../Broker.js"
 import { shardGroupOf } from "../../groups/GroupSlots.js"
 import { Groups } from "../../groups/Groups.js"
 import type { Partition } from "../../topics/Partition.js"
@@ -35,6 +37,7 @@ export interface SharesService {
 export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, SharesService>() {}
 
 const expiriesPerTurnMax = 500
+const tooManyUnsettled = "share groups get no new records until they settle some: see kafka.groups.unsettledRecordsMax"
 
 const orUnavailable = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A | "unavailable"> =>
   Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
@@ -43,6 +46,7 @@ const make = Effect.gen(function* () {
   const metadata = yield* Metadata
   const topics = yield* Topics
   const groups = yield* Groups
+  const { options } = yield* Broker
   const run = yield* FiberSet.makeRuntime<never>()
   const dropped = (yield* Meters).counter(
     "effectmq_kafka_share_dropped_total",
@@ -101,6 +105,18 @@ const make = Effect.gen(function* () {
 
   const settings: SharesService["settings"] = (tenant, groupId) => shareSettings(groupTexts(metadata.image(), tenant, groupId))
 
+  const warnings = new ClientLines(() => performance.now())
+  /** Returns how many more records the tenant may have unsettled. */
+  const countUnsettled = (tenant: string, more: number): number => {
+    const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
+    if (outstanding === 0) outstandingByTenant.delete(tenant)
+    else outstandingByTenant.set(tenant, outstanding)
+    const { unsettledRecordsMax: max = limits.shareRecordsMax } = options.current
+    if (outstanding >= max && warnings.take(tooManyUnsettled, tenant) > 0)
+      run(Effect.annotateLogs(Effect.logWarning(tooManyUnsettled), { tenant, max }))
+    return Math.max(0, max - outstanding)
+  }
+
   const open: SharesService["open"] = (partition, groupId) => {
     const sharesByPartition = sharesByGroup.get(groupId) ?? new LargeMap<Partition, SharePartition>()
     sharesByGroup.set(groupId, sharesByPartition)
@@ -128,12 +144,7 @@ const make = Effect.gen(function* () {
       store: (call) => callCoordinator({ tenant, groupId }, (to) => to.StoreShare({ ...place(), ...call })),
       run: (effect) => queue.add(tenant, groupId, (ended) => run(effect).addObserver(ended)),
       expireSoon,
-      count: (more) => {
-        const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
-        if (outstanding === 0) outstandingByTenant.delete(tenant)
-        else outstandingByTenant.set(tenant, outstanding)
-        return Math.max(0, limits.shareRecordsMax - outstanding)
-      },
+      count: (more) => countUnsettled(tenant, more),
       dropped: (count) => {
         dropped.value += count
         const line = Effect.logWarning("a share group gives up records at its delivery limit")
@@ -153,4 +164,4 @@ const make = Effect.gen(function* () {
   return Shares.of({ settings, open })
 })
 
-export const layer: Layer.Layer<Shares, never, Metadata | Topics | Groups | Meters> = Layer.scoped(Shares, make)
+export const layer: Layer.Layer<Shares, never, Broker | Metadata | Topics | Groups | Meters> = Layer.scoped(Shares, make)

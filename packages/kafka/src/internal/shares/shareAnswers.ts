@@ -9,6 +9,7 @@ import { array, int32, nullable, optional, string, struct } from "../../codec/Fi
 import { failed, type Outcome } from "../admin/Administration.js"
 import { elementsAtOnceMax, encodeInSteps } from "../encodeInSteps.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
+import { elementsSetting } from "../limits.js"
 import { logged } from "../logged.js"
 import { forEachInTurns } from "../turns.js"
 import type { AcknowledgementBatch } from "./core/settlements.js"
@@ -18,7 +19,10 @@ import type { SharePlace, ShareSession } from "./ShareSession.js"
 export const currentLeader = optional(struct({ leaderId: int32, leaderEpoch: int32 }), { leaderId: -1, leaderEpoch: -1 })
 export const nodeEndpoints = optional(array({ nodeId: int32, host: string, port: int32, rack: nullable(string) }))
 
-export const sessionTooLarge = failed(ErrorCode.shareSessionLimitReached, "the session has no room for more partitions")
+export const sessionTooLarge = failed(
+  ErrorCode.shareSessionLimitReached,
+  `the session has no room for more partitions: see ${elementsSetting} and limits.memoryBytesMax`
+)
 
 export interface Acknowledging {
   readonly isRenewAck: boolean

@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import { LargeMap } from "../../core/LargeMap.js"
 import type { Time } from "../../Time.js"
 import { StoredFilters } from "./StoredFilters.js"
-import { WillRecords } from "./WillRecords.js"
+import { WillRecords, type WillRecordsLimit } from "./WillRecords.js"
 
 export type { Copied, Heard }
 
@@ -30,10 +30,11 @@ export class PeerStore {
     shard: Shard,
     time: Time,
     private readonly newName: () => string,
-    recordsWills: () => boolean
+    recordsWills: () => boolean,
+    willsLimit: WillRecordsLimit | undefined
   ) {
     this.table = new StateTable(shard, time, jsonCodec(peerStateSchema), this.found)
-    this.wills = new WillRecords(this.table, this.found, recordsWills)
+    this.wills = new WillRecords(this.table, this.found, recordsWills, willsLimit)
   }
 
   static open(
@@ -41,10 +42,11 @@ export class PeerStore {
     time: Time,
     newName: () => string,
     history?: string,
-    recordsWills: () => boolean = () => false
+    recordsWills: () => boolean = () => false,
+    willsLimit?: WillRecordsLimit
   ): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const store = new PeerStore(shard, time, newName, recordsWills)
+      const store = new PeerStore(shard, time, newName, recordsWills, willsLimit)
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history

@@ -8,10 +8,16 @@
 import type { StateTable } from "@effectmq/eventsource/StateTable"
 import { HandledWills, type WillRecorder } from "./HandledWills.js"
 
-/** The limit for one tenant. Further wills are remembered only in memory. */
+/** The default limit for one tenant. Further wills are remembered only in memory. */
 const recordedBytesMax = 64 * 1024 * 1024
 /** An estimate of the memory that a record takes besides its key. */
 const overheadBytes = 128
+
+export interface WillRecordsLimit {
+  bytesMax(): number | undefined
+  /** Called for the first will that finds no room, and again only after all records have been removed. */
+  onFull(): void
+}
 
 type WillRecord = readonly [groupId: number, clientId: string, connection: number]
 
@@ -27,13 +33,14 @@ export class WillRecords implements WillRecorder {
   private recalledByGroup = new Map<number, HandledWills>()
   private sizeBytes = 0
   private isStopped = false
+  private wasFull = false
 
   constructor(
     private readonly table: Pick<StateTable<unknown>, "set">,
     private readonly rows: ReadonlyMap<string, unknown>,
     /** Whether every node knows these records. */
     private readonly isEnabled: () => boolean,
-    private readonly bytesMax = recordedBytesMax
+    private readonly limit?: WillRecordsLimit
   ) {}
 
   /** Follows the replay, and reads one row in each step. `isRestored` is true if the group's log may have lost wills that have a record. */
@@ -72,7 +79,12 @@ export class WillRecords implements WillRecorder {
   add(groupId: number, clientId: string, connection: number): void {
     const key = keyOf(groupId, clientId)
     const addedBytes = this.rows.has(key) ? 0 : sizeBytesOf(key)
-    if (this.isStopped || this.sizeBytes + addedBytes > this.bytesMax || !this.isEnabled()) return
+    if (this.isStopped || !this.isEnabled()) return
+    if (addedBytes > 0 && this.sizeBytes + addedBytes > (this.limit?.bytesMax() ?? recordedBytesMax)) {
+      if (!this.wasFull) this.limit?.onFull()
+      this.wasFull = true
+      return
+    }
     this.sizeBytes += addedBytes
     this.table.set(key, connection)
   }
@@ -82,6 +94,7 @@ export class WillRecords implements WillRecorder {
     const key = keyOf(groupId, clientId)
     if (this.isStopped || this.rows.get(key) !== connection) return
     this.sizeBytes -= sizeBytesOf(key)
+    if (this.sizeBytes === 0) this.wasFull = false
     this.table.set(key, undefined)
   }
 

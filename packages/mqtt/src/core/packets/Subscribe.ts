@@ -1,6 +1,7 @@
 /**
  * SUBSCRIBE and SUBACK [MQTT5 3.8, 3.9]: one answer per filter, in order; retained messages follow.
  */
+import type { ReplayRequest } from "@effectmq/messaging/bound/Streams"
 import { encodeSuback } from "../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
@@ -87,7 +88,7 @@ const subscribe = (
 const refusalByReason = {
   unbound: [ReasonCode.topicFilterInvalid, "no stored topic is bound to a filter that covers it"],
   denied: [ReasonCode.notAuthorized, "the client may not read the topic"],
-  busy: [ReasonCode.quotaExceeded, "there are too many replays"]
+  busy: [ReasonCode.quotaExceeded, "the tenant has too many replays: see mqtt.replaysMax"]
 } as const
 
 const subscribeToHistory: typeof subscribe = (machine, session, entry, subscriptionId, replays) => {
@@ -107,7 +108,8 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
   if (session.durable) return refuse(ReasonCode.implementationSpecificError, "a persistent session cannot replay")
   const histories = (outbound.histories ??= new HistorySubscriptions())
   histories.remove(entry.filter)
-  if (histories.size >= historySubscriptionsMax) return refuse(...refusalByReason.busy)
+  if (histories.size >= historySubscriptionsMax)
+    return refuse(ReasonCode.quotaExceeded, `a connection has at most ${historySubscriptionsMax} replays`)
   const { filter } = target
   const qos = replayQosOf(Math.min(entry.qos, machine.options.maximumQos) as QoS)
   const subscriptionIds = subscriptionId === undefined ? undefined : [subscriptionId]
@@ -121,7 +123,7 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
     group: undefined
   }
   let isAcknowledged = false
-  const replay = tenant.space.streams.replay({
+  const request: ReplayRequest = {
     filter,
     sinceMs: Math.min(asked.sinceMs, context.nowMs()),
     mayRead: (topic) => mayReadPart(permissions, topic, filter),
@@ -133,7 +135,8 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
       reason === "denied"
         ? machine.end(ReasonCode.notAuthorized, `the subscription to ${entry.filter} is no longer allowed`)
         : machine.end(ReasonCode.implementationSpecificError, `the stored topic of ${entry.filter} is gone`)
-  })
+  }
+  const replay = tenant.space.streams.replay(request, machine.options.replaysMax)
   if (typeof replay === "string") return refuse(refusalByReason[replay][0], refusalByReason[replay][1])
   histories.add(entry.filter, replay)
   replays.push(() => {

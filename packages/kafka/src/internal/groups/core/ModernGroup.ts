@@ -167,7 +167,7 @@ export class ModernGroup {
     ) {
       return refusal("unreleasedInstanceId", `member ${formerId} still uses the instance id ${instanceId}`)
     }
-    const namesMax = Math.max(fixedLimits.consumerRequestElementsMax, partitionsMaxOf(this.limits))
+    const namesMax = Math.max(fixedLimits.heartbeatElementsMin, partitionsMaxOf(this.limits))
     if ((request.topicNames?.length ?? 0) > namesMax)
       return refusal("groupMaxSizeReached", `the member names more than ${namesMax} topics: see ${limitNames.partitions}`)
     const subscription = subscriptionAfter(former, request)
