@@ -136,7 +136,7 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
         ? machine.end(ReasonCode.notAuthorized, `the subscription to ${entry.filter} is no longer allowed`)
         : machine.end(ReasonCode.implementationSpecificError, `the stored topic of ${entry.filter} is gone`)
   }
-  const replay = tenant.space.streams.replay(request, machine.options.replaysMax)
+  const replay = tenant.space.streams.replay(request, context.options.replaysMax)
   if (typeof replay === "string") return refuse(refusalByReason[replay][0], refusalByReason[replay][1])
   histories.add(entry.filter, replay)
   replays.push(() => {
