@@ -15,8 +15,8 @@ import {
 } from "@effectmq/metadata/core/Groups"
 import { holdingsOfGroups } from "@effectmq/metadata/core/Holdings"
 import type { Image } from "@effectmq/metadata/core/Image"
-import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { chosenReplicas } from "@effectmq/metadata/core/TopicReplicas"
+import { partitionCountsByGroup, topicsWithReplicas } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GroupMoves, GroupProgress, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
 import {
@@ -44,23 +44,9 @@ export const stateOf = (image: Image, group: ShardGroup): GroupStatus["state"] =
   return inSync.filter((nodeId) => isAlive(image, nodeId)).length < copies ? "degraded" : "online"
 }
 
-/** Dashboards ask for the status every few seconds, and topics seldom change. */
-const countsByTopics = new WeakMap<Image["topicsByName"], ReadonlyMap<number, number>>()
-
-const partitionCountsOf = ({ topicsByName }: Image): ReadonlyMap<number, number> => {
-  const known = countsByTopics.get(topicsByName)
-  if (known !== undefined) return known
-  const counts = new Map<number, number>()
-  for (const { name, owners = [] } of topicsByName.values()) {
-    if (!isInternalTopic(name)) for (const groupId of owners) counts.set(groupId, (counts.get(groupId) ?? 0) + 1)
-  }
-  countsByTopics.set(topicsByName, counts)
-  return counts
-}
-
 export const statusOf = (image: Image, progress: ReadonlyArray<GroupProgress> = []): ReadonlyArray<GroupStatus> => {
   const layout = new Layout(image)
-  const counts = partitionCountsOf(image)
+  const counts = partitionCountsByGroup(image)
   return groupsOf(image).map((group) => {
     const { copies, epoch, groupId, isDedicated, owner, primary, replicas, target } = group
     return {
@@ -173,7 +159,7 @@ export const replicate = (copies: number) =>
       const reason = `each replica needs its own storage node, and the number of available storage nodes is ${available.length}`
       return new InvalidField({ field: "replicas", value: String(copies), reason })
     }
-    const chosen = chosenReplicas(image.topicsByName.values())
+    const chosen = chosenReplicas(topicsWithReplicas(image))
     const groups = generalGroups.map((group) => changed(group, { copies: Math.max(copies, chosen.get(group.groupId) ?? 1) }))
     return { groups, locations: [] }
   })

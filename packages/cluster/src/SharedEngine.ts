@@ -32,14 +32,15 @@ export const storedName = ({ createdAtMs, name }: Pick<Topic, "createdAtMs" | "n
 
 const storedId = (topic: Topic, partition: number): ShardId => ({ tenant: topic.tenant, topic: storedName(topic), partition })
 
-const indexes = new WeakMap<Image["topicsByName"], ReadonlyMap<string, Topic>>()
-
 /** The topic that a shard in the store belongs to; undefined where it was deleted, or is another cluster's. */
 export const topicOfStored = ({ topicsByName }: Image, { tenant, topic }: ShardId): Topic | undefined => {
-  const index =
-    indexes.get(topicsByName) ?? new Map(Array.from(topicsByName.values(), (one) => [nameKey(one.tenant, storedName(one)), one]))
-  indexes.set(topicsByName, index)
-  return index.get(nameKey(tenant, topic))
+  const dotAt = topic.lastIndexOf(".")
+  const createdAtMs = topic.slice(dotAt + 1)
+  const isStored = (one: Topic) => one.createdAtMs.toString(36) === createdAtMs && storedName(one) === topic
+  // Of a long name, only the beginning is stored.
+  if (dotAt > nameLengthMax) return topicsByName.filter(isStored, nameKey(tenant, topic.slice(0, nameLengthMax)))[0]
+  const named = topicsByName.get(nameKey(tenant, topic.slice(0, dotAt)))
+  return named !== undefined && isStored(named) ? named : undefined
 }
 
 /** The group that may write a shard in the store now. */

@@ -39,8 +39,9 @@ interface Request {
 
 export class FairQueue<Full = never> {
   private running = 0
-  private readonly order = new FairOrder<Request>()
-  private readonly runningByTenant = new Map<string, number>()
+  /** These two are created when they are first needed. There may be a queue for each partition, and in most of them no request ever waits. */
+  private order: FairOrder<Request> | undefined = undefined
+  private runningByTenant: Map<string, number> | undefined = undefined
 
   constructor(private readonly options: FairQueueOptions<Full>) {}
 
@@ -49,7 +50,7 @@ export class FairQueue<Full = never> {
   }
 
   get waitingCount(): number {
-    return this.order.size
+    return this.order?.size ?? 0
   }
 
   /** Whether a new request of any tenant would have to wait. */
@@ -61,8 +62,9 @@ export class FairQueue<Full = never> {
   /** Calls `decided` at most once, possibly before it returns. Returns a function that ends the request, whether it runs or waits. */
   enter({ address = "", tenant }: Requester, decided: (isAdmitted: boolean) => void): () => void {
     const request: Request = { tenant, decided, isRunning: false, stopWaiting: undefined }
-    if (this.order.size === 0 && !this.isBusy && this.mayRun(tenant)) this.start(request)
+    if (this.waitingCount === 0 && !this.isBusy && this.mayRun(tenant)) this.start(request)
     else {
+      this.order ??= new FairOrder()
       request.stopWaiting = this.order.add(tenant, address, request)
       this.startWaiting()
       const isOverfull = this.order.size > (this.options.waiting?.max ?? Number.POSITIVE_INFINITY)
@@ -111,11 +113,12 @@ export class FairQueue<Full = never> {
   }
 
   private readonly mayRun = (tenant: string): boolean =>
-    (this.runningByTenant.get(tenant) ?? 0) < (this.options.runningPerTenantMax ?? Number.POSITIVE_INFINITY)
+    (this.runningByTenant?.get(tenant) ?? 0) < (this.options.runningPerTenantMax ?? Number.POSITIVE_INFINITY)
 
   private count(tenant: string, change: 1 | -1): void {
     this.running += change
     if (this.options.runningPerTenantMax === undefined) return
+    this.runningByTenant ??= new Map()
     const count = (this.runningByTenant.get(tenant) ?? 0) + change
     if (count === 0) this.runningByTenant.delete(tenant)
     else this.runningByTenant.set(tenant, count)
@@ -129,7 +132,7 @@ export class FairQueue<Full = never> {
 
   private startWaiting(): void {
     while (!this.isBusy) {
-      const request = this.order.next(this.mayRun)
+      const request = this.order?.next(this.mayRun)
       if (request === undefined) return
       this.leave(request)
       this.start(request)

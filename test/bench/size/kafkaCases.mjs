@@ -116,7 +116,12 @@ const members = (partitionsPerTopic) => async (run, count) => {
   const member = new GroupMember(kafka, { groupId: "kept", memberId: "only", subscription: byName, type: "Consumer" })
   await member.sendAllFields()
   await member.untilAssigned(all.length)
+  await run.read("/metrics", "/topics", "/groups", "/backlog", "/status")
+  await openDashboard(run)
+  await run.step("create one more topic, 10 times", () => pooled(10, 1, (at) => kafka.create([`more-${at}`], 1)))
+  await run.step("delete a topic, 10 times", () => pooled(10, 1, (at) => kafka.delete([`more-${at}`])))
   await run.crash(() => member.sendAllFields())
+  await run.step("metadata of all", () => kafka.partitions())
 }
 
 /** One member of a share group fetches all partitions. Its records are accepted, or released in each of the ways that there are. */

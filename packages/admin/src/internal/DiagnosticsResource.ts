@@ -59,7 +59,7 @@ const own = Effect.gen(function* () {
   const dataDir = resolve(settings["data.dir"])
   const disk = yield* diskSpace(dataDir)
   const { tenantsById, topicsByName } = (yield* Metadata).image()
-  const unbounded = [...topicsByName.values()].filter((topic) => canFillDisk(topic, settings))
+  const unbounded = topicsByName.filter((topic) => canFillDisk(topic, settings))
   const allowing = [...tenantsById.keys()].filter(
     (id) => (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
   )

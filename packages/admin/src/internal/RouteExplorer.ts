@@ -14,6 +14,7 @@ import type { Interceptor, MessageReach, MessageSource } from "@effectmq/messagi
 import { headerText } from "@effectmq/messaging/MessageHeaders"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type {
   AmqpRouting,
@@ -317,7 +318,7 @@ export class RouteExplorer {
         address: peerhost
       } = from === "mqtt" ? message.publisher : ({} as TrialPublisher)
       this.addSubscribers(place, yield* this.parts.subscribers(topic), clientid)
-      for (const stored of from === "kafka" ? [] : this.parts.image.topicsByName.values()) {
+      for (const stored of from === "kafka" ? [] : topicsWithFilter(this.parts.image)) {
         const { mqttFilter, name, partitions, tenant } = stored
         if (tenant !== this.parts.tenant || mqttFilter === undefined || !matchesFilter(mqttFilter, topic)) continue
         const detail = `stored in partition ${topicHash(topic) % partitions}, by the filter ${mqttFilter}`

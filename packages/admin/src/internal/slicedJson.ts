@@ -118,16 +118,42 @@ export const encodeList = <A, E>(
 
 const isSliced = (member: unknown): member is Items<unknown, unknown> => isLongList(member) || isStream(member)
 
-/** The JSON of an object whose members may be long lists, or streams of items. */
+/** The number of items in the lists that are members of the value. */
+const innerItemsOf = (value: unknown): number =>
+  isRecord(value) ? Object.values(value).reduce((sum: number, member) => sum + (Array.isArray(member) ? member.length : 0), 0) : 0
+
+/** A short list of objects that have many items in their own lists, as the members of a consumer group may have. */
+const isDeepList = (member: unknown): member is ReadonlyArray<object> =>
+  Array.isArray(member) &&
+  member.length <= writtenItemsPerTurn &&
+  member.every(isRecord) &&
+  member.reduce((sum, item) => sum + innerItemsOf(item), 0) > writtenItemsPerTurn
+
+const encodeDeepList = (items: ReadonlyArray<object>): Stream.Stream<LazyFragment, unknown> =>
+  Stream.suspend(() => {
+    const pause = makePause()
+    const encodeItem = ([at, item]: readonly [number, object]) =>
+      Stream.concat(Stream.fromEffect(Effect.as(pause, () => (at === 0 ? "[" : ","))), encodeObject(item))
+    return Stream.concat(
+      Stream.flatMap(Stream.fromIterable([...items.entries()]), encodeItem),
+      Stream.succeed(() => "]")
+    )
+  })
+
+const encodeMember = (member: unknown): Stream.Stream<LazyFragment, unknown> => {
+  if (isSliced(member)) return encodeList(member, (item) => item, writtenItemsPerTurn / itemsPerLine)
+  return isDeepList(member) ? encodeDeepList(member) : Stream.succeed(() => stringifyWithBigInts(member))
+}
+
+/** The JSON of an object whose members may be long lists, streams of items, or short lists of such objects. */
 export const encodeObject = (value: object): Stream.Stream<LazyFragment, unknown> => {
-  if (Array.isArray(value) || !Object.values(value).some(isSliced)) return Stream.succeed(() => stringifyWithBigInts(value))
+  if (Array.isArray(value) || !Object.values(value).some((member) => isSliced(member) || isDeepList(member)))
+    return Stream.succeed(() => stringifyWithBigInts(value))
   const members = Object.entries(value)
     .filter(([, member]) => member !== undefined)
     .flatMap(([key, member], at) => [
       Stream.succeed(() => `${at === 0 ? "{" : ","}${JSON.stringify(key)}:`),
-      isSliced(member)
-        ? encodeList(member, (item) => item, writtenItemsPerTurn / itemsPerLine)
-        : Stream.succeed(() => stringifyWithBigInts(member))
+      encodeMember(member)
     ])
   return Stream.flatten(
     Stream.make(

@@ -7,6 +7,7 @@
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { amqpHomesTopic, offsetsTopic } from "@effectmq/metadata/core/Placement"
+import { internalTopics, partitionCountsByGroup } from "@effectmq/metadata/core/topicSummaries"
 
 /** Bytes per second, by group id. */
 export type Traffic = ReadonlyMap<number, number>
@@ -21,14 +22,15 @@ const sumOf = (values: Iterable<number>): number => [...values].reduce((sum, val
 
 export class GroupWeights {
   readonly basis: "traffic" | "partitions"
-  private readonly partitionsByGroup = new Map<number, number>()
+  private readonly partitionsByGroup: Map<number, number>
   private readonly weightsByGroup: ReadonlyMap<number, number>
 
   constructor(
     image: Image,
     private readonly traffic: Traffic = new Map()
   ) {
-    for (const { name, owners = [] } of image.topicsByName.values()) {
+    this.partitionsByGroup = new Map(partitionCountsByGroup(image))
+    for (const { name, owners = [] } of internalTopics(image)) {
       const each = name === offsetsTopic || name === amqpHomesTopic ? slotsAsPartitions / owners.length : 1
       for (const groupId of owners) this.partitionsByGroup.set(groupId, (this.partitionsByGroup.get(groupId) ?? 0) + each)
     }

@@ -9,7 +9,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { forEachInSteps, slicesOf } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
@@ -46,9 +46,9 @@ const follow = (groupId: number, owners: NameOwners) =>
         fork(retriedLater(recordTenants((isNewCluster ? after.tenantsById : tenants.added).keys())))
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    yield* forEachInSteps(slicesOf([...metadata.image().topicsByName.keys()], namesPerStep), (keys) =>
-      Effect.sync(() => guard.record(keys))
-    )
+    const known: Array<string> = []
+    yield* visitInSteps(metadata.image().topicsByName.keys(), (key) => known.push(key))
+    yield* forEachInSteps(slicesOf(known, namesPerStep), (keys) => Effect.sync(() => guard.record(keys)))
     fork(retriedLater(recordTenants(metadata.image().tenantsById.keys())))
 
     const removeTopics = Effect.flatMap(guard.staleKeys, (keys) => retriedLater(guard.settle(keys)))

@@ -58,9 +58,8 @@ export class ForkTable {
     if (this.get(key) !== undefined) this.opened?.table.set(key, undefined)
   }
 
-  /** Removes rows in the background. */
-  removeWhere(isGone: (key: string) => boolean): void {
-    for (const key of this.opened?.byKey.keys() ?? []) if (isGone(key)) this.opened?.table.set(key, undefined)
+  keys(): Iterable<string> {
+    return this.opened?.byKey.keys() ?? []
   }
 
   private open() {

@@ -7,6 +7,7 @@
 import { forEachInSteps, makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
+import { topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -16,7 +17,6 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import { isCompactionPaused, openPartitionIn, shardOptionsKey } from "@effectmq/storage/TopicShard"
 import { partitionsIn } from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
-import * as Iter from "effect/Iterable"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 
@@ -130,8 +130,7 @@ export const layer = (groupId: number): Layer.Layer<never, never, Metadata | Sha
           isDue.unsafeClose()
           return idle.openTopics(due)
         })
-        if (Iter.some(metadata.image().topicsByName.values(), (topic) => idle.isStoredHere(topic)))
-          yield* Effect.forkScoped(idle.openAll())
+        if (topicCountsByEngine(metadata.image()).has(engine.name)) yield* Effect.forkScoped(idle.openAll())
         yield* Effect.forkScoped(Effect.forever(isDue.whenOpen(openDue)))
       }
     })

@@ -4,6 +4,7 @@
  */
 import { reductionOf } from "@effectmq/metadata/core/histories"
 import { topicWithId } from "@effectmq/metadata/core/Image"
+import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
@@ -41,9 +42,10 @@ const make = (group: Group) =>
 
     // A topic's id is the version of the metadata that created it, so an older image proves no deletion.
     const forgetDeleted = () => {
-      const { topicsByName, version } = image()
-      const topicIds = new Set(Array.from(topicsByName.values(), ({ topicId }) => topicId))
-      table.removeWhere((key) => Number.parseInt(key, 10) <= version && !topicIds.has(Number.parseInt(key, 10)))
+      const { version } = image()
+      const topicIdOf = (key: string) => Number.parseInt(key, 10)
+      const topicsById = topicsWithIds(image(), new Set(Array.from(table.keys(), topicIdOf)))
+      for (const key of table.keys()) if (topicIdOf(key) <= version && !topicsById.has(topicIdOf(key))) table.remove(key)
     }
     /** The first deletion also removes the rows of topics that were deleted while the group was not served. */
     let isSwept = false

@@ -6,6 +6,7 @@ import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controlle
 import { type GroupTables, groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
 import { identityOf, type Image } from "@effectmq/metadata/core/Image"
 import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
+import { hasUndecidedTopic, internalTopics, topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -84,7 +85,9 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
         placed = { groupsById, nodesById, topics: new WeakSet() }
       const { topics } = placed
       const due: Array<Topic> = []
-      yield* visitInSteps(image.topicsByName.values(), (topic) => {
+      const engines = topicCountsByEngine(image)
+      const isAnyDue = hasUndecidedTopic(image) || (isAnyOffline && shared.some(({ service }) => engines.has(service.name)))
+      yield* visitInSteps(isAnyDue ? image.topicsByName.values() : internalTopics(image), (topic) => {
         if (!topics.has(topic) && !isUndecided(image, topic)) topics.add(topic)
         if (!topics.has(topic) || (isAnyOffline && shared.some(({ service }) => service.name === topic.engine))) due.push(topic)
       })

@@ -5,6 +5,7 @@
  */
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { ownerOf } from "@effectmq/metadata/core/Placement"
+import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -14,6 +15,8 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
+
+const movingTopics = topicsWhere(({ formerEngines }) => formerEngines !== undefined)
 
 const retryMs = 10_000
 
@@ -49,6 +52,6 @@ export const layer = (groupId: number): Layer.Layer<never, never, Metadata | Sha
         ),
         (stop) => Effect.sync(stop)
       )
-      for (const topic of metadata.image().topicsByName.values()) if (topic.formerEngines !== undefined) run(move(groupId, topic))
+      for (const topic of movingTopics(metadata.image())) run(move(groupId, topic))
     })
   )

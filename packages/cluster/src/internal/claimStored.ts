@@ -15,6 +15,7 @@ import {
   ownerOf,
   slotCount
 } from "@effectmq/metadata/core/Placement"
+import { hasUndecidedTopic } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -93,7 +94,7 @@ export const claimStored = (nodeId: number, hasData = true) =>
     yield* Effect.forEach([offsetsTopic, amqpHomesTopic], createSlots)
     const image = metadata.image()
     if (!hasData || groupOf(image, nodeId) === undefined) return
-    const isAnyUndecided = [...image.topicsByName.values()].some((topic) => isUndecided(image, topic))
+    const isAnyUndecided = hasUndecidedTopic(image)
     const held = new Map<Topic, Set<number>>()
     for (const engine of (yield* ShardEngines).all) {
       // A store that is down must not hold up a node that has nothing to claim.

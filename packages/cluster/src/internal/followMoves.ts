@@ -5,6 +5,7 @@
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { has, moveOf, ownerOf } from "@effectmq/metadata/core/Placement"
+import { topicsWithCopies } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -99,5 +100,5 @@ export const followMoves = (group: MovingGroup) =>
       for (const topic of topics.added.values()) follow(topic, topic)
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    for (const topic of metadata.image().topicsByName.values()) follow(topic, topic)
+    for (const topic of topicsWithCopies(metadata.image())) follow(topic, topic)
   })

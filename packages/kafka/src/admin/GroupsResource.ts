@@ -6,7 +6,7 @@ import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "
 import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../internal/groups/GroupOverview.js"
 import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import {
   AdminError,
@@ -56,29 +56,29 @@ const summaryOf = (tenantId: string, group: Group, { lag, unavailable }: Omit<Gr
   return { tenant: tenantId, group: group.classic.groupId, type, state, members: members.length, lag, ...missing }
 }
 
-const viewOf = (tenantId: string, operations: GroupOperations, group: Group, progress: GroupProgress): GroupView => {
-  const assignments = operations.assignments(group)
+/** A member can have 100,000 topics. The group is read in the first step. */
+function* viewOf(
+  tenantId: string,
+  operations: GroupOperations,
+  group: Group,
+  progress: GroupProgress
+): Generator<void, GroupView> {
+  const summary = summaryOf(tenantId, group, progress)
   const { generation, members, protocol = null } = overviewOf(group)
-  return {
-    ...summaryOf(tenantId, group, progress),
-    generation,
-    protocol,
-    memberList: members.map(({ clientHost, clientId, instanceId = null, memberId }) => ({
-      memberId,
-      instanceId,
-      clientId,
-      address: clientHost.replace(/^\//, ""),
-      assignment: assignments.get(memberId)
-    })),
-    partitions: progress.partitions.map(({ committedMs, endOffset, lag, offset, partition, topic }) => ({
-      topic,
-      partition,
-      offset,
-      endOffset,
-      lag,
-      committedAtMs: committedMs
-    }))
+  const assignments = yield* operations.assignmentsInSteps(group)
+  const memberList = members.map(({ clientHost, clientId, instanceId = null, memberId }) => ({
+    memberId,
+    instanceId,
+    clientId,
+    address: clientHost.replace(/^\//, ""),
+    assignment: assignments.get(memberId)
+  }))
+  const partitions: Array<GroupView["partitions"][number]> = []
+  for (const { committedMs, endOffset, lag, offset, partition, topic } of progress.partitions) {
+    partitions.push({ topic, partition, offset, endOffset, lag, committedAtMs: committedMs })
+    yield
   }
+  return { ...summary, generation, protocol, memberList, partitions }
 }
 
 const listGroups = Effect.gen(function* () {
@@ -94,10 +94,8 @@ const listGroups = Effect.gen(function* () {
 const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   Effect.gen(function* () {
     const group = yield* Effect.mapError(operations.find(groupId), refused)
-    const described = viewOf(tenantId, operations, group, yield* operations.reachableProgress(group))
-    // A member can have 100,000 topics, so they are not listed and encoded in the same turn.
-    yield* nextTurn
-    return yield* okWithLists(described)
+    const progress = yield* operations.reachableProgress(group)
+    return yield* okWithLists(yield* inSteps(() => viewOf(tenantId, operations, group, progress)))
   })
 
 const showGroup = Effect.gen(function* () {

@@ -4,7 +4,7 @@
 import type { Coordinators } from "../internal/Coordinators.js"
 import type { GroupMember, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, makePause } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
@@ -92,21 +92,29 @@ export class GroupOperations {
    * The partitions of each member, by member id. A classic group that does not use the consumer protocol has none, and one whose assignments
    * exceed `assignmentBytesMax` has them only for its first members.
    */
-  assignments({ classic, modern }: Group): ReadonlyMap<string, GroupMember["assignment"]> {
+  assignments(group: Group): ReadonlyMap<string, GroupMember["assignment"]> {
+    return finishAtOnce(this.assignmentsInSteps(group))
+  }
+
+  /** The same as a job. It reads the group in its first step. */
+  *assignmentsInSteps({ classic, modern }: Group): Generator<void, ReadonlyMap<string, GroupMember["assignment"]>> {
     if (modern === undefined) {
       const named = readAssignedPartitions(classic.protocolType === "consumer" ? classic.members.all() : [], assignmentBytesMax)
       return new Map(Array.from(named, ([memberId, assignment]) => [memberId, this.existing(assignment)]))
     }
-    return new Map(
-      Array.from(modern.state.subscriptionsById.keys(), (memberId) => {
-        const assignment: Array<{ readonly topic: string; readonly partitions: Array<number> }> = []
-        for (const [topicId, partitions] of topicsOf(heldKeys(modern.state.assignmentOf(memberId)))) {
-          const topic = this.topics.byId(topicId)
-          if (topic !== undefined) assignment.push({ topic: topic.name, partitions })
-        }
-        return [memberId, assignment]
-      })
-    )
+    const { state } = modern
+    const members = Array.from(state.subscriptionsById.keys(), (memberId) => [memberId, state.assignmentOf(memberId)] as const)
+    const byMember = new Map<string, GroupMember["assignment"]>()
+    for (const [memberId, held] of members) {
+      const assignment: Array<{ readonly topic: string; readonly partitions: Array<number> }> = []
+      for (const [topicId, partitions] of topicsOf(heldKeys(held))) {
+        const topic = this.topics.byId(topicId)
+        if (topic !== undefined) assignment.push({ topic: topic.name, partitions })
+        yield
+      }
+      byMember.set(memberId, assignment)
+    }
+    return byMember
   }
 
   /** A classic leader can assign anything. Only partitions that exist are shown, each once. */

@@ -1,12 +1,12 @@
 /**
- * The topics that the Kafka clients of one tenant see, by name and by id. It is built when it is first needed, and then follows small changes.
+ * The topics that the Kafka clients of one tenant see, by name and by id. It is built when it is first needed, and then follows the changes.
  */
 import type { Delta } from "@effectmq/metadata/core/Delta"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 
-/** After a larger change, listing all topics again is cheaper. */
+/** After a larger change, listing all topics again is cheaper than inserting each. */
 const followedChangesMax = 64
 
 /** The index of the first topic whose name is not before this one. */
@@ -24,7 +24,7 @@ export class TopicList {
   private indexed: Image["topicsByName"] | undefined
   /** Only clients that name topics by id need it. */
   private topicsById: Map<number, Topic> | undefined
-  private sorted: Array<Topic> = []
+  private sorted: Array<Topic> | undefined
   /** A caller may hold `sorted`, and takes another array as the sign of a change. */
   private isLent = false
 
@@ -32,47 +32,44 @@ export class TopicList {
 
   /** In the order of names. */
   all(image: Image): ReadonlyArray<Topic> {
-    this.index(image)
+    this.dropIfOutdated(image)
     this.isLent = true
+    // The table is in the order of names.
+    this.sorted ??= image.topicsByName.filter(({ name }) => !isReservedTopic(name), nameKey(this.tenant, ""))
     return this.sorted
   }
 
   withId(image: Image, topicId: number): Topic | undefined {
-    this.index(image)
+    this.dropIfOutdated(image)
     if (this.topicsById === undefined) {
       this.topicsById = new Map()
-      for (const topic of this.sorted) this.topicsById.set(topic.topicId, topic)
+      for (const topic of this.all(image)) this.topicsById.set(topic.topicId, topic)
     }
     return this.topicsById.get(topicId)
   }
 
   follow({ after, before, topics: { added, changed, removed } }: Delta): void {
-    if (this.indexed !== before.topicsByName || added.size + changed.size + removed.size > followedChangesMax) return
+    if (this.indexed !== before.topicsByName) return
     this.indexed = after.topicsByName
-    for (const topic of removed.values()) this.replace(topic, undefined)
-    for (const change of changed.values()) this.replace(change.before, change.after)
-    for (const topic of added.values()) this.replace(undefined, topic)
+    const isLarge = added.size + changed.size + removed.size > followedChangesMax
+    const replace = (old: Topic | undefined, now: Topic | undefined): void => {
+      const { name, tenant, topicId } = (old ?? now) as Topic
+      if (tenant !== this.tenant || isReservedTopic(name)) return
+      if (now === undefined) this.topicsById?.delete(topicId)
+      else this.topicsById?.set(topicId, now)
+      this.sorted = isLarge ? undefined : this.isLent ? this.sorted?.slice() : this.sorted
+      this.isLent = false
+      this.sorted?.splice(positionOf(this.sorted, name), old === undefined ? 0 : 1, ...(now === undefined ? [] : [now]))
+    }
+    for (const topic of removed.values()) replace(topic, undefined)
+    for (const change of changed.values()) replace(change.before, change.after)
+    for (const topic of added.values()) replace(undefined, topic)
   }
 
-  private replace(before: Topic | undefined, after: Topic | undefined): void {
-    const topic = (before ?? after) as Topic
-    if (!this.isListed(topic)) return
-    if (this.isLent) this.sorted = [...this.sorted]
-    this.isLent = false
-    this.sorted.splice(positionOf(this.sorted, topic.name), before === undefined ? 0 : 1, ...(after === undefined ? [] : [after]))
-    if (after === undefined) this.topicsById?.delete(topic.topicId)
-    else this.topicsById?.set(topic.topicId, after)
-  }
-
-  private isListed({ name, tenant }: Topic): boolean {
-    return tenant === this.tenant && !isReservedTopic(name)
-  }
-
-  private index({ topicsByName }: Image): void {
+  private dropIfOutdated({ topicsByName }: Image): void {
     if (topicsByName === this.indexed) return
     this.indexed = topicsByName
-    // The table is in the order of names.
-    this.sorted = [...topicsByName.valuesWithPrefix(nameKey(this.tenant, ""))].filter((topic) => this.isListed(topic))
+    this.sorted = undefined
     this.topicsById = undefined
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Warns in the log of topic configs that have no effect: of all at start, and of each when it is set, by whichever tool.
  */
+import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -48,6 +49,10 @@ const warn = (changes: ReadonlyArray<{ readonly before?: Topic; readonly after: 
 
 const asNew = (topics: Iterable<Topic>) => Array.from(topics, (after) => ({ after }))
 
+const topicsWithPassiveSetting = topicsWhere(
+  (topic) => topic.settings?.some((setting) => reasonOf(topic, setting) !== undefined) === true
+)
+
 /** Until the scope ends. */
 export const configWarnings = Effect.gen(function* () {
   const metadata = yield* Metadata
@@ -56,5 +61,5 @@ export const configWarnings = Effect.gen(function* () {
     if (before.topicsByName !== after.topicsByName) runFork(warn([...asNew(topics.added.values()), ...topics.changed.values()]))
   })
   yield* Effect.addFinalizer(() => Effect.sync(stop))
-  yield* warn(asNew(metadata.image().topicsByName.values()))
+  yield* warn(asNew(topicsWithPassiveSetting(metadata.image())))
 })

@@ -8,7 +8,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/TopicShard"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
@@ -24,6 +24,7 @@ import type { StreamPositions } from "./StreamPositions.js"
 import type { Time } from "../Time.js"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
 import type { TableDelta } from "@effectmq/metadata/core/Delta"
+import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 
 interface Bound {
   topic: Topic
@@ -60,8 +61,10 @@ export const isWorthRetry = ({ reason }: StorageError): boolean => reason === "i
 export class Streams {
   private readonly boundByTopic = new Map<string, Bound>()
   private readonly openingByTopic = new Map<string, OpeningTopic>()
-  /** Topics of the tenant when the metadata were last looked at; undefined before that. */
-  private knownTopicIds: Set<number> | undefined
+  /** The topics at the last `follow`; undefined before that. */
+  private followedTopics: Image["topicsByName"] | undefined
+  /** The tenant's topics that were created without a filter since then. */
+  private readonly laterTopicIds = new Set<number>()
   private readers: StreamReaders | undefined
   /** The last shard that was behind when it got a message, and whose message that was. */
   private congested: Pick<Shard, "isCongested"> | undefined
@@ -261,7 +264,7 @@ export class Streams {
     this.routes.bindStream(binding)
   }
 
-  /** Takes note of a change of topics. False where no filter is involved: then `follow`, which reads all topics, is not needed. */
+  /** Takes note of a change of topics. False where no filter is involved: then `follow` is not needed. */
   noteChange({ added, changed, removed }: TableDelta<Topic>): boolean {
     const touched = [
       ...added.values(),
@@ -269,16 +272,15 @@ export class Streams {
       ...[...changed.values()].flatMap(({ after, before }) => [before, after])
     ]
     if (touched.some(({ mqttFilter, tenant }) => tenant === this.tenant && mqttFilter !== undefined)) return true
-    for (const { topicId } of removed.values()) this.knownTopicIds?.delete(topicId)
-    for (const { tenant, topicId } of added.values()) if (tenant === this.tenant) this.knownTopicIds?.add(topicId)
+    for (const { topicId } of removed.values()) this.laterTopicIds.delete(topicId)
+    for (const { tenant, topicId } of added.values()) if (tenant === this.tenant) this.laterTopicIds.add(topicId)
     return false
   }
 
   /** Makes the routes what the image says at once, then opens the topics. One that is slow or fails holds up no other. Calls may overlap. */
   follow(image: Image): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
-      const topics = [...image.topicsByName.values()].filter(({ tenant }) => tenant === this.tenant)
-      const wanted = topics.filter(({ mqttFilter }) => mqttFilter !== undefined)
+      const wanted = topicsWithFilter(image).filter(({ tenant }) => tenant === this.tenant)
       const before = this.wantedByName
       this.wantedByName = new Map(wanted.map((topic) => [topic.name, topic]))
       // One that is moved to another engine stays bound: its shards stay the same.
@@ -286,15 +288,21 @@ export class Streams {
       for (const topic of wanted) {
         this.beginOpening(topic)
         // All of a topic that is created with a filter is for subscribers, however late it opens.
-        if (this.knownTopicIds?.has(topic.topicId) === false) this.newTopicIds.add(topic.topicId)
+        if (this.isUnknown(topic)) this.newTopicIds.add(topic.topicId)
       }
       this.following?.positions.keepOnly(new Set(wanted.map(({ topicId }) => topicId)))
-      this.knownTopicIds = new Set(topics.map(({ topicId }) => topicId))
+      this.followedTopics = image.topicsByName
+      this.laterTopicIds.clear()
       const changed = wanted.filter((topic) => this.boundByTopic.get(topic.name)?.topic !== topic)
       const [errors] = yield* Effect.partition(changed, (topic) => this.bindLatest(topic), { concurrency: "unbounded" })
       const error = errors.find(isWorthRetry) ?? errors[0]
       if (error !== undefined) yield* Effect.fail(error)
     })
+  }
+
+  private isUnknown({ name, tenant, topicId }: Topic): boolean {
+    if (this.followedTopics === undefined || this.laterTopicIds.has(topicId)) return false
+    return this.followedTopics.get(nameKey(tenant, name))?.topicId !== topicId
   }
 
   /** undefined: it is not to be bound any more. */

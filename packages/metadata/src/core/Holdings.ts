@@ -2,12 +2,13 @@
  * What shard groups hold: partitions of topics, and virtual hosts.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { groupsOf, isAlive, isOffline } from "./Groups.js"
+import { groupOf, groupsOf, isAlive, isOffline } from "./Groups.js"
 import { hostGroupOf } from "./Placement.js"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { hasQueuesIn, type Image } from "./Image.js"
-import { isInternalTopic, ownerOf, sharesPartitions } from "./Placement.js"
+import { isInternalTopic, sharesPartitions } from "./Placement.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { partitionCountsByGroup } from "./topicSummaries.js"
 
 export interface Holdings {
   /** Each as `topic/partition`, with the tenant before it where that is not the default one. */
@@ -35,11 +36,14 @@ export const holdingsOfGroups = (
 ): Holdings => {
   if (!sharesPartitions(image) || groupIds.length === 0) return none
   const partitions: Array<string> = []
-  for (const topic of image.topicsByName.values()) {
+  const named = [...partitionCountsByGroup(image).keys()]
+  const heldIds = new Set(named.filter((groupId) => groupIds.includes(groupOf(image, groupId)?.groupId)))
+  const isHeldId = (groupId: number) => heldIds.has(groupId)
+  for (const topic of heldIds.size === 0 ? [] : image.topicsByName.filter(({ owners }) => owners?.some(isHeldId) === true)) {
     if (isInternalTopic(topic.name) || !counts(topic)) continue
     const name = topic.tenant === defaultTenant ? topic.name : `${topic.tenant}:${topic.name}`
-    topic.owners?.forEach((_, index) => {
-      if (groupIds.includes(ownerOf(image, topic, index))) partitions.push(`${name}/${index}`)
+    topic.owners?.forEach((groupId, index) => {
+      if (isHeldId(groupId)) partitions.push(`${name}/${index}`)
     })
   }
 

@@ -4,6 +4,7 @@
  * A lookup in a large table costs about a microsecond, which is more than in a `Map`, so hot code keeps the values that it needs.
  */
 import {
+  collectValues,
   emptyTree,
   greatestKeyOf,
   leavesOf,
@@ -39,6 +40,32 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   /** For keys that begin with a tenant and a slash: it also counts each tenant's entries. */
   static perTenant<V>(): Table<V> {
     return new Table(emptyTree, 0, Table.empty())
+  }
+
+  /**
+   * Makes a function that summarizes all values of a table. It keeps the summary of each branch of the tree, so for a table that differs from an
+   * earlier one in one entry it reads about a thousand values. Both arguments must be pure, and get their items in the order of keys.
+   */
+  static summary<V, S extends object>(
+    ofValues: (values: ReadonlyArray<V>) => S,
+    join: (parts: ReadonlyArray<S>) => S
+  ): (table: Table<V>) => S {
+    const summariesByNode = new WeakMap<TreeNode, S>()
+    const compute = ({ isLeaf, items }: TreeNode): S => {
+      if (isLeaf) return ofValues(items as ReadonlyArray<V>)
+      const children = items as ReadonlyArray<TreeNode>
+      if (children[0]?.isLeaf === false) return join(children.map(summaryOf))
+      return ofValues(([] as Array<unknown>).concat(...children.map((leaf) => leaf.items)) as Array<V>)
+    }
+    const summaryOf = (node: TreeNode): S => {
+      let summary = summariesByNode.get(node)
+      if (summary === undefined) {
+        summary = compute(node)
+        summariesByNode.set(node, summary)
+      }
+      return summary
+    }
+    return (table) => summaryOf(table.root)
   }
 
   private get root(): TreeNode {
@@ -131,6 +158,13 @@ export class Table<V> implements Iterable<readonly [string, V]> {
   /** Yields the values of `withPrefix`. */
   *valuesWithPrefix(prefix: string, from = ""): Generator<V> {
     for (const [, value] of this.withPrefix(prefix, from)) yield value
+  }
+
+  /** The wanted values whose keys begin with `prefix`, in order. It is several times faster than a loop over `valuesWithPrefix`. */
+  filter(isWanted: (value: V) => boolean, prefix = ""): Array<V> {
+    const found: Array<V> = []
+    collectValues(this.root, prefix, isWanted, found)
+    return found
   }
 
   sorted(): ReadonlyArray<readonly [key: string, value: V]> {

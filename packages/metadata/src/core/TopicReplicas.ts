@@ -9,6 +9,7 @@ import { changed, groupOf, groupsOf, isAlive, isImplicit, isOffline, newGroup, s
 import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 import { spread } from "./Placement.js"
+import { internalTopics, partitionCountsByGroup, topicsWithCopies, topicsWithReplicas } from "./topicSummaries.js"
 import { checkInt, invalid, invalidBecause } from "./validate.js"
 
 type Assignment = ReadonlyArray<ReadonlyArray<number>>
@@ -103,8 +104,8 @@ export const replicasOnceAssigned = (image: Image, { engine }: Topic): number | 
 
 /** The dedicated groups that no topic uses. */
 const unusedOf = (image: Image, among: ReadonlyArray<ShardGroup>): ReadonlyArray<ShardGroup> => {
-  const used = new Set<number>()
-  for (const { copies = [], owners = [] } of image.topicsByName.values()) {
+  const used = new Set(partitionCountsByGroup(image).keys())
+  for (const { copies = [], owners = [] } of [...internalTopics(image), ...topicsWithCopies(image)]) {
     for (const groupId of owners) used.add(groupId)
     for (const { groupId } of copies) used.add(groupId)
   }
@@ -150,7 +151,7 @@ export const chosenReplicas = (topics: Iterable<Pick<Topic, "owners" | "replicas
 
 /** The groups of a topic once it has chosen anew. None gets fewer replicas than anything else in it needs. */
 export const resized = (image: Image, topic: Topic, replicas: number): ReadonlyArray<ShardGroup> => {
-  const others = chosenReplicas([...image.topicsByName.values()].filter(({ topicId }) => topicId !== topic.topicId))
+  const others = chosenReplicas(topicsWithReplicas(image).filter(({ topicId }) => topicId !== topic.topicId))
   return groupsOf(image).flatMap((group) => {
     if (isImplicit(group) || topic.owners?.includes(group.groupId) !== true) return []
     const copies = Math.max(replicas, others.get(group.groupId) ?? 1, group.isDedicated ? 1 : (usualCopiesOf(image) ?? 1))

@@ -47,7 +47,7 @@ export const withStreams = (image: Image, topic: Topic, chosen: ReadonlyArray<nu
   if (slots === undefined) return chosen
   if (topic === slots) {
     const groups = [...chosen]
-    for (const one of image.topicsByName.values()) {
+    for (const one of image.topicsByName.filter(({ tenant }) => image.amqpByKey.sizeOf(tenant) > 0)) {
       const [queue, owner] = [queueOf(image, one), groupOf(image, ownerOf(image, one, 0))]
       // A dedicated group takes no virtual host, so there the topic only shares its name with a queue.
       if (queue !== undefined && queue.placement === undefined && owner?.isDedicated === false)

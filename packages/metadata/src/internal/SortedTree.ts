@@ -160,6 +160,21 @@ export const withConvertedValues = ({ isLeaf, items, keys }: TreeNode, convert: 
     items.map((item) => (isLeaf ? convert(item as never) : withConvertedValues(item as TreeNode, convert)))
   )
 
+/** Adds the wanted values whose keys begin with `prefix` to `found`, in order. It compares keys only at the two ends of their range. */
+export const collectValues = (
+  { isLeaf, items, keys }: TreeNode,
+  prefix: string,
+  isWanted: (value: never) => boolean,
+  found: Array<unknown>
+): void => {
+  const first = prefix === "" ? 0 : Math.max(0, floorOf(keys, prefix))
+  const matches = (at: number) => prefix === "" || keys[at]?.startsWith(prefix) === true
+  for (let at = first; at < keys.length && (at === first || matches(at)); at++) {
+    if (!isLeaf) collectValues(items[at] as TreeNode, matches(at) && matches(at + 1) ? "" : prefix, isWanted, found)
+    else if (matches(at) && isWanted(items[at] as never)) found.push(items[at])
+  }
+}
+
 /** Yields the leaves in order, beginning with the one in which `from` belongs. */
 export function* leavesOf(node: TreeNode, from = ""): Generator<TreeNode> {
   if (node.isLeaf) yield node

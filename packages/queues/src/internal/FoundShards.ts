@@ -56,9 +56,8 @@ export class FoundShards {
       const all: Array<FoundShard> = []
       for (const engine of new Set([usual, ...engines])) {
         const listed = yield* Effect.either(engine.list)
-        if (listed._tag === "Right") {
-          for (const id of listed.right) if (isOfQueue(id)) all.push({ engine, id })
-        } else if (engine === usual) return yield* listed.left
+        if (listed._tag === "Right") yield* visitInSteps(listed.right, (id) => isOfQueue(id) && all.push({ engine, id }))
+        else if (engine === usual) return yield* listed.left
         else this.unlisted.add(engine)
       }
       const dead: Array<FoundShard> = []

@@ -5,7 +5,7 @@ import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { mayReadTopic, mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { catchUp } from "@effectmq/metadata/catchUp"
 import { type ControllerService, stamp } from "@effectmq/metadata/Controller"
-import { identityOf, topicOf, topicWithId } from "@effectmq/metadata/core/Image"
+import { identityOf, nameKey, topicOf, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -77,9 +77,7 @@ export class Topics {
   }
 
   all(tenant: string): ReadonlyArray<Topic> {
-    return [...this.metadata.image().topicsByName.values()].filter(
-      (topic) => topic.tenant === tenant && !isReservedTopic(topic.name)
-    )
+    return this.metadata.image().topicsByName.filter(({ name }) => !isReservedTopic(name), nameKey(tenant, ""))
   }
 
   visible(client: Client, name: string): Topic {

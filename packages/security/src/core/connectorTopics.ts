@@ -2,6 +2,7 @@
  * The topics that belong to connectors: `connector.<name>` and `connector.<name>.dead`. Users may have other topics with such names.
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
 import { connectorSetting, anyConnectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
@@ -12,16 +13,9 @@ export const mayBeConnectorTopic = (name: string): boolean => name.startsWith(ow
 export const hasConnectorMark = (topic: Topic | undefined): boolean =>
   topic?.settings?.some(({ key }) => key === connectorSetting) === true
 
-/** By the table of topics, which is another object when one changes. */
-const markedTenantsByTopics = new WeakMap<object, ReadonlySet<string>>()
+const markedTopics = topicsWhere(hasConnectorMark)
 
-const hasMarkedTopic = ({ topicsByName }: Image, tenant: string): boolean => {
-  const tenants =
-    markedTenantsByTopics.get(topicsByName) ??
-    new Set([...topicsByName.values()].filter(hasConnectorMark).map((topic) => topic.tenant))
-  markedTenantsByTopics.set(topicsByName, tenants)
-  return tenants.has(tenant)
-}
+const hasMarkedTopic = (image: Image, tenant: string): boolean => markedTopics(image).some((topic) => topic.tenant === tenant)
 
 /** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */
 export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean => {

@@ -6,6 +6,7 @@ import { DeduplicatingShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { has } from "@effectmq/metadata/core/Placement"
+import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
@@ -64,8 +65,7 @@ export const activateSources = (group: ActiveGroup) =>
     const review = (sources: SourceTable, image: Image) =>
       Effect.gen(function* () {
         const destinations = sources.destinations()
-        if (destinations.length === 0) return
-        const topicsById = new Map(Array.from(image.topicsByName.values(), (topic) => [topic.topicId, topic]))
+        const topicsById = topicsWithIds(image, new Set(destinations.map(({ name }) => Number.parseInt(name, 10))))
         for (const destination of destinations) {
           const [topicId, , partition] = destination.name.split("/").map(Number)
           const topic = topicsById.get(topicId)

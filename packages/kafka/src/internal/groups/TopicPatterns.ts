@@ -11,7 +11,8 @@ import type { GroupTopic, GroupTopics } from "./core/PartitionKey.js"
 
 interface Matched {
   readonly expression: RE2JS
-  names: ReadonlySet<string>
+  /** The topics that the pattern was last run on. Both lists are in the order of names. */
+  tried: ReadonlyArray<GroupTopic>
   matches: ReadonlyArray<string>
 }
 
@@ -19,7 +20,6 @@ interface Matched {
 const keptMax = 256
 
 const keptByTenant = new WeakMap<GroupTopics, Map<string, Matched>>()
-const namesByList = new WeakMap<ReadonlyArray<GroupTopic>, ReadonlySet<string>>()
 
 /** Fails with what is wrong with the pattern. */
 export const compilePattern = (pattern: string): Effect.Effect<RE2JS, string> =>
@@ -38,24 +38,25 @@ export const matchTopics = Effect.fnUntraced(function* (call: Call, pattern: str
   const { topics } = call.client
   const kept = keptByTenant.get(topics) ?? new Map<string, Matched>()
   keptByTenant.set(topics, kept)
-  const matched = kept.get(pattern) ?? { expression: yield* compilePattern(pattern), names: new Set(), matches: [] }
+  const matched = kept.get(pattern) ?? { expression: yield* compilePattern(pattern), tried: [], matches: [] }
   kept.delete(pattern)
   kept.set(pattern, matched)
   if (kept.size > keptMax) kept.delete(kept.keys().next().value as string)
 
   const list = topics.list()
-  const names = namesByList.get(list) ?? new Set(list.map(({ name }) => name))
-  namesByList.set(list, names)
-  if (matched.names === names) return matched.matches
-  const { expression, names: tried } = matched
-  const before = new Set(matched.matches)
+  const { expression, matches: before, tried } = matched
+  if (tried === list) return before
   const matches: Array<string> = []
-  for (const name of names) {
-    if (tried.has(name) ? before.has(name) : expression.matches(name)) matches.push(name)
-    const units = tried.has(name) ? 1 : 1 + ((name.length * expression.programSize()) >> 3)
+  let [triedAt, matchAt] = [0, 0]
+  for (const { name } of list) {
+    while (triedAt < tried.length && tried[triedAt].name < name) triedAt++
+    while (matchAt < before.length && before[matchAt] < name) matchAt++
+    const isTried = tried[triedAt]?.name === name
+    if (isTried ? before[matchAt] === name : expression.matches(name)) matches.push(name)
+    const units = isTried ? 1 : 1 + ((name.length * expression.programSize()) >> 3)
     if (call.session.budget.charge(units)) yield* nextTurn(call)
   }
-  matched.names = names
+  matched.tried = list
   matched.matches = matches
   return matches
 })

@@ -21,6 +21,7 @@ import * as FiberId from "effect/FiberId"
 import type { Partition, PartitionWatcher } from "../../topics/Partition.js"
 import { TimestampSearch } from "../../topics/timestamps.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
+import { LazySet } from "../LazyCollections.js"
 
 export interface ShareHost {
   settings(): ShareSettings
@@ -63,10 +64,10 @@ export class SharePartition {
   /** A consumer has come since the last load: an operator may have reset the group before. */
   private isDoubtful = true
   private readonly users = new Set<object>()
-  private readonly watchers = new Set<PartitionWatcher>()
+  private readonly watchers = new LazySet<PartitionWatcher>()
   private readonly reading = inTurns(1)
   private readonly calling = inTurns(1)
-  private readonly committed: CommittedReader
+  private reader: CommittedReader | undefined
   private loading: Deferred.Deferred<ShareRefusal | undefined> | undefined
   /** `loading` waits for its turn. */
   private isLoadWaiting = false
@@ -79,8 +80,12 @@ export class SharePartition {
   constructor(
     readonly partition: Partition,
     private readonly host: ShareHost
-  ) {
-    this.committed = new CommittedReader(partition.shard)
+  ) {}
+
+  /** Only a group that reads committed records needs it. */
+  private get committed(): CommittedReader {
+    this.reader ??= new CommittedReader(this.partition.shard)
+    return this.reader
   }
 
   enter(user: object): void {

@@ -82,10 +82,10 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
       let bytesMax = Math.min(poll.bytesMax, Math.floor(memory.freeBytes * freeMemoryShare))
       let isDue = false
       hasChanged = false
-      const places = [...session.fetched]
+      const [keys, places] = [[...session.fetched.keys()], [...session.fetched.values()]]
       let loadedUntil = 0
       for (let at = 0; at < places.length; at++) {
-        const [key, place] = places[at]
+        const [key, place] = [keys[at], places[at]]
         if (polled.has(key)) continue
         yield* charge(call, 8)
         const share = yield* session.open(place, call)
@@ -98,7 +98,8 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
           // The locks of the acquired records must not run out while very many other partitions are loaded.
           if (loadedUntil > 0 && recordsMax < poll.recordsMax && performance.now() >= deadlineMs) break
           loadedUntil = at + limits.shareCallsMax
-          yield* loadTogether(session, places.slice(at, loadedUntil), polled, settings, call)
+          const next = places.slice(at, loadedUntil).map((one, index) => [keys[at + index], one] as const)
+          yield* loadTogether(session, next, polled, settings, call)
           if (polled.has(key)) continue
         }
         if (!watched.has(share)) share.watch(watcher)

@@ -16,7 +16,7 @@ export interface GroupTopic {
 export interface GroupTopics {
   readonly tenantCreatedAtMs?: number | undefined
   get(name: string): GroupTopic | undefined
-  /** The same array until a topic changes. */
+  /** In the order of names. It is the same array until a topic changes. */
   list(): ReadonlyArray<GroupTopic>
 }
 
