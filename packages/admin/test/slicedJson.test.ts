@@ -59,6 +59,14 @@ it("writes long answers as plain JSON, which a view reads in parts that are cut 
   expect(stringifyWithBigInts(parseWithBigInts(await textOf(encodeObject({ absent: undefined, ...file }))))).toBe(text)
 })
 
+it("writes the long lists inside a short list in slices", async () => {
+  const group = { members: [{ id: 1, queues }, {}, { id: 2, queues: queues.slice(0, 10) }], state: "stable" }
+  const whole = stringifyWithBigInts(group)
+  const fragments = await runAll(Stream.map(encodeObject(group), (take) => String(take())))
+  expect(stringifyWithBigInts(parseWithBigInts(fragments.join("")))).toBe(whole)
+  expect(Math.max(...fragments.map(({ length }) => length))).toBeLessThan(whole.length / 5)
+})
+
 it.each([0, 1, 2000, 2001, 5200])("writes a stream of %i items as it writes their array", async (count) => {
   const items = Array.from({ length: count }, (_, at) => at)
   const [ofArray, ofStream] = [encodeObject({ items }), encodeObject({ items: Stream.fromIterable(items) })]

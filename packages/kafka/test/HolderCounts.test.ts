@@ -6,7 +6,7 @@ import { below } from "./support/randomMessage.js"
 
 it("a partition is held until its last holder is removed", () => {
   const random = new SeededRandom(1)
-  const keys = [1, 2 ** 30].flatMap((topicId) => Array.from({ length: 20 }, (_, index) => partitionKey(topicId, index)))
+  const keys = [1, 2, 17, 2 ** 30].flatMap((topicId) => Array.from({ length: 20 }, (_, index) => partitionKey(topicId, index)))
   const [holders, counts] = [new HolderCounts(), keys.map(() => 0)]
   for (let step = 0; step < 2000; step++) {
     const at = below(random, keys.length)

@@ -13,6 +13,11 @@ import {
 
 const keyOf = (number: number): string => (number === 0 ? "/" : `${"ab"[number % 2]}/${number}`)
 const inOrder = (model: Map<string, number>) => [...model].sort(([left], [right]) => (left < right ? -1 : 1))
+const isEven = (value: number) => value % 2 === 0
+const evenValuesOf = Table.summary(
+  (values: ReadonlyArray<number>) => values.filter(isEven),
+  (parts) => parts.flat()
+)
 
 it("agrees with a sorted map after runs of changes, and leaves its earlier versions unchanged", () => {
   const run = fc.record({ isSet: fc.boolean(), from: fc.nat(3000), count: fc.nat(3000), stride: fc.constantFrom(1, 7, 2999) })
@@ -36,6 +41,9 @@ it("agrees with a sorted map after runs of changes, and leaves its earlier versi
       const ofA = inOrder(model).filter(([key]) => key.startsWith("a/"))
       expect([table.size, table.sizeOf("a")]).toEqual([model.size, ofA.length])
       expect([...table.withPrefix("a/", String(sought))].join()).toBe(ofA.filter(([key]) => key >= `a/${sought}`).join())
+      for (const prefix of ["", "a/", "b/1", `a/${sought}`, "0", "c"])
+        expect(table.filter(isEven, prefix).join()).toBe([...table.valuesWithPrefix(prefix)].filter(isEven).join())
+      for (const [version] of versions) expect(evenValuesOf(version).join()).toBe([...version.values()].filter(isEven).join())
     }),
     { seed: 69, numRuns: 30 }
   )

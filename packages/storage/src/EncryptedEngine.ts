@@ -2,6 +2,7 @@
  * Encryption at rest for any engine: it gets batches as `Envelope` describes them, so its log, segments, indexes, objects, caches, tier and
  * backups hold no key, value or header of a record. See docs/adr/0014-encryption-at-rest.md.
  */
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import { tierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as Context from "effect/Context"
@@ -64,7 +65,7 @@ export const make = (engine: ShardEngineService) =>
     const indexes = new KeyIndexes()
     const recent = new RecentBatches()
     yield* Effect.sync(trimFrames).pipe(Effect.delay(trimMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
-    const wrappers = new WeakMap<Shard, Shard>()
+    const wrappers = new LargeWeakMap<Shard, Shard>(byShardId)
     yield* keyring.register({
       name: engine.name,
       isShared: engine.keys !== undefined,

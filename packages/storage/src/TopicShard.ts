@@ -2,6 +2,7 @@
  * How the shards of a topic are kept, as the metadata say it: the fields of the topic, and those of its settings that storage acts on.
  * Every partition of a topic is opened here, because opening a shard also gives it the options of the caller.
  */
+import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { compacts, type Shard, type ShardOptions } from "./Shard.js"
@@ -72,7 +73,7 @@ export const isCompactionPaused = ({ cleanup, copies }: Topic, partition: number
   compacts(cleanup) && copies?.some((copy) => copy.partition === partition && copy.from !== undefined) === true
 
 /** Engines keep the options of each shard, so the partitions of a topic share one object. */
-const optionsByTopic = new WeakMap<Topic, TopicShardOptions>()
+const optionsByTopic = new LargeWeakMap<Topic, TopicShardOptions>(byTopicId)
 
 const partitionOptionsOf = (topic: Topic, partition: number): TopicShardOptions => {
   const options = optionsByTopic.get(topic) ?? shardOptionsOf(topic)

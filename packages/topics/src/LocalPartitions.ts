@@ -6,6 +6,7 @@ import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
+import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
@@ -66,11 +67,16 @@ const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Ef
 export const localPartitions = Effect.gen(function* () {
   const metadata = yield* Metadata
   const groups = yield* register(({ groupId, ownership }) =>
-    Effect.map(ShardEngines, (engines) => ({ engines, groupId, ownership, shardsByTopic: new WeakMap<Topic, Array<Shard>>() }))
+    Effect.map(ShardEngines, (engines) => ({
+      engines,
+      groupId,
+      ownership,
+      shardsByTopic: new LargeWeakMap<Topic, Array<Shard>>(byTopicId)
+    }))
   )
   type Group = NonNullable<ReturnType<typeof groups.get>>
   const appends = new ForwardedAppends()
-  const readersByShard = new WeakMap<Shard, CommittedReader>()
+  const readersByShard = new LargeWeakMap<Shard, CommittedReader>(byShardId)
   const inTurn = inTurns(readsAtOnceMax)
 
   const fetch = (shard: Shard, { bytesMax, from, waitMs }: typeof Fetch.payloadSchema.Type) =>

@@ -18,6 +18,7 @@ import * as FiberSet from "effect/FiberSet"
 import { latestOf } from "./internal/latestOf.js"
 import { ShardWriter } from "./ShardWriter.js"
 import { systemTime } from "@effectmq/queues/Time"
+import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { allLocal, topicPartitions } from "./TopicPartitions.js"
 import type { LogRecord } from "./LogRecord.js"
 
@@ -60,7 +61,7 @@ const keyOf = ({ topicId }: Topic, partition: number): number => topicId * 2 ** 
 
 export class PartitionWriters {
   /** A topic that changes is another object, and is opened anew. */
-  private readonly lanesByTopic = new WeakMap<Topic, Array<Lane | undefined>>()
+  private readonly lanesByTopic = new LargeWeakMap<Topic, Array<Lane | undefined>>(byTopicId)
   /** The newest lane of each partition that has unanswered appends. */
   private readonly busyByPartition = new Map<number, Lane>()
 

@@ -67,11 +67,15 @@ const spread = async (run, count) => {
   await run.crash(async () => kafka.offsets(await kafka.partitions()))
 }
 
+/** The members of these cases send no heartbeats during other steps, which take minutes on a busy machine. */
+const keepMembers = (kafka, groupId, type) => kafka.configureGroup(groupId, `${type.toLowerCase()}.session.timeout.ms`, 1_800_000)
+
 /** One member takes all partitions, gives half of them to a second one, and takes them back. */
 const rebalance = async (run, kafka, all, { name, subscription, type }) => {
   const step = (what, work) => run.step(`${name}: ${what}`, work)
   const groupId = name.replaceAll(" ", "-")
   const [first, second] = ["first", "second"].map((memberId) => new GroupMember(kafka, { groupId, memberId, subscription, type }))
+  await keepMembers(kafka, groupId, type)
   await step("join", () => first.sendAllFields())
   await step("receive the assignment", () => first.untilAssigned(all.length))
   if (type === "Consumer") {
@@ -114,6 +118,7 @@ const members = (partitionsPerTopic) => async (run, count) => {
   await run.step("end offsets of all", () => kafka.offsets(all))
   await run.step("empty fetch from all", () => kafka.fetch(all, 0, 100))
   const member = new GroupMember(kafka, { groupId: "kept", memberId: "only", subscription: byName, type: "Consumer" })
+  await keepMembers(kafka, member.groupId, member.type)
   await member.sendAllFields()
   await member.untilAssigned(all.length)
   await run.read("/metrics", "/topics", "/groups", "/backlog", "/status")
@@ -133,6 +138,7 @@ const shares = async (run, count) => {
   const groupId = "workers"
   const setLockMs = (lockMs) => kafka.configureGroup(groupId, "share.record.lock.duration.ms", lockMs)
   await setLockMs(600_000)
+  await keepMembers(kafka, groupId, "Share")
   const member = new GroupMember(kafka, {
     groupId,
     memberId: "only",

@@ -7,6 +7,7 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -64,7 +65,7 @@ const make = (group: Group) =>
 
     const scope = yield* Effect.scope
     /** Callers compare shards by identity, so each opening of a shard must return the same object. */
-    const servedByShard = new WeakMap<Shard, Shard>()
+    const servedByShard = new LargeWeakMap<Shard, Shard>(byShardId)
 
     const serveOnFullDisk = (shard: Shard, key: string, history: StoredHistory) =>
       Effect.suspend(() => {

@@ -5,6 +5,7 @@
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { readOnlyReasonOf } from "@effectmq/metadata/MirroredTopics"
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { isCopy } from "@effectmq/storage/CopiedWrites"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
@@ -61,7 +62,7 @@ const make = Effect.gen(function* () {
   const metadata = yield* Metadata
   const engines = yield* ShardEngines
   /** Callers compare shards by identity, so each opening of a shard must return the same object. */
-  const guardedByShard = new WeakMap<Shard, Shard>()
+  const guardedByShard = new LargeWeakMap<Shard, Shard>(byShardId)
   const guardShard = (shard: Shard): Shard => {
     const guarded = guardedByShard.get(shard) ?? new GuardedShard(shard, metadata)
     guardedByShard.set(shard, guarded)

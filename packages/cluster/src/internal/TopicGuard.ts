@@ -11,6 +11,7 @@ import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -40,7 +41,7 @@ export class TopicGuard {
   /** Openings and removals that have begun. */
   private readonly callsByKey = new Map<string, number>()
   /** The partitions of a topic share their options below this guard too. */
-  private readonly plainOptions = new WeakMap<TopicShardOptions, ShardOptions>()
+  private readonly plainOptions = new LargeWeakMap<TopicShardOptions, ShardOptions>(byTopicId)
   /** The topics at the last search that found no stale name. Only a change of topics makes a name stale. */
   private cleanTopics: Image["topicsByName"] | undefined
 

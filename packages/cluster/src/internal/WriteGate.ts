@@ -1,6 +1,7 @@
 /**
  * Stands between one activation of a group and its engines. Once it is closed, nothing that is left of the activation can change a shard.
  */
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { passBorrowing } from "@effectmq/storage/BorrowedRead"
 import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
@@ -99,7 +100,7 @@ export class WriteGate {
   /** Called with the bytes of each append and each read. */
   onTraffic: ((bytes: number) => void) | undefined
   private readonly localWrites = { open: 0 }
-  private readonly gated = new WeakMap<Shard, Shard>()
+  private readonly gated = new LargeWeakMap<Shard, Shard>(byShardId)
 
   /** Whether an append to a local engine is unfinished. A shared store fences its former writers by itself. */
   get isWriting(): boolean {

@@ -17,8 +17,8 @@ import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } fro
 import { Shares } from "../internal/shares/Shares.js"
 import {
   acknowledgeAll,
-  acknowledgedPlaces,
   currentLeader,
+  hasAcknowledgements,
   nodeEndpoints,
   responsesOf,
   sessionTooLarge
@@ -75,7 +75,7 @@ const waitMsMax = 300_000
 const placeUnits = 8
 
 const problemOf = (request: RequestOf<typeof table>): Outcome | undefined =>
-  request.shareSessionEpoch === sessionEpochs.open && acknowledgedPlaces(request).length > 0
+  request.shareSessionEpoch === sessionEpochs.open && hasAcknowledgements(request)
     ? failed(ErrorCode.invalidRequest, "the request that opens a session cannot acknowledge")
     : undefined
 
@@ -137,7 +137,8 @@ export const shareFetch = api(
           return placeUnits
         })
         let sizeBytes = 0
-        yield* visitInTurns(call, [...polled], ([key, { place, result }]) => {
+        yield* visitInTurns(call, [...polled.values()], ({ place, result }) => {
+          const key = placeKey(place)
           if (result instanceof Acquired) {
             const acquiredRecords = result.runs.map(({ deliveryCount, from, to }) => ({
               firstOffset: from,

@@ -5,7 +5,7 @@
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { forEachInSteps, nextTurn, repeatEvery } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, inSteps, repeatEvery } from "@effectmq/schemas/Ticks"
 import { shardGroupOf } from "./GroupSlots.js"
 import { Coordinators, type HostedCoordinator } from "../internal/Coordinators.js"
 import * as FiberSet from "effect/FiberSet"
@@ -29,8 +29,6 @@ import { coordinatorOf, offsetsTopic } from "./GroupSlots.js"
 import { GroupOperations, type PendingLookup } from "./GroupOperations.js"
 
 const maintainIntervalMs = 5000
-/** The size of about 7,000 offsets. */
-const largeGroupBytes = 1024 * 1024
 
 export interface GroupsOptions {
   readonly engine: EngineName
@@ -66,11 +64,22 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
     const forgetTopics = (tenant: string, coordinator: GroupCoordinator) => {
       const isGone = deletedTopicTest(metadata, tenant)
       const groups = [...coordinator.groups()]
-      // The look at a large group gets a turn of its own.
-      const look = (one: Group) => {
-        const forget = Effect.sync(() => coordinator.forgetTopics(isGone, [one]))
-        return one.offsets.sizeBytes < largeGroupBytes ? forget : Effect.zipRight(nextTurn, Effect.zipRight(forget, nextTurn))
+      // A group may have offsets in 100,000 topics, so the deleted ones are found in steps.
+      function* goneTopicsOf({ offsets }: Group): Generator<void, ReadonlySet<string>> {
+        const names = new Set<string>()
+        for (const [name, committedByPartition] of offsets.topics()) {
+          for (const committed of committedByPartition.values()) if (isGone(name, committed)) names.add(name)
+          yield
+        }
+        return names
       }
+      const look = (one: Group) =>
+        Effect.map(
+          inSteps(() => goneTopicsOf(one)),
+          (names) => {
+            if (names.size > 0) coordinator.forgetTopics((name, committed) => names.has(name) && isGone(name, committed), [one])
+          }
+        )
       return forEachInSteps(groups, look)
     }
 

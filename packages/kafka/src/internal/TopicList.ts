@@ -25,6 +25,8 @@ export class TopicList {
   /** Only clients that name topics by id need it. */
   private topicsById: Map<number, Topic> | undefined
   private sorted: Array<Topic> | undefined
+  /** Of the topics in `sorted`. */
+  private partitions = 0
   /** A caller may hold `sorted`, and takes another array as the sign of a change. */
   private isLent = false
 
@@ -34,9 +36,21 @@ export class TopicList {
   all(image: Image): ReadonlyArray<Topic> {
     this.dropIfOutdated(image)
     this.isLent = true
+    if (this.sorted !== undefined) return this.sorted
+    this.partitions = 0
+    const count = ({ name, partitions }: Topic): boolean => {
+      if (isReservedTopic(name)) return false
+      this.partitions += partitions
+      return true
+    }
     // The table is in the order of names.
-    this.sorted ??= image.topicsByName.filter(({ name }) => !isReservedTopic(name), nameKey(this.tenant, ""))
+    this.sorted = image.topicsByName.filter(count, nameKey(this.tenant, ""))
     return this.sorted
+  }
+
+  partitionCount(image: Image): number {
+    this.all(image)
+    return this.partitions
   }
 
   withId(image: Image, topicId: number): Topic | undefined {
@@ -59,6 +73,7 @@ export class TopicList {
       else this.topicsById?.set(topicId, now)
       this.sorted = isLarge ? undefined : this.isLent ? this.sorted?.slice() : this.sorted
       this.isLent = false
+      this.partitions += (now?.partitions ?? 0) - (old?.partitions ?? 0)
       this.sorted?.splice(positionOf(this.sorted, name), old === undefined ? 0 : 1, ...(now === undefined ? [] : [now]))
     }
     for (const topic of removed.values()) replace(topic, undefined)

@@ -84,6 +84,11 @@ export class TenantTopics {
     return this.listed.all(this.metadata.image())
   }
 
+  /** The number of partitions of the listed topics. */
+  get partitionCount(): number {
+    return this.listed.partitionCount(this.metadata.image())
+  }
+
   byUuid(uuid: string): Topic | undefined {
     const topicId = topicIdOf(this.uuidPrefix(), uuid)
     return topicId === undefined ? undefined : this.byId(topicId)
@@ -160,6 +165,15 @@ export class TenantTopics {
       }
       if (partitions.every((partition) => partition === undefined)) this.partitionsByTopic.delete(name)
     }
+  }
+
+  /** Closes the partitions that a change of the shard groups has taken from this node. It looks up only the topics that have one. */
+  closeRegrouped(): void {
+    const hasLeft = (partition: Partition | undefined) =>
+      partition !== undefined && this.groupOf(partition.topic, partition.index) !== partition.group
+    this.partitionsByTopic.forEach((partitions, name) => {
+      if (partitions.some(hasLeft)) this.closeDeparted([name])
+    })
   }
 
   /** Keeps the list of topics up to date without sorting it again, and drops the producers of partitions that were deleted or have changed their group. */

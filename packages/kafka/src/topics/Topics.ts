@@ -94,8 +94,8 @@ const make = (given: Options<TopicsOptions>) =>
       const mayAllDepart = haveGroupsChanged(before, after) && placementOf(before) !== placementOf(after)
       for (const topics of topicsByTenant.values()) topics.follow(delta)
       // The rest waits behind partitions that are being opened. Records for a new topic must not reach its predecessor meanwhile.
-      if (mayAllDepart) for (const topics of topicsByTenant.values()) topics.closeDeparted()
-      else for (const [tenant, names] of namesByTenant) topicsByTenant.get(tenant)?.closeDeparted(names)
+      for (const [tenant, names] of namesByTenant) topicsByTenant.get(tenant)?.closeDeparted(names)
+      if (mayAllDepart) for (const topics of topicsByTenant.values()) topics.closeRegrouped()
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
       for (const [tenant, names] of namesByTenant) {
         const follow = Effect.catchAll(topicsByTenant.get(tenant)?.applyChanges(names) ?? Effect.void, (error) =>

@@ -9,6 +9,7 @@ import { has } from "@effectmq/metadata/core/Placement"
 import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -39,7 +40,7 @@ export const activateSources = (group: ActiveGroup) =>
     // The creation of the table's shard is not interrupted when the group leaves, because appends wait for its outcome.
     const runToEnd = Runtime.runFork(yield* Effect.runtime<never>())
     const opening = inTurns(1)
-    let openedByShard = new WeakMap<Shard, DeduplicatingShard>()
+    let openedByShard = new LargeWeakMap<Shard, DeduplicatingShard>(byShardId)
     let opened: SourceTable | undefined
 
     const openTable = Effect.gen(function* () {
@@ -96,7 +97,7 @@ export const activateSources = (group: ActiveGroup) =>
           const sources = yield* table
           yield* sources.import(nameOf(topic, partition), state)
           // A partition in a shared store may still be open here from an earlier stay.
-          openedByShard = new WeakMap()
+          openedByShard = new LargeWeakMap(byShardId)
         })
     })
     return deduplicate

@@ -14,7 +14,10 @@ import type { GroupTopics } from "./core/PartitionKey.js"
 type Commits = ReadonlyArray<OffsetPlace & { readonly committed: CommittedOffset; readonly record?: object | undefined }>
 
 /** `runInSteps` never pauses within 32 steps, so the largest commit of a transaction, about 32,000 offsets, appears at once. */
-const offsetsPerStep = 1024
+const offsetsAtOnceMax = 32 * 1024
+
+/** A commit that cannot appear at once has short steps, so that its first turn is no longer than the others. */
+const offsetsPerStepOf = ({ length }: Commits): number => (length <= offsetsAtOnceMax ? offsetsAtOnceMax / 32 : 128)
 
 export class CommitApplier {
   private readonly jobsByGroup = new Map<CountedGroup, Generator<void>>()
@@ -54,7 +57,7 @@ export class CommitApplier {
       const { committed, partition, topic } = commits[at]
       // The deletion of a topic does not see a commit that is being written. The next start removes its record.
       if (this.topics.get(topic)?.topicId === topicIds[at]) group.offsets.set(topic, partition, committed)
-      if ((at + 1) % offsetsPerStep === 0) yield
+      if ((at + 1) % offsetsPerStepOf(commits) === 0) yield
     }
     this.jobsByGroup.delete(group)
     this.memory.countOffsets(group)

@@ -3,7 +3,8 @@
  * A reader serves one pass over the groups, because it keeps the offsets that it has seen.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import type { CommittedOffset } from "../../groups/core/GroupRecords.js"
@@ -101,7 +102,8 @@ export class LagReader {
       const partitions: Array<PartitionProgress> = []
       const unavailable: Array<Unavailable> = []
       let totalLag = 0
-      for (const topic of [...group.offsets.topics().keys()].sort()) {
+      const names = [...group.offsets.topics().keys()]
+      for (const topic of yield* inSteps(() => sortInSteps(names, (left, right) => (left < right ? -1 : 1)))) {
         const ends = this.endsOf(topic)
         for (const [partition, found] of ends.entries()) {
           const committed = group.offsets.get(topic, partition)

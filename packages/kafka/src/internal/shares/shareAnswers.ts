@@ -10,7 +10,7 @@ import { failed, type Outcome } from "../admin/Administration.js"
 import { elementsAtOnceMax, encodeInSteps } from "../encodeInSteps.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
 import { logged } from "../logged.js"
-import { forEachInTurns } from "../turns.js"
+import { forEachInTurns, runInTurns, visitInTurns } from "../turns.js"
 import type { AcknowledgementBatch } from "./core/settlements.js"
 import type { SharePlace, ShareSession } from "./ShareSession.js"
 
@@ -31,10 +31,22 @@ export interface Acknowledging {
   }>
 }
 
-export const acknowledgedPlaces = ({ topics }: Acknowledging) =>
-  topics.flatMap(({ partitions, topicId }) =>
-    partitions.filter((one) => one.acknowledgementBatches.length > 0).map((partition) => ({ topicId, ...partition }))
-  )
+export const hasAcknowledgements = ({ topics }: Acknowledging): boolean =>
+  topics.some(({ partitions }) => partitions.some((one) => one.acknowledgementBatches.length > 0))
+
+/** Work units of listing a partition. */
+const listUnits = 2
+
+function* acknowledgedPlaces({ topics }: Acknowledging) {
+  const places: Array<SharePlace & { readonly acknowledgementBatches: ReadonlyArray<AcknowledgementBatch> }> = []
+  for (const { partitions, topicId } of topics) {
+    for (const { acknowledgementBatches, partitionIndex } of partitions) {
+      if (acknowledgementBatches.length > 0) places.push({ topicId, partitionIndex, acknowledgementBatches })
+      yield listUnits
+    }
+  }
+  return places
+}
 
 /** Applies them now. The inner Effect waits until all are stored. */
 export const acknowledgeAll = (
@@ -44,10 +56,12 @@ export const acknowledgeAll = (
   call: Call,
   api: { readonly name: string }
 ): Effect.Effect<Effect.Effect<ReadonlyArray<SharePlace & Outcome>>> =>
-  forEachInTurns(call, acknowledgedPlaces(request), (place) =>
-    Effect.map(
-      session.acknowledge(place, request.isRenewAck, settings, call),
-      Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
+  Effect.flatMap(runInTurns(call, acknowledgedPlaces(request)), (places) =>
+    forEachInTurns(call, places, (place) =>
+      Effect.map(
+        session.acknowledge(place, request.isRenewAck, settings, call),
+        Effect.map((outcome) => ({ topicId: place.topicId, partitionIndex: place.partitionIndex, ...logged(call, api, outcome) }))
+      )
     )
   ).pipe(Effect.map((storing) => forEachInTurns(call, storing, (stored) => stored)))
 
@@ -58,11 +72,14 @@ export const responsesOf = <A extends SharePlace>(
   answers: ReadonlyArray<A>
 ): Effect.Effect<ReadonlyArray<{ topicId: string; partitions: Array<A> }>> => {
   const byTopic = new Map<string, { topicId: string; partitions: Array<A> }>()
-  for (const answer of answers) {
+  const grouping = visitInTurns(call, answers, (answer) => {
     const topic = byTopic.get(answer.topicId) ?? { topicId: answer.topicId, partitions: [] }
     byTopic.set(answer.topicId, topic)
     topic.partitions.push(answer)
-  }
-  const topics = [...byTopic.values()]
-  return answers.length <= elementsAtOnceMax ? Effect.succeed(topics) : encodeInSteps(call, table, ["responses"], topics)
+    return listUnits
+  })
+  return Effect.flatMap(grouping, () => {
+    const topics = [...byTopic.values()]
+    return answers.length <= elementsAtOnceMax ? Effect.succeed(topics) : encodeInSteps(call, table, ["responses"], topics)
+  })
 }

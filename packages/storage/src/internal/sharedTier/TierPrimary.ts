@@ -6,6 +6,7 @@
  * - An object is committed as `coming` before its upload starts, and only the call that has uploaded it commits it as `there`.
  * - `step` and `reencrypt` must not overlap, so at most one upload is running.
  */
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import type { Steps } from "@effectmq/schemas/Ticks"
@@ -76,7 +77,7 @@ class PrimaryShard extends ForwardingShard {
 export class TierPrimary {
   readonly engine: ShardEngineService
   readonly writer: CatalogWriter
-  private readonly wrappers = new WeakMap<Shard, Shard>()
+  private readonly wrappers = new LargeWeakMap<Shard, Shard>(byShardId)
   /** The highest offset that a trim has asked for. It may not have reached the replica yet. */
   private readonly trimsByShard = new WeakMap<SharedShard, number>()
   private readonly leaving = new WeakSet<SharedShard>()

@@ -87,7 +87,7 @@ export class AssignmentRun {
     this.step(names > limits.assignmentFirstStepUnits ? 0 : limits.assignmentFirstStepUnits)
     // A member that takes the group over its limit must be told so in the answer to this heartbeat.
     if (this.outcome !== undefined || !this.options.isRebalance) return
-    if (partitionsIn(this.list) > this.options.partitionsMax)
+    if ((this.topics.partitionCount ?? partitionsIn(this.list)) > this.options.partitionsMax)
       while (this.outcome === undefined && !this.isWithinLimit) this.step()
   }
 

@@ -5,24 +5,28 @@ import { indexOfKey, type PartitionKey, risingTest, topicIdOfKey } from "./Parti
 
 const keysPerWord = 16
 
-const wordOf = (key: PartitionKey): number => Math.floor(indexOfKey(key) / keysPerWord)
-const bitOf = (key: PartitionKey): number => 1 << (indexOfKey(key) & (keysPerWord - 1))
+/** The first partitions of neighbouring topics share a word, because a member may hold 100,000 topics with one partition each. */
+const isFirst = (key: PartitionKey): boolean => indexOfKey(key) === 0
+
+const wordOf = (key: PartitionKey): number => (isFirst(key) ? -1 : Math.floor(indexOfKey(key) / keysPerWord))
+const slotOf = (key: PartitionKey): number => (isFirst(key) ? Math.floor(topicIdOfKey(key) / keysPerWord) : topicIdOfKey(key))
+const bitOf = (key: PartitionKey): number => 1 << ((isFirst(key) ? topicIdOfKey(key) : indexOfKey(key)) & (keysPerWord - 1))
 
 export class HolderCounts {
-  /** By the word's place in its topic, then by topic id. Both are small integers, which a Map finds much faster than larger numbers. */
+  /** By `wordOf`, then by `slotOf`. Both are small integers, which a Map finds much faster than larger numbers. */
   private readonly bitsByWord = new Map<number, Map<number, number>>()
   /** The holders after the first. */
   private readonly othersByKey = new Map<PartitionKey, number>()
 
   has(key: PartitionKey): boolean {
-    return ((this.bitsByWord.get(wordOf(key))?.get(topicIdOfKey(key)) ?? 0) & bitOf(key)) !== 0
+    return ((this.bitsByWord.get(wordOf(key))?.get(slotOf(key)) ?? 0) & bitOf(key)) !== 0
   }
 
   add(key: PartitionKey): void {
-    const bitsByTopic = this.bitsByWord.get(wordOf(key)) ?? new Map<number, number>()
-    if (bitsByTopic.size === 0) this.bitsByWord.set(wordOf(key), bitsByTopic)
-    const bits = bitsByTopic.get(topicIdOfKey(key)) ?? 0
-    if ((bits & bitOf(key)) === 0) bitsByTopic.set(topicIdOfKey(key), bits | bitOf(key))
+    const bitsBySlot = this.bitsByWord.get(wordOf(key)) ?? new Map<number, number>()
+    if (bitsBySlot.size === 0) this.bitsByWord.set(wordOf(key), bitsBySlot)
+    const bits = bitsBySlot.get(slotOf(key)) ?? 0
+    if ((bits & bitOf(key)) === 0) bitsBySlot.set(slotOf(key), bits | bitOf(key))
     else this.othersByKey.set(key, (this.othersByKey.get(key) ?? 0) + 1)
   }
 
@@ -31,11 +35,11 @@ export class HolderCounts {
     const others = this.othersByKey.size === 0 ? undefined : this.othersByKey.get(key)
     if (others === 1) return void this.othersByKey.delete(key)
     if (others !== undefined) return void this.othersByKey.set(key, others - 1)
-    const bitsByTopic = this.bitsByWord.get(wordOf(key)) as Map<number, number>
-    const bits = (bitsByTopic.get(topicIdOfKey(key)) ?? 0) & ~bitOf(key)
-    if (bits === 0) bitsByTopic.delete(topicIdOfKey(key))
-    else bitsByTopic.set(topicIdOfKey(key), bits)
-    if (bitsByTopic.size === 0) this.bitsByWord.delete(wordOf(key))
+    const bitsBySlot = this.bitsByWord.get(wordOf(key)) as Map<number, number>
+    const bits = (bitsBySlot.get(slotOf(key)) ?? 0) & ~bitOf(key)
+    if (bits === 0) bitsBySlot.delete(slotOf(key))
+    else bitsBySlot.set(slotOf(key), bits)
+    if (bitsBySlot.size === 0) this.bitsByWord.delete(wordOf(key))
   }
 
   /** One holder's partitions have changed. Both lists are sorted. */

@@ -15,6 +15,8 @@ export interface GroupTopic {
 /** The topics of a tenant. */
 export interface GroupTopics {
   readonly tenantCreatedAtMs?: number | undefined
+  /** Of the listed topics. Without it they are counted. */
+  readonly partitionCount?: number
   get(name: string): GroupTopic | undefined
   /** In the order of names. It is the same array until a topic changes. */
   list(): ReadonlyArray<GroupTopic>
