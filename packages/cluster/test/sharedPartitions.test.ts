@@ -4,14 +4,14 @@
 import { apply } from "@effectmq/metadata/core/apply"
 import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
 import { changed, implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image, nameKey } from "@effectmq/metadata/core/Image"
+import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
+import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import type { Scope } from "effect/Scope"
@@ -34,8 +34,8 @@ const cluster = [1, 2]
 
 const imageWith = (owners: ReadonlyArray<number> | undefined): Image => {
   const topic = { ...options, tenant: "default", name: "t", topicId: 7, engine: "memory", partitions: 2, createdAtMs: 1, owners }
-  const topicsByName = new Map(owners === undefined ? [] : [[nameKey("default", "t"), topic as Topic]])
-  return { ...cluster, topicsByName } as unknown as Image
+  const { topicsByName } = owners === undefined ? emptyImage : imageOfTopics(topic)
+  return { ...cluster, topicsByName }
 }
 
 /** Group 1 has both partitions, and has opened the first. The groups hear of changes in the order of `groupIds`. */

@@ -1,6 +1,7 @@
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it } from "vitest"
 import { HolderCounts } from "../src/internal/groups/core/HolderCounts.js"
+import { Holdings } from "../src/internal/groups/core/Holdings.js"
 import { partitionKey } from "../src/internal/groups/core/PartitionKey.js"
 import { below } from "./support/randomMessage.js"
 
@@ -15,5 +16,21 @@ it("a partition is held until its last holder is removed", () => {
     else holders.remove(keys[at])
     counts[at] += isAdded ? 1 : -1
     expect(keys.map((key) => holders.has(key))).toEqual(counts.map((count) => count > 0))
+  }
+})
+
+it("follows every split of a member's partitions, whose parts unite to the whole", () => {
+  const keys = [1, 2, 5000].flatMap((topicId) => [partitionKey(topicId, 0), partitionKey(topicId, 1)])
+  const whole = new Holdings(keys, [...keys.keys()])
+  const holders = new HolderCounts()
+  let held: ReadonlyArray<number> = []
+  for (let choice = 0; choice < 2 ** keys.length; choice++) {
+    const isLost = (key: number) => ((choice >> keys.indexOf(key)) & 1) === 1
+    const [kept, lost] = whole.split(isLost)
+    expect(lost.keys).toEqual(keys.filter(isLost))
+    expect(kept.union(lost)).toEqual(whole)
+    holders.replace(held, lost.keys)
+    held = lost.keys
+    expect(keys.filter((key) => holders.has(key))).toEqual(held)
   }
 })

@@ -1,7 +1,7 @@
-import type { Image } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ it("a QoS 2 append to another node is neither given up nor overtaken, however of
   })
   for (const [at, place] of [false, true, false, true, false].entries()) {
     isHere = place
-    const image = { topicsByName: new Map([["t", { ...topic } as unknown as Topic]]) } as unknown as Image
+    const image = imageOfTopics({ ...topic })
     await Effect.runPromise(streams.follow(image))
     if (at > 0) expect(appenders[0]?.needsOutcome?.()).toBe(true)
     const message = new Message("t/a", Buffer.from("x"), 0, 1, 2, false, undefined, 0, 0, "p", `origin-${at}`)
@@ -48,8 +48,7 @@ it("an added partition is followed from its start, also in a group that does not
   const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
   const elsewhere = { has: (_: Topic, index: number) => index === 1, appender: () => new ManualShard() }
   const streams = new Streams("default", engines, new RouteTable(1), time, { positions, run: Effect.runFork }, elsewhere)
-  const follow = (partitions: number) =>
-    Effect.runPromise(streams.follow({ topicsByName: new Map([["t", { ...topic, partitions }]]) } as unknown as Image))
+  const follow = (partitions: number) => Effect.runPromise(streams.follow(imageOfTopics({ ...topic, partitions })))
   await follow(1)
   const builder = new RecordBatchBuilder()
   builder.append(0, "t/a", Buffer.from("produced before the partition is bound"))
@@ -74,7 +73,7 @@ it("a record that is passed to a queue again has the same source id, and an equa
     positions.set(topic.topicId, 0, 0)
     const engines = { all: [engine], engine: () => Effect.succeed(engine) }
     const streams = new Streams("default", engines, routes, time, { positions, run: Effect.runFork })
-    await Effect.runPromise(streams.follow({ topicsByName: new Map([["t", topic]]) } as unknown as Image))
+    await Effect.runPromise(streams.follow(imageOfTopics(topic)))
     streams.start({ wants: () => false, relay: () => false })
     await vi.waitFor(() => {
       time.endTick()
@@ -94,8 +93,7 @@ it("a save looks only at the partitions that have moved, and at those that wait 
   const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
   const engines = { all: [engine], engine: () => Effect.succeed(engine) }
   const streams = new Streams("default", engines, routes, time, { positions, run: Effect.runFork })
-  const topicsByName = new Map([["t", { ...topic, partitions: 3, mqttFilter: "#" }]])
-  await Effect.runPromise(streams.follow({ topicsByName } as unknown as Image))
+  await Effect.runPromise(streams.follow(imageOfTopics({ ...topic, partitions: 3, mqttFilter: "#" })))
   streams.start({ wants: () => false, relay: () => false })
   const set = vi.spyOn(positions, "set")
   const saved = () => {

@@ -8,6 +8,7 @@ import { headerName } from "@effectmq/schemas/record/Headers"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import type { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
@@ -83,7 +84,7 @@ describe("a record that a producer puts into a bound topic", () => {
       mqttFilter: "sensors/+/t",
       ...more
     }
-    await Effect.runPromise(world.tenant.space.streams.follow({ topicsByName: new Map([["sensors", topic]]) } as never))
+    await Effect.runPromise(world.tenant.space.streams.follow(imageOfTopics(topic)))
     return world.shard("sensors/0")
   }
 
@@ -166,7 +167,7 @@ describe("a record that a producer puts into a bound topic", () => {
       Effect.andThen(gate.await, failure === undefined ? Effect.succeed(world.shard("a/0")) : Effect.fail(failure))
     const streams = new Streams("default", { engine: () => Effect.succeed({ open }) } as never, routes, world.time)
     const topic = { tenant: "default", name: "a", topicId: 1, partitions: 1, mqttFilter: "a" }
-    const following = Effect.runPromiseExit(streams.follow({ topicsByName: new Map([["a", topic]]) } as never))
+    const following = Effect.runPromiseExit(streams.follow(imageOfTopics(topic)))
     const answers: Array<StorageError | undefined> = []
     const publish = () => {
       const message = new Message("a", Buffer.alloc(0), 0, 0, 1, false, undefined, 0, 0, "", undefined)
@@ -180,7 +181,7 @@ describe("a record that a producer puts into a bound topic", () => {
     await following
     publish()
     expect([answers, world.shard("a/0").endOffset()]).toEqual([[failure, failure], 2 * storedCount])
-    await Effect.runPromise(streams.follow({ topicsByName: new Map() } as never))
+    await Effect.runPromise(streams.follow(imageOfTopics()))
     expect(routes.route("a").streams).toEqual([])
   })
 
@@ -207,7 +208,7 @@ describe("a record that a producer puts into a bound topic", () => {
       relay: ({ topic }) => relayed.push(topic) < 0
     })
     const topics = ["a", "b"].map((name, topicId) => ({ tenant: "default", name, topicId, partitions: 2, mqttFilter: name }))
-    const follow = streams.follow({ topicsByName: new Map(topics.map((topic) => [topic.name, topic])) } as never)
+    const follow = streams.follow(imageOfTopics(...topics))
     await expect(Effect.runPromise(follow)).rejects.toThrow("away")
     append(world.shard("b/0"), [undefined, "1"])
     world.settle()

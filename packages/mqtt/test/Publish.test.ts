@@ -1,3 +1,4 @@
+import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import * as Effect from "effect/Effect"
 import { withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
@@ -38,7 +39,7 @@ describe("PUBLISH", () => {
   it("that a stream takes in has somebody it is for, at QoS 1 and 2, of every kind of session", async () => {
     const world = await MqttWorld.make()
     const topic = { tenant: "default", name: "stored", engine: "memory", partitions: 1, mqttFilter: "in/#" }
-    await Effect.runPromise(world.tenant.space.streams.follow({ topicsByName: new Map([["stored", topic]]) } as never))
+    await Effect.runPromise(world.tenant.space.streams.follow(imageOfTopics(topic)))
     for (const fields of [{}, persistent]) {
       const client = world.connect("p", fields)
       expect(client.publish("in/a", "x", { qos: 1, messageId: 5 })).toMatchObject([{ cmd: "puback", reasonCode: 0 }])

@@ -4,6 +4,7 @@
 import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
 import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import * as Effect from "effect/Effect"
 import { generate, type IPublishPacket } from "mqtt-packet"
 import { beforeEach, expect, it } from "vitest"
@@ -16,10 +17,15 @@ let world: MqttWorld
 
 beforeEach(async () => {
   world = await MqttWorld.make()
-  const bound = (name: string, topicId: number) =>
-    [name, { tenant: "default", name, topicId, engine: "memory", partitions: 1, mqttFilter: "in/#" }] as const
-  const topicsByName = new Map([bound("first", 1), bound("second", 2)])
-  await Effect.runPromise(world.tenant.space.streams.follow({ topicsByName } as never))
+  const bound = (name: string, topicId: number) => ({
+    tenant: "default",
+    name,
+    topicId,
+    engine: "memory",
+    partitions: 1,
+    mqttFilter: "in/#"
+  })
+  await Effect.runPromise(world.tenant.space.streams.follow(imageOfTopics(bound("first", 1), bound("second", 2))))
 })
 
 const publish = (version: 4 | 5, payload = "x") =>

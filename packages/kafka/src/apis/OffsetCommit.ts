@@ -156,7 +156,12 @@ function* checkAndEncode({ groupId, topics }: Request, call: Call): Generator<vo
   return {
     commits: yield* withRecords(groupId, commits),
     reachesGroup: parts.some(({ reachesGroup }) => reachesGroup),
-    answerWith: (errorCode) => ({ topics: parts.flatMap((part) => part.answerWith(errorCode).topics) })
+    answerWith: (errorCode) => {
+      // `flatMap` would take 50 ms for 100,000 topics.
+      const answers: ReturnType<Checked["answerWith"]>["topics"] = []
+      for (const part of parts) answers.push(...part.answerWith(errorCode).topics)
+      return { topics: answers }
+    }
   }
 }
 

@@ -123,8 +123,14 @@ export class GroupState {
   private assign(memberId: string, after: Assignment | undefined): void {
     const [before, next] = [this.assignmentOf(memberId), after ?? unassigned]
     this.sizeBytes += assignmentBytes(next) - assignmentBytes(before)
-    this.holders?.replace(heldKeys(before), heldKeys(next))
+    this.countHolders(before, next)
     if (after === undefined) this.assignmentsById.delete(memberId)
     else this.assignmentsById.set(memberId, after)
+  }
+
+  private countHolders(before: Assignment, after: Assignment): void {
+    // A member that confirms a revocation keeps its assigned partitions, so they need no comparison.
+    if (before.assigned === after.assigned) this.holders?.replace(before.revoking.keys, after.revoking.keys)
+    else this.holders?.replace(heldKeys(before), heldKeys(after))
   }
 }

@@ -1,7 +1,7 @@
 /**
  * How many members hold each partition. The first holder is one bit, so neighbouring partitions share an entry of a map.
  */
-import { indexOfKey, type PartitionKey, risingTest, topicIdOfKey } from "./PartitionKey.js"
+import { indexOfKey, type PartitionKey, topicIdOfKey } from "./PartitionKey.js"
 
 const keysPerWord = 16
 
@@ -23,10 +23,13 @@ export class HolderCounts {
   }
 
   add(key: PartitionKey): void {
-    const bitsBySlot = this.bitsByWord.get(wordOf(key)) ?? new Map<number, number>()
-    if (bitsBySlot.size === 0) this.bitsByWord.set(wordOf(key), bitsBySlot)
-    const bits = bitsBySlot.get(slotOf(key)) ?? 0
-    if ((bits & bitOf(key)) === 0) bitsBySlot.set(slotOf(key), bits | bitOf(key))
+    const word = wordOf(key)
+    const slot = slotOf(key)
+    const bit = bitOf(key)
+    const bitsBySlot = this.bitsByWord.get(word) ?? new Map<number, number>()
+    if (bitsBySlot.size === 0) this.bitsByWord.set(word, bitsBySlot)
+    const bits = bitsBySlot.get(slot) ?? 0
+    if ((bits & bit) === 0) bitsBySlot.set(slot, bits | bit)
     else this.othersByKey.set(key, (this.othersByKey.get(key) ?? 0) + 1)
   }
 
@@ -45,8 +48,13 @@ export class HolderCounts {
   /** One holder's partitions have changed. Both lists are sorted. */
   replace(before: ReadonlyArray<PartitionKey>, after: ReadonlyArray<PartitionKey>): void {
     if (before === after) return
-    const [isKept, wasHeld] = [risingTest(after), risingTest(before)]
-    for (const key of before) if (!isKept(key)) this.remove(key)
-    for (const key of after) if (!wasHeld(key)) this.add(key)
+    for (let old = 0, now = 0; old < before.length || now < after.length; ) {
+      if (now === after.length || (old < before.length && before[old] < after[now])) this.remove(before[old++])
+      else if (old === before.length || after[now] < before[old]) this.add(after[now++])
+      else {
+        old++
+        now++
+      }
+    }
   }
 }

@@ -41,30 +41,52 @@ export class Holdings {
 
   /** `isLost` is called once for each key, in rising order. If nothing is lost, `kept` is this object. */
   split(isLost: (key: PartitionKey) => boolean): readonly [kept: Holdings, lost: Holdings] {
-    const [kept, lost] = [emptyLists(), emptyLists()]
-    for (let at = 0; at < this.size; at++) {
-      const lists = isLost(this.keys[at]) ? lost : kept
-      lists.keys.push(this.keys[at])
-      lists.sinceEpochs.push(this.sinceEpochs[at])
+    const { keys, sinceEpochs } = this
+    const firstLost = keys.findIndex(isLost)
+    if (firstLost < 0) return [this, noHoldings]
+    // Overwriting a copy is several times faster than growing an array.
+    const [keptKeys, keptEpochs, lostKeys, lostEpochs] = [
+      keys.slice(),
+      sinceEpochs.slice(),
+      keys.slice(firstLost),
+      sinceEpochs.slice(firstLost)
+    ]
+    let keptCount = firstLost
+    let lostCount = 1
+    for (let at = firstLost + 1; at < keys.length; at++) {
+      if (isLost(keys[at])) {
+        lostKeys[lostCount] = keys[at]
+        lostEpochs[lostCount++] = sinceEpochs[at]
+      } else {
+        keptKeys[keptCount] = keys[at]
+        keptEpochs[keptCount++] = sinceEpochs[at]
+      }
     }
-    if (lost.keys.length === 0) return [this, noHoldings]
-    return [new Holdings(kept.keys, kept.sinceEpochs), new Holdings(lost.keys, lost.sinceEpochs)]
+    return [
+      new Holdings(keptKeys.slice(0, keptCount), keptEpochs.slice(0, keptCount)),
+      new Holdings(lostKeys.slice(0, lostCount), lostEpochs.slice(0, lostCount))
+    ]
   }
 
   /** The two must have no key in common. */
   union(other: Holdings): Holdings {
     if (other.size === 0) return this
     if (this.size === 0) return other
-    const { keys, sinceEpochs } = emptyLists()
-    for (let own = 0, others = 0; own < this.size || others < other.size; ) {
-      const isOwn = others === other.size || (own < this.size && this.keys[own] < other.keys[others])
-      keys.push(isOwn ? this.keys[own] : other.keys[others])
-      sinceEpochs.push(isOwn ? this.sinceEpochs[own++] : other.sinceEpochs[others++])
+    const [left, right] = [this.keys, other.keys]
+    const [keys, sinceEpochs] = [left.concat(right), this.sinceEpochs.concat(other.sinceEpochs)]
+    // Once the left keys are used up, the remaining right ones are in their places.
+    for (let own = 0, others = 0; own < left.length; ) {
+      const at = own + others
+      if (others === right.length || left[own] < right[others]) {
+        keys[at] = left[own]
+        sinceEpochs[at] = this.sinceEpochs[own++]
+      } else {
+        keys[at] = right[others]
+        sinceEpochs[at] = other.sinceEpochs[others++]
+      }
     }
     return new Holdings(keys, sinceEpochs)
   }
 }
-
-const emptyLists = () => ({ keys: [] as Array<PartitionKey>, sinceEpochs: [] as Array<number> })
 
 export const noHoldings = new Holdings([], [])
