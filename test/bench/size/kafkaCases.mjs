@@ -123,8 +123,10 @@ const members = (partitionsPerTopic) => async (run, count) => {
   await member.untilAssigned(all.length)
   await run.read("/metrics", "/topics", "/groups", "/backlog", "/status")
   await openDashboard(run)
-  await run.step("create one more topic, 10 times", () => pooled(10, 1, (at) => kafka.create([`more-${at}`], 1)))
-  await run.step("delete a topic, 10 times", () => pooled(10, 1, (at) => kafka.delete([`more-${at}`])))
+  // The tenant may be at its limit of topics.
+  await run.step("delete a topic and create it again, 10 times", () =>
+    pooled(10, 1, () => kafka.delete([names[0]]).then(() => kafka.create([names[0]], partitionsPerTopic)))
+  )
   await run.crash(() => member.sendAllFields())
   await run.step("metadata of all", () => kafka.partitions())
 }
