@@ -17,6 +17,8 @@ import { shareLag } from "../shares/core/shareText.js"
 const unitsPerTurn = 10_000
 const unitsPerLook = 20
 const unitsPerTopic = 20
+/** Topics that an earlier group has covered cost no units, but a group may have 100,000 of them. */
+const topicsPerTurn = 10_000
 /** Partitions whose ends are asked for together. */
 const looksPerStep = 1000
 
@@ -152,8 +154,10 @@ export class LagReader {
           wanted.length = targets.length = 0
         })
       )
+      let topicCount = 0
       for (const group of groups) {
         for (const [name, committedByPartition] of offsetsIn(group, names)) {
+          if (++topicCount % topicsPerTurn === 0) yield* nextTurn
           const seen = this.seen(name)
           if (seen === undefined || seen.unseenCount === 0) continue
           for (const partition of committedByPartition.keys()) {
