@@ -29,10 +29,9 @@ export class CommitApplier {
 
   /** Returns the callback for the write of the commits, which begins in this turn. */
   onWritten(group: CountedGroup, commits: Commits, done: Written): Written {
-    // A caller that has made the record ahead has checked that its topic is current.
-    const topicIds = commits.map(
-      ({ committed, record, topic }) => (record && committed.topicId) ?? this.topics.get(topic)?.topicId
-    )
+    // A caller that has made the records ahead has checked that their topics are current, and has named their ids.
+    const isChecked = commits.at(-1)?.record !== undefined && commits[0].committed.topicId !== undefined
+    const topicIds = isChecked ? undefined : commits.map(({ topic }) => this.topics.get(topic)?.topicId)
     return (error) => {
       this.finish(group)
       if (error !== undefined) return done(error)
@@ -50,13 +49,14 @@ export class CommitApplier {
   private *apply(
     group: CountedGroup,
     commits: Commits,
-    topicIds: ReadonlyArray<number | undefined>,
+    topicIds: ReadonlyArray<number | undefined> | undefined,
     done: Written
   ): Generator<void> {
     for (let at = 0; at < commits.length; at++) {
       const { committed, partition, topic } = commits[at]
       // The deletion of a topic does not see a commit that is being written. The next start removes its record.
-      if (this.topics.get(topic)?.topicId === topicIds[at]) group.offsets.set(topic, partition, committed)
+      const topicId = topicIds === undefined ? committed.topicId : topicIds[at]
+      if (this.topics.get(topic)?.topicId === topicId) group.offsets.set(topic, partition, committed)
       if ((at + 1) % offsetsPerStepOf(commits) === 0) yield
     }
     this.jobsByGroup.delete(group)
