@@ -6,8 +6,10 @@ import { DeduplicatingShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { has } from "@effectmq/metadata/core/Placement"
+import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
+import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -38,7 +40,7 @@ export const activateSources = (group: ActiveGroup) =>
     // The creation of the table's shard is not interrupted when the group leaves, because appends wait for its outcome.
     const runToEnd = Runtime.runFork(yield* Effect.runtime<never>())
     const opening = inTurns(1)
-    let openedByShard = new WeakMap<Shard, DeduplicatingShard>()
+    let openedByShard = new LargeWeakMap<Shard, DeduplicatingShard>(byShardId)
     let opened: SourceTable | undefined
 
     const openTable = Effect.gen(function* () {
@@ -64,8 +66,7 @@ export const activateSources = (group: ActiveGroup) =>
     const review = (sources: SourceTable, image: Image) =>
       Effect.gen(function* () {
         const destinations = sources.destinations()
-        if (destinations.length === 0) return
-        const topicsById = new Map(Array.from(image.topicsByName.values(), (topic) => [topic.topicId, topic]))
+        const topicsById = topicsWithIds(image, new Set(destinations.map(({ name }) => Number.parseInt(name, 10))))
         for (const destination of destinations) {
           const [topicId, , partition] = destination.name.split("/").map(Number)
           const topic = topicsById.get(topicId)
@@ -96,7 +97,7 @@ export const activateSources = (group: ActiveGroup) =>
           const sources = yield* table
           yield* sources.import(nameOf(topic, partition), state)
           // A partition in a shared store may still be open here from an earlier stay.
-          openedByShard = new WeakMap()
+          openedByShard = new LargeWeakMap(byShardId)
         })
     })
     return deduplicate

@@ -3,7 +3,8 @@
  * A reader serves one pass over the groups, because it keeps the offsets that it has seen.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
 import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import type { CommittedOffset } from "../../groups/core/GroupRecords.js"
@@ -16,6 +17,8 @@ import { shareLag } from "../shares/core/shareText.js"
 const unitsPerTurn = 10_000
 const unitsPerLook = 20
 const unitsPerTopic = 20
+/** Topics that an earlier group has covered cost no units, but a group may have 100,000 of them. */
+const topicsPerTurn = 10_000
 /** Partitions whose ends are asked for together. */
 const looksPerStep = 1000
 
@@ -101,7 +104,8 @@ export class LagReader {
       const partitions: Array<PartitionProgress> = []
       const unavailable: Array<Unavailable> = []
       let totalLag = 0
-      for (const topic of [...group.offsets.topics().keys()].sort()) {
+      const names = [...group.offsets.topics().keys()]
+      for (const topic of yield* inSteps(() => sortInSteps(names, (left, right) => (left < right ? -1 : 1)))) {
         const ends = this.endsOf(topic)
         for (const [partition, found] of ends.entries()) {
           const committed = group.offsets.get(topic, partition)
@@ -150,8 +154,10 @@ export class LagReader {
           wanted.length = targets.length = 0
         })
       )
+      let topicCount = 0
       for (const group of groups) {
         for (const [name, committedByPartition] of offsetsIn(group, names)) {
+          if (++topicCount % topicsPerTurn === 0) yield* nextTurn
           const seen = this.seen(name)
           if (seen === undefined || seen.unseenCount === 0) continue
           for (const partition of committedByPartition.keys()) {

@@ -15,8 +15,10 @@ export interface GroupTopic {
 /** The topics of a tenant. */
 export interface GroupTopics {
   readonly tenantCreatedAtMs?: number | undefined
+  /** Of the listed topics. Without it they are counted. */
+  readonly partitionCount?: number
   get(name: string): GroupTopic | undefined
-  /** The same array until a topic changes. */
+  /** In the order of names. It is the same array until a topic changes. */
   list(): ReadonlyArray<GroupTopic>
 }
 
