@@ -18,21 +18,25 @@ type BatchKind = "fresh" | "stored"
 export const removedError = () => definiteError({ reason: "closed", message: "the shard was removed" })
 
 export abstract class BaseShard {
-  start = 0
-  committed = 0
-  end = 0
+  // The constructor assigns the numbers that can grow large. `ShardsSnapshot` gives the reason.
+  start: number
+  committed: number
+  end: number
   removed = false
   tombstonesDueMs: number | undefined
   /** See `Shard.holdRetention`. */
   keptFrom: (() => number) | undefined
-  #notified = -1
+  #notified: number
   #listeners: ReadonlyArray<(committedOffset: number) => void> = []
 
   constructor(
     readonly id: ShardId,
     public options: ShardOptions,
     private readonly batchBytesMax: number
-  ) {}
+  ) {
+    this.start = this.committed = this.end = 0
+    this.#notified = -1
+  }
 
   /** Why the engine does not take a valid batch of this size now. */
   protected abstract refusal(sizeBytes: number): StorageError | undefined

@@ -83,13 +83,13 @@ export class FileShard extends BaseShard implements Shard {
   /** The segment that is being written behind. If it is new, it is not among `segments` yet. */
   flushed: Segment | undefined
   /** What lies before is in segments, or gone. */
-  stored = 0
+  stored: number
   /** The batches of the tail before this offset are in the file of `CarriedTails`. */
-  carried = 0
+  carried: number
   /** Entries that wait for a sync. */
   unsynced = 0
   /** Wall-clock ms since which the tail has held batches. */
-  tailSinceMs = 0
+  tailSinceMs: number
   /** Its topic is deleted, and it only waits for its removal. Opening it again ends that. */
   isAbandoned = false
   /** Batches that were trimmed while a flush may have been writing them. */
@@ -104,6 +104,8 @@ export class FileShard extends BaseShard implements Shard {
     super(id, options, host.batchBytesMax)
     this.name = shardIdToString(id)
     this.tail = new BatchTail(host.tails)
+    // These fields have no initializers, for the reason that `ShardsSnapshot` gives.
+    this.stored = this.carried = this.tailSinceMs = 0
   }
 
   /** What lies before was left by a compaction. */

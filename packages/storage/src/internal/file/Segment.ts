@@ -7,11 +7,11 @@
 import { join } from "node:path"
 
 export class Segment {
-  sizeBytes = 0
+  sizeBytes: number
   /** Bytes of the index file that describe the first `sizeBytes`. */
-  indexBytes = 0
+  indexBytes: number
   endOffset: number
-  maxTimestampMs = 0
+  maxTimestampMs: number
   /** True when nothing more is added. */
   sealed = false
   /** True when compaction has left no record that a later one of this or an older segment replaces. */
@@ -30,6 +30,8 @@ export class Segment {
     readonly openedAtMs: number
   ) {
     this.endOffset = baseOffset
+    // These fields have no initializers, for the reason that `ShardsSnapshot` gives.
+    this.sizeBytes = this.indexBytes = this.maxTimestampMs = 0
   }
 
   get name(): string {

@@ -1,6 +1,9 @@
 /**
  * The catalog of one moment. It has to be taken within one turn, so it copies only the numbers that can still change into one flat array.
  * The objects for each shard are made later, while the catalog is encoded in steps.
+ *
+ * The numbers of shards and segments are declared without initializers. V8 would reserve a field that begins as 0 for small integers, and
+ * after the first time or large offset in one shard, this pass would have to convert every other shard. That took 400 ms for 100,000 of them.
  */
 import type { CatalogShard } from "./Catalog.js"
 import type { FileShard } from "./FileShard.js"
