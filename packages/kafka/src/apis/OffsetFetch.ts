@@ -121,12 +121,17 @@ const readWanted = (offsets: GroupOffsets | undefined, wanted: Wanted, topic: To
   offsets: wanted.partitionIndexes.map((index) => offsets?.get(topic?.name ?? wanted.name, index))
 })
 
+/** Offsets are kept by name, and rights are checked for the topic that was found. So a topic that has been replaced since has no offsets. */
 function* readEach(
   offsets: GroupOffsets | undefined,
   topics: ReadonlyArray<Wanted>,
-  found: ReadonlyArray<Topic | undefined>
+  found: ReadonlyArray<Topic | undefined>,
+  call: Call
 ): Generator<TopicRead> {
-  for (let at = 0; at < topics.length; at++) yield readWanted(offsets, topics[at], found[at])
+  for (let at = 0; at < topics.length; at++) {
+    const isSame = topicOf(topics[at], call)?.topicId === found[at]?.topicId
+    yield readWanted(isSame ? offsets : undefined, topics[at], found[at])
+  }
 }
 
 const readAll = (offsets: GroupOffsets | undefined, { client }: Call): ReadonlyArray<TopicRead> => {
@@ -265,7 +270,7 @@ const readGroup = (
     return Effect.map(encodeInSteps(call, table, path, answers), (all) => ({ groupId, topics: all }))
   }
   if (topics !== null && found !== undefined && isUnstable === undefined)
-    return encoded(answersOf(readEach(offsets, topics, found), false, call))
+    return encoded(answersOf(readEach(offsets, topics, found, call), false, call))
   const reads =
     topics === null
       ? readAll(offsets, call)
