@@ -20,7 +20,7 @@ import { withConnectionDefaults } from "./ConnectionOptions.js"
 import type { Belonging } from "./core/Belonging.js"
 import { LineBudget } from "./core/LineBudget.js"
 import { CallerHandshake, HostHandshake, nonceBytes, notSpoken } from "./core/NodeHandshake.js"
-import { mayNotTrust, maySpeakTls, refusedByTls } from "./core/TlsTrouble.js"
+import { isAbandonedTls, mayNotTrust, maySpeakTls, refusedByTls } from "./core/TlsTrouble.js"
 import { clusterMeters } from "./internal/ClusterMeters.js"
 import { Dialer } from "./internal/Dialer.js"
 import { endedByOther, FramedLink } from "./internal/FramedLink.js"
@@ -99,15 +99,20 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
     const hosted = new LinkAdmission(handshakesMax, linksMax)
     meters.gauge("effectmq_links", "Open inbound links", () => hosted.open.size)
     meters.gauge("effectmq_links_made", "Outbound links, including those in their handshake", () => called.size)
-    const budget = new LineBudget(linesAtOnce, linesQuietMs, nowMs())
     let stopping = false
+    const budgeted = (line: Effect.Effect<void>) => {
+      const budget = new LineBudget(linesAtOnce, linesQuietMs, nowMs())
+      return (address: string, reason: string): void => {
+        const count = stopping ? 0 : budget.take(nowMs())
+        if (count > 0) runFork(Effect.annotateLogs(line, { address, reason, ...(count > 1 ? { count } : {}) }))
+      }
+    }
+    const logRefused = budgeted(Effect.logWarning("a connection to the port of the cluster was refused"))
+    // The leader's liveness probe of a slow node ends this way, and so does a TCP health check.
+    const onAbandoned = budgeted(Effect.logInfo("a caller left the port of the cluster during the handshake"))
     const onRefused = (address: string, reason: string) => {
-      if (stopping) return
-      refusals.value += 1
-      const count = budget.take(nowMs())
-      if (count === 0) return
-      const line = Effect.logWarning("a connection to the port of the cluster was refused")
-      runFork(Effect.annotateLogs(line, { address, reason, ...(count > 1 ? { count } : {}) }))
+      if (!stopping) refusals.value += 1
+      logRefused(address, reason)
     }
     const onHandlerFault = (error: unknown) => runFork(Effect.logError("a handler of a node link threw; closing the link", error))
 
@@ -125,7 +130,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
           hosted.proven(link)
           return (acceptors.get(channel) as NodeLinkAcceptor)(ready)
         },
-        refused: (reason) => onRefused(link.peerAddress, reason),
+        refused: (reason) => (endedByOther.has(reason) ? onAbandoned : onRefused)(link.peerAddress, reason),
         ended: () => hosted.gone(link)
       })
       hosted.arrived(link)
@@ -144,7 +149,8 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
               handshakeTimeoutMs,
               handshakesMax,
               onRefused: (reason, address, detail) => {
-                if (reason === "tls-handshake" || reason === "client-certificate")
+                if (reason === "tls-handshake" && isAbandonedTls(detail)) onAbandoned(address, detail)
+                else if (reason === "tls-handshake" || reason === "client-certificate")
                   onRefused(address, refusedByTls(reason, detail))
               }
             },

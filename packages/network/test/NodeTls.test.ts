@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { type AddressInfo, createServer, type Server } from "node:net"
+import { connect } from "node:tls"
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -69,6 +70,18 @@ describe("mutual TLS between nodes", () => {
         node.transport.connect({ nodeId: 1, address: `127.0.0.1:${port}` }, channel, () => nothing)
       )
       expect(given.message).toBe("no answer within 300 ms")
+    })
+  )
+
+  it.scopedLive("is not logged as refused if the caller gives up", () =>
+    Effect.gen(function* () {
+      const lines = new Lines()
+      const { port } = (yield* hosting({ handshakeTimeoutMs: 300 }, lines)).transport
+      ;(yield* knock(port)).socket.destroy()
+      const caller = connect({ host: "127.0.0.1", port }).on("error", () => {})
+      caller.once("connect", () => setImmediate(() => caller.destroy()))
+      yield* until("they are in the log", () => lines.all.length === 2)
+      expect(lines.all).toEqual(lines.with("a caller left the port of the cluster during the handshake"))
     })
   )
 

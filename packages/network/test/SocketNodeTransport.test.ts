@@ -123,6 +123,18 @@ describe("sockets between nodes", () => {
     })
   )
 
+  it.scopedLive("are not logged as refused if the caller gives up, as a probe of a slow node does", () =>
+    Effect.gen(function* () {
+      const lines = new Lines()
+      const { port } = (yield* hosting(1, {}, lines)).transport
+      ;(yield* knock(port)).socket.destroy()
+      ;(yield* knock(port, hello(2, 1))).socket.end()
+      ;(yield* knock(port, hello(2, 1))).socket.resetAndDestroy()
+      yield* until("they are in the log", () => lines.all.length >= 2)
+      expect(lines.all).toEqual(lines.with("a caller left the port of the cluster during the handshake"))
+    })
+  )
+
   it.scopedLive("have a limited time for the handshake, however they use it", () =>
     Effect.gen(function* () {
       const host = yield* hosting(1, { handshakeTimeoutMs: 300 })

@@ -39,6 +39,9 @@ export const calledOverTls = (code: string | undefined, text: string): string =>
     : text
 }
 
+/** Whether the caller has ended a TLS handshake without an alert. A half-closed socket is noticed only at the handshake's time limit. */
+export const isAbandonedTls = (detail: string): boolean => /socket hang up|ECONNRESET|EPIPE|handshake timeout/.test(detail)
+
 /** Of a connection of another that did not get through TLS. */
 export const refusedByTls = (reason: "tls-handshake" | "client-certificate", detail: string): string => {
   if (reason === "client-certificate")
