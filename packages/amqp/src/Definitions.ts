@@ -13,6 +13,8 @@ import { type Binding, bindingKey } from "./exchanges/Binding.js"
 /** They cannot be kept: there is no leader, a limit is reached, or something else that `message` says. */
 export class DefinitionsError extends Data.TaggedError("DefinitionsError")<{
   readonly message: string
+  /** The exchange that was to be deleted as unused has another binding. */
+  readonly isInUse?: boolean | undefined
   /** Present if the changes may still take effect. It succeeds when they no longer can, and `onChange` has reported them if they did. */
   readonly withdraw?: Effect.Effect<void> | undefined
 }> {}
@@ -61,11 +63,14 @@ export interface DefinitionsService {
    * Answers when the changes are durable, and `onChange` has told them.
    *
    * @param expected the exchanges and queues that the changes are meant for. If one of them has been deleted or replaced, nothing changes.
+   * @param unusedExchange an exchange that the changes delete as unused. An adapter that several nodes write to should fail with `isInUse` if a
+   * binding from that exchange would remain.
    */
   submit(
     tenant: string,
     changes: ReadonlyArray<DefinitionChange>,
-    expected?: ReadonlyArray<Definition>
+    expected?: ReadonlyArray<Definition>,
+    unusedExchange?: string
   ): Effect.Effect<void, DefinitionsError>
   /**
    * Called inside the change, also when a tenant is deleted; must be quick and not throw. Returns how to stop that.

@@ -79,8 +79,9 @@ const ofTenant = (image: Image, tenant: string): ReadonlyArray<Definition> | und
   image.tenantsById.has(tenant) ? [...definitionsOf(image, tenant)] : undefined
 
 /** The start of the keys of all bindings that begin with these fields, in the order of `amqpDefinitionKey`. */
-const bindingsPrefix = (tenant: string, ...fields: ReadonlyArray<string>): string =>
-  nameKey(tenant, `binding/${JSON.stringify(fields).slice(0, -1)},`)
+const bindingKeyPrefix = (...fields: ReadonlyArray<string>): string => `binding/${JSON.stringify(fields).slice(0, -1)},`
+
+const bindingsPrefix = (tenant: string, ...fields: ReadonlyArray<string>): string => nameKey(tenant, bindingKeyPrefix(...fields))
 
 function* bindingsWith({ amqpByKey }: Image, prefix: string): Generator<Binding> {
   for (const stored of amqpByKey.valuesWithPrefix(prefix)) {
@@ -175,18 +176,20 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
     },
     isSource: (tenant, exchange) => metadata.image().amqpByKey.withPrefix(bindingsPrefix(tenant, exchange)).next().done !== true,
     bindingsFrom: (tenant, exchange) => bindingsWith(metadata.image(), bindingsPrefix(tenant, exchange)),
-    submit: (tenant, changes, objects = []) =>
+    submit: (tenant, changes, objects = [], unusedExchange) =>
       Effect.gen(function* () {
         const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))
         const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)
         const puts = changes.filter(({ change }) => change === "put")
         const put = puts.map(({ definition }) => toStored(definition, withBinders))
         const portions = portionsOf(deletedKeysOf(changes, yield* equalBindings(metadata.image(), tenant, changes)))
-        const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>) =>
-          submitChange(controller, { tenant, put: putNow, deleted: deletedNow, expected })
+        const change = (putNow: typeof put, deletedNow: ReadonlyArray<string>, condition?: { emptiedPrefix: string }) =>
+          submitChange(controller, { tenant, put: putNow, deleted: deletedNow, expected, ...condition })
         const [last = [], second] = [portions.next().value, portions.next().value]
         for (let latch = deleting.get(tenant); latch !== undefined; latch = deleting.get(tenant)) yield* latch.await
-        if (second === undefined) yield* change(put, last)
+        // A deletion of several commands has no condition, because a refusal of the last would leave the exchange without some bindings.
+        if (second === undefined)
+          yield* change(put, last, unusedExchange === undefined ? undefined : { emptiedPrefix: bindingKeyPrefix(unusedExchange) })
         else {
           const latch = Effect.unsafeMakeLatch()
           deleting.set(tenant, latch)

@@ -33,6 +33,7 @@ import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { applyStored } from "./internal/applyStored.js"
 import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
+import { exchangeInUse } from "./internal/exchangeInUse.js"
 import { smallDeltaEntriesMax } from "./internal/largeChange.js"
 import { wakeInSteps, wakeQueues } from "./internal/wakeQueues.js"
 
@@ -352,7 +353,7 @@ export class VirtualHosts implements SpaceHolder {
       // A detached host gets no changes, and counts as restoring for as long as it exists.
       awaitsBindings: ({ durable, name }) =>
         durable && (host.isRestoring || this.backlog.mayGetBindings(host)) && definitions.isSource?.(tenant, name) === true,
-      keep: (changes, kept, expected) => {
+      keep: (changes, kept, expected, unusedExchange) => {
         const releases = changes.flatMap(({ change, definition }) =>
           change === "put" && definition.kind === "queue" ? [quota.reserve(definition.queue.name)] : []
         )
@@ -363,12 +364,17 @@ export class VirtualHosts implements SpaceHolder {
         const completed = this.backlog.completed(host, { tenant, changes, object: expected?.[0] }, definitions)
         const submit = Effect.forEach(changes, prepare, { discard: true }).pipe(
           Effect.zipRight(completed),
-          Effect.flatMap((all) => definitions.submit(tenant, all, expected))
+          Effect.flatMap((all) => definitions.submit(tenant, all, expected, unusedExchange))
         )
         run(
           Effect.match(actingAs(callingActor(), submit), {
             onSuccess: () => this.backlog.afterApplied(host, () => done(undefined)),
-            onFailure: (error) => done(failureToKeep(error, run, this.backlog.whenApplied(host)))
+            onFailure: (error) =>
+              done(
+                error.isInUse === true
+                  ? exchangeInUse(host.name, unusedExchange ?? "")
+                  : failureToKeep(error, run, this.backlog.whenApplied(host))
+              )
           })
         )
       },

@@ -44,7 +44,13 @@ const start = async () => {
     listeners.add(listener)
     return () => void listeners.delete(listener)
   }
-  const ports = Layer.merge(Layer.succeed(Metadata, { ...metadata, onChange }), Layer.succeed(Controller, controller))
+  const overtaking: Array<() => Promise<void>> = []
+  const beforeNextCommand = (writes: () => Promise<void>) => void overtaking.push(writes)
+  const submit: typeof controller.submit = (command) => {
+    const writes = overtaking.shift()
+    return writes === undefined ? controller.submit(command) : Effect.zipRight(Effect.promise(writes), controller.submit(command))
+  }
+  const ports = Layer.merge(Layer.succeed(Metadata, { ...metadata, onChange }), Layer.succeed(Controller, { submit }))
   const node = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, ports))
   onTestFinished(() => node.dispose())
   const definitions = await node.runPromise(Definitions)
@@ -87,7 +93,7 @@ const start = async () => {
   }
   await write("put", [queue])
   const open = () => Effect.runPromise(hosts.open("default"))
-  return { definitions, hosts, missed, open, routes, show, watcher, write }
+  return { beforeNextCommand, definitions, hosts, missed, open, routes, show, watcher, write }
 }
 
 /** Returns the value of `look` in each turn of the event loop until `isDone`. */
@@ -363,4 +369,36 @@ it("removes the changed bindings of a replaced queue in steps", async () => {
   }
   await vi.waitUntil(() => router.gate.isOpen, { timeout: 10_000 })
   expect([countAtDeletion, topology.bindingCount]).toEqual([0, many])
+})
+
+it("refuses to delete an exchange as unused if another node's binding is stored between the check and the deletion", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [exchangeOf(false)])
+  const host = await open()
+  beforeNextCommand(() => write("put", [fromOrders]))
+  expect(await deleteIfUnused(host)).toMatchObject({
+    code: 406,
+    message: expect.stringContaining("'orders' in vhost '/' in use")
+  })
+  expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
+})
+
+it("keeps an auto-delete exchange that another node binds while its deletion is on its way", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  const kept = { ...bindingOf("kept"), source: "orders" }
+  await write("put", [exchangeOf(true), fromOrders])
+  const host = await open()
+  beforeNextCommand(async () => beforeNextCommand(() => write("put", [{ kind: "binding", binding: kept }])))
+  await write("deleted", [fromOrders])
+  // This request waits for the deletion.
+  expect(await new Promise((resolve) => host.bind({ ...kept, routingKey: "later" }, resolve))).toBeUndefined()
+  expect(definitions.count?.("default")).toBe(4)
+})
+
+it("deletes an exchange as unused, together with a stored binding whose queue is gone", async () => {
+  const { definitions, open, write } = await start()
+  const binding = { ...bindingOf("k"), source: "orders", destination: "gone" }
+  await write("put", [exchangeOf(false), { kind: "binding", binding }])
+  expect(await deleteIfUnused(await open())).toBeUndefined()
+  expect(definitions.count?.("default")).toBe(1)
 })

@@ -205,7 +205,9 @@ export const ChangeAmqp = command("ChangeAmqp", {
    */
   expected: Schema.optional(Schema.Array(Schema.Struct({ key: Schema.String, id: Schema.String }))),
   /** The shard group that decided on the change. The command is refused once that group has a later epoch. Leaders before 0.7.1 ignore this field. */
-  decidedBy: Schema.optional(Schema.Struct({ groupId: Schema.Int, epoch: Schema.Int }))
+  decidedBy: Schema.optional(Schema.Struct({ groupId: Schema.Int, epoch: Schema.Int })),
+  /** The command is refused unless it deletes every definition whose key has this prefix. Leaders up to 0.8.3 ignore this field. */
+  emptiedPrefix: Schema.optional(Schema.String)
 })
 
 /** Sets `values` and removes the keys `removed`; the others stay. */

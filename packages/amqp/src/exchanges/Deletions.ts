@@ -5,6 +5,7 @@
  * - A declaration or binding of a reserved name waits for the outcome. Otherwise the deletion could remove an object that was confirmed after it began.
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
  * - A deletion includes the bindings that are still being stored or that wait for their queue to open, so that a successor inherits none.
+ * - The store checks again that an exchange is unused, because another node can store a binding directly, as an import does.
  * - Very many bindings to an object are read from the topology between the writes. A queue that leaves earlier must use `storeEnded`.
  */
 import { groupBy } from "effect/Array"
@@ -27,6 +28,8 @@ interface Deletion {
   /** More of them, which refill `early`. */
   unread: Iterator<Binding> | undefined
   readonly changes: ReadonlyArray<DefinitionChange>
+  /** The exchange's name, if the store is to refuse its deletion once it has a new binding. */
+  readonly unusedExchange: string | undefined
   /** The requests that wait for the outcome. It is undefined after a write that has failed. */
   waiting?: Array<(error: AmqpError | undefined) => void> | undefined
 }
@@ -112,7 +115,7 @@ export class Deletions {
    * Stores the deletion of an object that is still in the topology, and of its bindings. `done` is called before the waiting requests continue.
    * If the write fails and the object has left the topology all the same, the next request for its name repeats the write.
    */
-  store(handle: HostedQueue | Exchange, done: Done): void {
+  store(handle: HostedQueue | Exchange, done: Done, ifUnused = false): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
     // In the order of the store, neighbours are deleted together. In any other order, each deletion misses the processor's caches.
@@ -127,9 +130,21 @@ export class Deletions {
       const isDestination = binding.destinationKind === kind && binding.destination === name
       if (isDestination || (isExchange && binding.source === name)) bindings.push(binding)
     }
+    // A refusal must not follow earlier writes, because those have removed bindings that lead to the exchange.
+    const stale = ifUnused && unread === undefined && early.length === 0 ? this.staleBindingsFrom(name) : undefined
+    const unusedExchange = stale === undefined ? undefined : name
+    bindings.push(...(stale ?? []))
     const object = definitionOf(handle)
     const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
-    this.write(keyOf(kind, name), { object, early, unread, changes, waiting: [] }, done, () => handle.isDeleted)
+    this.write(keyOf(kind, name), { object, early, unread, changes, unusedExchange, waiting: [] }, done, () => handle.isDeleted)
+  }
+
+  /** The stored bindings of an unused exchange, whose destinations have ended. Returns undefined if they are too many for one write. */
+  private staleBindingsFrom(exchange: string): ReadonlyArray<Binding> | undefined {
+    const stale: Array<Binding> = []
+    for (const binding of chained(this.storedFrom?.(exchange), []))
+      if (stale.push(binding) > bindingsPerWriteMax) return undefined
+    return stale
   }
 
   /** Stores the deletion of a queue that is about to leave the topology, unless that has begun. Its bindings leave too, so they are copied. */
@@ -172,14 +187,14 @@ export class Deletions {
       if (!isUnfinished) this.deletionsByKey.delete(key)
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
     }
-    const { changes, early, object } = deletion
+    const { changes, early, object, unusedExchange } = deletion
     const writeNext = (): void => {
       while (early.length < bindingsPerWriteMax) {
         const next = deletion.unread?.next()
         if (next === undefined || next.done === true) break
         early.push(next.value)
       }
-      if (early.length === 0) return this.keep(changes, stored, [object])
+      if (early.length === 0) return this.keep(changes, stored, [object], unusedExchange)
       const some = early.slice(-bindingsPerWriteMax)
       const written: Done = (error) => {
         if (error !== undefined) return stored(error)

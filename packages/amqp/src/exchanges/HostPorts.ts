@@ -50,7 +50,12 @@ export interface HostPorts extends RouterPorts {
   readonly foreignTopic?: (queue: string) => ForeignTopic | undefined
   readonly defaultQueueType?: () => string | undefined
   /** Keeps durable definitions, or forgets them, as `DefinitionsService.submit` does. */
-  readonly keep: (changes: ReadonlyArray<DefinitionChange>, done: Done, expected?: ReadonlyArray<Definition>) => void
+  readonly keep: (
+    changes: ReadonlyArray<DefinitionChange>,
+    done: Done,
+    expected?: ReadonlyArray<Definition>,
+    unusedExchange?: string
+  ) => void
   /** Whether an exchange only looks unused, because its stored bindings have yet to be applied. It counts as used then. */
   readonly awaitsBindings?: ((exchange: ExchangeDeclaration) => boolean) | undefined
   /** As `DefinitionsService.find`. */

@@ -13,6 +13,7 @@ import type { DeadLetter, ForeignTopic, Publisher, Queue, QueueHost } from "../q
 import { AutoDeletions } from "../internal/AutoDeletions.js"
 import { ConditionalDeletions, type DeleteConditions } from "../internal/ConditionalDeletions.js"
 import { giveRecent } from "../internal/giveRecent.js"
+import { exchangeInUse } from "../internal/exchangeInUse.js"
 import { guarded } from "../internal/guarded.js"
 import { OpeningQueues } from "../internal/OpeningQueues.js"
 import { followPolicies, PolicyPass } from "../internal/PolicyPass.js"
@@ -181,13 +182,13 @@ export class VirtualHost implements QueueHost {
     if (exchange.isDeleted) return done(undefined)
     if (this.deletions.defers("exchange", name, done, () => this.endExchange(exchange, ifUnused, done))) return
     if (ifUnused && (this.deletions.isUsed(exchange) || this.ports.awaitsBindings?.(declaration) === true))
-      throw new AmqpError("preconditionFailed", `exchange '${name}' in vhost '${this.name}' in use`)
+      throw exchangeInUse(this.name, name)
     const stored: Done = (error) => {
       if (error instanceof UnknownOutcome && ifUnused) error.withdraw(() => {})
       if (error === undefined && !exchange.isDeleted) this.removals.remove("exchange", name)
       this.removals.whenFree("exchange", name, () => done(error))
     }
-    if (declaration.durable) this.deletions.store(exchange, stored)
+    if (declaration.durable) this.deletions.store(exchange, stored, ifUnused)
     else stored(undefined)
   }
 

@@ -32,7 +32,7 @@ const withdraw = (controller: ControllerService, { atMs, commandId, tenant }: Co
 
 export const submitChange = (
   controller: ControllerService,
-  change: Pick<Command, "tenant" | "put" | "deleted" | "expected">
+  change: Pick<Command, "tenant" | "put" | "deleted" | "expected" | "emptiedPrefix">
 ): Effect.Effect<unknown, DefinitionsError> =>
   Effect.flatMap(stamp, (stamped) => {
     const command: Command = { _tag: "ChangeAmqp", ...stamped, ...change }
@@ -41,6 +41,7 @@ export const submitChange = (
       (error) =>
         new DefinitionsError({
           message: error.message,
+          isInUse: error._tag === "InvalidField" && error.field === "emptiedPrefix",
           withdraw: isOutcomeUnknown(error) ? withdraw(controller, command) : undefined
         })
     )

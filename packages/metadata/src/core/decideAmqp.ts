@@ -32,7 +32,7 @@ const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefine
 
 export const changeAmqp: DecideOne<"ChangeAmqp"> = (
   image,
-  { decidedBy, deleted, expected = [], put, tenant },
+  { decidedBy, deleted, emptiedPrefix, expected = [], put, tenant },
   _passedMs,
   configured
 ) => {
@@ -40,10 +40,16 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (
   if (decidedBy !== undefined && (groupOf(image, decidedBy.groupId)?.epoch ?? 0) > decidedBy.epoch)
     return refuse(invalidBecause("decidedBy", decidedBy.groupId, "the shard group has moved to another node"))
   if (expected.some(({ id, key }) => amqpIdOf(image.amqpByKey.get(nameKey(tenant, key))) !== id)) return done()
+  const deletedKeys = new Set(deleted)
+  if (emptiedPrefix !== undefined) {
+    for (const one of image.amqpByKey.valuesWithPrefix(nameKey(tenant, emptiedPrefix)))
+      if (!deletedKeys.has(amqpDefinitionKey(one)))
+        return refuse(invalidBecause("emptiedPrefix", emptiedPrefix, "a definition with this prefix would remain"))
+  }
   const hasIds = isEveryNodeAtLeast(image, amqpIdsSince)
   const events: Array<MetadataEvent> = []
   let own = 0
-  for (const key of new Set(deleted)) {
+  for (const key of deletedKeys) {
     const known = image.amqpByKey.get(nameKey(tenant, key))
     if (known === undefined) continue
     events.push({ _tag: "AmqpDeleted", tenant, key })
