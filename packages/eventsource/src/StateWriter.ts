@@ -26,6 +26,8 @@ export interface ChangedState<W> {
   readonly hasChanged: boolean
   /** Gives the builder the records of all that has changed, and after those of each thing what is to be told of it. */
   records(builder: RecordBatchBuilder, nowMs: number): Iterable<W>
+  /** If it is true after `records`, the round continues with another call in the next turn. No thing may appear twice in a round. */
+  readonly continuesRound?: boolean
   /** Told at once where their batch begins, unless the shard has refused it already. */
   appended?(writes: ReadonlyArray<W>, baseOffset: number): void
   written(writes: ReadonlyArray<W>): void
@@ -109,16 +111,20 @@ export class StateWriter<W> {
       })
       if (baseOffset >= 0) state.appended?.(batch, baseOffset)
     }
-    const { fullBytes, sharedBytesMax } = batchLimitsOf(this.shard)
-    let countBefore = 0
-    for (const write of state.records(builder, this.time.nowMs())) {
-      if (countBefore > 0 && builder.sizeBytes > sharedBytesMax) append(countBefore)
-      writes.push(write)
-      if (builder.sizeBytes >= fullBytes) append()
-      countBefore = builder.count
+    const encode = () => {
+      const { fullBytes, sharedBytesMax } = batchLimitsOf(this.shard)
+      let countBefore = 0
+      for (const write of state.records(builder, this.time.nowMs())) {
+        if (countBefore > 0 && builder.sizeBytes > sharedBytesMax) append(countBefore)
+        writes.push(write)
+        if (builder.sizeBytes >= fullBytes) append()
+        countBefore = builder.count
+      }
+      append()
+      if (state.continuesRound === true) this.time.afterTick(encode)
+      else finish()
     }
-    append()
-    finish()
+    encode()
   }
 
   private rest(): void {

@@ -208,6 +208,12 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
     for (const writer of this.writers) writer.liftRoundLimit()
   }
 
+  /** Calls back when the shards have been given all of their current rounds. */
+  whenEncoded(callback: () => void): void {
+    let open = this.writers.length
+    for (const writer of this.writers) writer.whenEncoded(() => --open === 0 && callback())
+  }
+
   private whenAllWritten(callback: (ok: boolean) => void): void {
     let open = this.writers.length
     let failed = false

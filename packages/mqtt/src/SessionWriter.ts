@@ -4,6 +4,7 @@
  * Invariants
  * - A gate opens when everything that was marked of its client before it is durable, however often it takes.
  * - A round is encoded in one turn of the event loop, so its size is limited. The remaining clients wait for the next rounds.
+ *   After `liftRoundLimit`, a round continues over several turns. It ends with the clients that waited when it began, so it has no client twice.
  * - If the shard refuses two rounds in a row, the clients that wait in the backlog get the error too, without waiting for their turn.
  * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
@@ -84,6 +85,7 @@ export class SessionWriter implements ChangedState<Write> {
   private wasRoundBeforeRefused = false
   /** Once `changes.takenCount` has reached it, rounds have taken everything that waited when the latest round began. */
   private backlogEnd = 0
+  private isRoundLimitLifted = false
 
   /** The writers of `shardCount` shards share the limit of a turn. */
   constructor(
@@ -137,12 +139,20 @@ export class SessionWriter implements ChangedState<Write> {
     this.writer.whenWritten(roundEnded)
   }
 
-  /** From now on, a round takes all changes, however long that turn is. */
+  /** From now on, a round takes the whole backlog: one limited part in each turn, without waiting for the disk in between. */
   liftRoundLimit(): void {
-    this.roundLimit = Number.POSITIVE_INFINITY
+    this.isRoundLimitLifted = true
+  }
+
+  /** Calls back when the shard has been given all of the current round. That does not depend on the disk. */
+  whenEncoded(callback: () => void): void {
+    if (this.continuesRound) this.time.afterTick(() => this.whenEncoded(callback))
+    else callback()
   }
 
   // --- ChangedState
+
+  continuesRound = false
 
   get hasChanged(): boolean {
     return this.changes.clientCount > 0 || this.puts.length > 0
@@ -150,10 +160,13 @@ export class SessionWriter implements ChangedState<Write> {
 
   *records(builder: RecordBatchBuilder, nowMs: number): Generator<Write> {
     const { changes, puts } = this
-    this.wasRoundBeforeRefused = this.isRoundRefused
-    this.isRoundRefused = false
-    this.backlogEnd = changes.takenCount + changes.clientCount
-    const { sessions, wills } = changes.take(this.roundLimit)
+    if (!this.continuesRound) {
+      this.wasRoundBeforeRefused = this.isRoundRefused
+      this.isRoundRefused = false
+      this.backlogEnd = changes.takenCount + changes.clientCount
+    }
+    const { sessions, wills } = changes.take(this.roundLimit, this.backlogEnd)
+    this.continuesRound = this.isRoundLimitLifted && changes.takenCount < this.backlogEnd
     if (changes.clientCount > 0) this.roundLimit = Math.min(2 * this.roundLimit, this.changesPerRoundMax)
     if (this.connectedInBacklog.size > 0) for (const [session] of sessions) this.connectedInBacklog.delete(session)
     this.puts = []

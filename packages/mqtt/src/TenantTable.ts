@@ -259,8 +259,17 @@ export class TenantTable {
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
     Timeouts.timeoutOption(saveTimeout),
-    Effect.flatMap((saved) => (saved._tag === "None" ? Effect.logWarning("sessions could not be saved in time") : Effect.void))
+    Effect.flatMap((saved) => (saved._tag === "None" ? this.endLateSave() : Effect.void))
   )
+
+  /** The shards still get the rest of a round that has begun, because they may write it before they close. */
+  private endLateSave(): Effect.Effect<void> {
+    const encoded = ({ store }: OpenTenant) => Effect.async<void>((resume) => store.whenEncoded(() => resume(Effect.void)))
+    return Effect.zipRight(
+      Effect.logWarning("sessions could not be saved in time"),
+      Effect.forEach(this.tenantsByName.values(), encoded, { discard: true })
+    )
+  }
 
   private liftRoundLimitsLater(): Effect.Effect<void> {
     return Effect.map(Effect.interruptible(Effect.sleep(limitedRoundsTimeout)), () => {

@@ -1,5 +1,6 @@
 /** Many changed sessions are written in rounds of limited size, and everything that waits for them waits for the right round. */
 import type { MessageLog } from "@effectmq/messaging/log/MessageLog"
+import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -42,7 +43,7 @@ const setUp = async (shardCount = 1) => {
   const changeAll = () => {
     for (const clientId of clientIds) store.headerChanged(session(clientId))
   }
-  return { begin, changeAll, drain, opened, round, session, store, stored, time, world }
+  return { appends, begin, changeAll, drain, opened, round, session, store, stored, time, world }
 }
 
 it.each([1, 16])("limits each turn of %i shards, also on a full disk, and opens every gate once", async (shardCount) => {
@@ -161,4 +162,56 @@ it("a stop writes the whole backlog within its time limit, although each round t
   }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
   const unwritten = manyIds.filter((clientId) => !stored.has(headerKey(clientId)))
   expect([unwritten.length, sizes.slice(0, 2)]).toEqual([0, [1000, 2000]])
+})
+
+it("the unlimited round of a stop is encoded over several turns, and its waiter is told after the last part", async () => {
+  const { appends, changeAll, store, time } = await setUp()
+  const written = vi.fn()
+  changeAll()
+  store.liftRoundLimit()
+  store.whenWritten("device", written)
+  const sizes: Array<number> = []
+  for (let turn = 0; turn < 5; turn++) {
+    expect(written).not.toHaveBeenCalled()
+    time.endTurn()
+    sizes.push(appends.reduce((count, { batch }) => count + batchRecordCount(batch), 0))
+    if (turn === 0) for (const { done } of appends.splice(0)) done(undefined, 0)
+  }
+  expect([sizes, written.mock.calls.length]).toEqual([[1000, 2000, 6000, 14_000, 19_000], 0])
+  for (const { done } of appends.splice(0)) done(undefined, 0)
+  expect(written).toHaveBeenCalledOnce()
+})
+
+it("that round writes no client twice, so a refused end cannot delete the client's next session", async () => {
+  const { appends, changeAll, round, session, store, stored, time } = await setUp()
+  store.ended(session("device"), [])
+  changeAll()
+  store.liftRoundLimit()
+  time.endTurn()
+  const first = appends.splice(0)
+  store.headerChanged(session("device"))
+  expect(round()).not.toContain(headerKey("device"))
+  for (const { done } of first) done(full, 0)
+  round()
+  expect([stored.get(headerKey("device")) !== undefined, clientIds.every((id) => stored.has(headerKey(id)))]).toEqual([
+    true,
+    true
+  ])
+})
+
+it("a stop whose time is up still gives the rest of that round to the shard", async () => {
+  const { appends, changeAll, store, time, world } = await setUp()
+  Object.assign(world.tenant, { store })
+  changeAll()
+  await Effect.gen(function* () {
+    const saving = yield* Effect.fork(Effect.uninterruptible(world.tenants.saveAll))
+    yield* TestClock.adjust("3 seconds")
+    time.endTurn()
+    yield* TestClock.adjust("3 seconds")
+    expect(saving.unsafePoll()).toBeNull()
+    time.endTick()
+    yield* Fiber.join(saving)
+  }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
+  // The stop also saves the progress of the world's own session.
+  expect(appends.reduce((count, { batch }) => count + batchRecordCount(batch), 0)).toBe(clientIds.length + 1)
 })

@@ -87,14 +87,17 @@ export class SessionChanges {
     if (this.of(write.clientId).willsByOrigin?.has(write.origin) !== true) this.putWill(write)
   }
 
-  /** Removes the changes of the first clients, until they amount to `countMax` sessions and wills. */
-  take(countMax: number): { readonly sessions: ReadonlyArray<MarkedSession>; readonly wills: ReadonlyArray<WillWrite> } {
+  /** Removes the changes of the first clients, until they amount to `countMax` sessions and wills, or `takenCount` reaches `end`. */
+  take(
+    countMax: number,
+    end = Number.POSITIVE_INFINITY
+  ): { readonly sessions: ReadonlyArray<MarkedSession>; readonly wills: ReadonlyArray<WillWrite> } {
     const sessions: Array<MarkedSession> = []
     const wills: Array<WillWrite> = []
     let filterCount = 0
     while (sessions.length + wills.length + filterCount / filtersPerSession < countMax) {
       const changes = this.first
-      if (changes === undefined) break
+      if (changes === undefined || this.takenCount >= end) break
       this.first = changes.next
       if (this.first === undefined) this.last = undefined
       this.takenCount++
