@@ -387,8 +387,8 @@ export class TenantSpace implements StreamReaders {
     this.publish(message, acknowledger)
     const congestion = this.live.congestion()
     if (congestion === undefined) return
-    if (this.live.isWaiting(message) || this.routes.routeWithCrowd(message.topic).crowd !== undefined)
-      this.delayed.pausedBy = congestion
+    const affects = (one: Message) => this.live.wouldOvertake(one) || this.routes.routeWithCrowd(one.topic).crowd !== undefined
+    if (affects(message)) this.delayed.pausedBy = { ...congestion, affects }
   }
 
   /** QoS 2 that a restart may find not to have been received: what is not stored is given to nobody before that is certain. */

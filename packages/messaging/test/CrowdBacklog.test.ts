@@ -133,6 +133,16 @@ it("a full queue drops new messages of QoS 0, keeps those of QoS 1, and is not w
   expect(outcomes()).toEqual([300])
 })
 
+it("beyond its last limit, the queue delivers only the excess within the call, and loses nothing", () => {
+  const { outcomes, world } = fleet(1100, false)
+  world.space["live"]["sizeBytes"] = 509 * mebibyte
+  const payload = Buffer.alloc(mebibyte)
+  for (let number = 0; number < 4; number++) world.space.receive(messageOf(number, 1, payload))
+  expect(world.space.counters.deliveries).toBe(2 * 1100)
+  world.time.endTick()
+  expect(outcomes()).toEqual([4])
+})
+
 it("a publisher of QoS 2 is paused although its delivery is put off", () => {
   const { world } = fleet(1100, false)
   world.space.receive(messageOf(0, 1, Buffer.alloc(3 * mebibyte)))
@@ -155,4 +165,29 @@ it("due messages wait in their store while the queue is congested", () => {
     world.time.advance(10)
   }
   expect([delayed.count, outcomes()]).toEqual([0, [10]])
+})
+
+it("a due message that is not for a crowd waits only behind messages of its own publisher or topic", () => {
+  const { outcomes, world } = fleet(1100, false)
+  const { delayed } = world.space
+  delayed.limits = { ...delayed.limits, countMax: 100 }
+  const received: Array<string> = []
+  const deliver = ({ publisher, topic }: Message) => void received.push(`${publisher} to ${topic}`)
+  world.space.subscribe(Object.assign(new Device(-1, false), { deliver }), { filter: "one/+", qos: 1 } as never)
+  const schedule = (message: Message) => delayed.schedule(message, world.time.nowMs() + 1, undefined, 0)
+  const single = (number: number, topic: string) =>
+    new Message(topic, Buffer.alloc(1), 0, 1, 0, false, undefined, 0, 0, String(number), undefined)
+  for (let number = 0; number < 4; number++) schedule(messageOf(number, 0, Buffer.alloc(mebibyte)))
+  schedule(single(3, "one/a"))
+  schedule(single(8, "one/a"))
+  delayed.cancel(schedule(single(8, "one/c")) as string)
+  schedule(single(9, "one/b"))
+  world.commit()
+  world.time.advance(1)
+  expect([received, delayed.count]).toEqual([["9 to one/b"], 4])
+  for (let pauses = 0; pauses < 5; pauses++) {
+    world.commit()
+    world.time.advance(10)
+  }
+  expect([received, delayed.count, outcomes()]).toEqual([["9 to one/b", "3 to one/a", "8 to one/a"], 0, [4]])
 })

@@ -11,17 +11,12 @@
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
-import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
-import { parseChecked } from "@effectmq/schemas/CheckedJson"
-import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
+import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { toleranceMs } from "@effectmq/schemas/time/Agreement"
 import { isAtReserve } from "@effectmq/storage/withinReserve"
 import * as Effect from "effect/Effect"
-import { headerName } from "@effectmq/schemas/record/Headers"
-import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { delayedExchangeTopic } from "@effectmq/schemas/ReservedTopics"
 import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -29,10 +24,11 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { DueQueue } from "../core/DueQueue.js"
 import { LargeMap } from "../core/LargeMap.js"
 import { LargeSet } from "../core/LargeSet.js"
+import { delayedCodec } from "../internal/delayedCodec.js"
 import { JobQueue } from "../internal/JobQueue.js"
+import { type Pause, PausedMessages } from "../internal/PausedMessages.js"
 import { WaitingMessage } from "../internal/WaitingMessage.js"
 import type { Message } from "../Message.js"
-import { appendMessage, messageAt } from "../MessageRecord.js"
 import type { Acknowledger } from "../Publish.js"
 import { isNumberedId } from "../sourceIdOfMessage.js"
 import type { Time } from "../Time.js"
@@ -127,8 +123,9 @@ export class Delayed {
   private isCatchingUp = false
   /** While this is true, protocols refuse delayed messages from clients. `schedule` ignores it, because dead letters and retries must wait. */
   isHeapFull: () => boolean = () => false
-  /** The owner sets it during a publish whose receivers are behind. Due messages stay here for as long as it is congested. */
-  pausedBy: { isCongested(): boolean } | undefined
+  /** The owner sets it during a publish whose receivers are behind. The due messages that it affects stay here while it is congested. */
+  pausedBy: Pause | undefined
+  private readonly paused = new PausedMessages()
 
   private constructor(
     private readonly shard: Shard,
@@ -138,7 +135,7 @@ export class Delayed {
     check: MessageCheck | undefined
   ) {
     this.life = shard.endOffset()
-    this.table = new StateTable(shard, time, codecOf(check), {
+    this.table = new StateTable(shard, time, delayedCodec(check), {
       get: (id) => this.entriesById.get(id),
       set: (_id, entry) => {
         this.remember(entry)
@@ -307,13 +304,19 @@ export class Delayed {
   private arm(): void {
     this.stopTimer?.()
     this.stopTimer = undefined
-    const dueMs = this.jobs.isEmpty ? this.queue.nextMs() : this.time.nowMs()
+    const dueMs = this.nextDueMs()
     const mayChange = this.postponed.size > 0 || (dueMs !== undefined && (postponedMs() > 0 || this.hasFutureStamps()))
     const recheckMs = !mayChange ? undefined : this.time.nowMs() + recheckPostponedMs
     const nextMs = recheckMs === undefined ? dueMs : Math.min(recheckMs, dueMs ?? recheckMs)
     if ((this.publish ?? this.publishToExchange) === undefined || nextMs === undefined) return
-    const delayMs = nextMs - this.time.nowMs()
-    this.stopTimer = this.time.after(this.pausedBy === undefined ? delayMs : Math.max(delayMs, pauseCheckMs), () => this.fire())
+    this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
+  }
+
+  private nextDueMs(): number | undefined {
+    const checkMs = this.time.nowMs() + (this.pausedBy === undefined ? 0 : pauseCheckMs)
+    if (!this.jobs.isEmpty) return checkMs
+    const queuedMs = this.queue.nextMs()
+    return this.paused.isEmpty ? queuedMs : Math.min(checkMs, queuedMs ?? checkMs)
   }
 
   private hasFutureStamps(): boolean {
@@ -334,20 +337,23 @@ export class Delayed {
   }
 
   private fire(): void {
-    if (this.pausedBy?.isCongested() === true) return this.arm()
-    this.pausedBy = undefined
+    if (this.pausedBy?.isCongested() !== true) this.pausedBy = undefined
     const nowMs = this.time.nowMs()
     if (this.jobs.isEmpty && this.hasFutureStamps()) this.jobs.add(this.restartFutureDelays(nowMs))
-    this.jobs.run(firedPerTurnMax)
+    // A job can publish, and does not ask the pause.
+    if (this.pausedBy === undefined) this.jobs.run(firedPerTurnMax)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty && this.pausedBy === undefined; count++) {
-      const id = pop()
+    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty; count++) {
+      const { paused, pausedBy } = this
+      const resumedId = pausedBy === undefined ? paused.shift() : undefined
+      const id = resumedId ?? pop()
       if (id === undefined) break
       const entry = this.entriesById.get(id)
       if (entry === undefined) continue
-      const waitMs = postponedMs(entry.receivedAtMs)
+      const waitMs = resumedId === undefined ? postponedMs(entry.receivedAtMs) : 0
       if (waitMs > 0 && entry.dueMs > nowMs - waitMs) this.postponed.push(entry.dueMs, id)
-      else this.publishDue(entry, this.catchUp === undefined)
+      else if (pausedBy === undefined || !paused.holds(id, entry.message, pausedBy))
+        this.publishDue(entry, this.catchUp === undefined)
     }
     this.resolveDoubts()
     this.arm()
@@ -459,38 +465,7 @@ function* idsOf(entries: Iterable<DelayedEntry>): Generator<string> {
   for (const { id } of entries) yield id
 }
 
-const headersOf = ({ scheduling }: DelayedEntry): ReadonlyArray<RecordHeader> =>
-  scheduling === undefined
-    ? []
-    : [
-        { name: headerName.user, value: scheduling.user ?? "" },
-        { name: headerName.received, value: String(scheduling.receivedAtMs) },
-        ...(scheduling.external === undefined ? [] : [{ name: headerName.external, value: JSON.stringify(scheduling.external) }])
-      ]
-
-const schedulingOf = (headers: ReturnType<RecordCursor["headers"]>): Scheduling | undefined => {
-  let user: string | undefined
-  let external: ExternalIdentity | undefined
-  let receivedAtMs: number | undefined
-  for (const { name, value } of headers) {
-    if (name === headerName.user) user = value?.toString("utf8") || undefined
-    else if (name === headerName.external && value) external = parseChecked(ExternalIdentity, value)
-    else if (name === headerName.received) receivedAtMs = Number(value?.toString("latin1"))
-  }
-  return receivedAtMs === undefined ? undefined : { user, external, receivedAtMs }
-}
-
 const plainOf = ({ dueMs, id, message, scheduling }: DelayedEntry): DelayedEntry => ({ id, dueMs, message, scheduling })
 
 const waitingOf = ({ dueMs, id, message, scheduling }: DelayedEntry): WaitingMessage =>
   new WaitingMessage(id, dueMs, message, scheduling, message.sourceId)
-
-const codecOf = (check: MessageCheck | undefined): StateCodec<WaitingMessage> => ({
-  append: (builder, id, entry) => appendMessage(builder, entry.message, id, entry.dueMs, headersOf(entry)),
-  read: (record, id) => {
-    const headers = record.headers()
-    const message = messageAt(record, id, headers)
-    check?.(message)
-    return waitingOf({ id, dueMs: record.timestampMs, message, scheduling: schedulingOf(headers) })
-  }
-})

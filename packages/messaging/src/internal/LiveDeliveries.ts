@@ -14,6 +14,7 @@ import type { Message } from "../Message.js"
 import type { SpaceCounters } from "../SpaceCounters.js"
 import type { Match, OpenPublish } from "../Subscriber.js"
 import type { Time } from "../Time.js"
+import { addTo } from "./addTo.js"
 import { Crowd } from "./Crowd.js"
 import { CrowdPass } from "./CrowdPass.js"
 import type { CrowdSnapshots, SnapshotHold } from "./CrowdSnapshots.js"
@@ -40,12 +41,6 @@ const waitingBytes = 512
 const congestedBytes = 2 * 1024 * 1024
 const droppingBytes = 256 * 1024 * 1024
 const bytesMax = 2 * droppingBytes
-
-const addTo = (counts: Map<string, number>, key: string, by: number): void => {
-  const count = (counts.get(key) ?? 0) + by
-  if (count === 0) counts.delete(key)
-  else counts.set(key, count)
-}
 
 export class LiveDeliveries {
   private readonly queue = new Fifo<Waiting>()
@@ -92,6 +87,11 @@ export class LiveDeliveries {
     if (congestion !== undefined) this.noteCongested(publisher, congestion)
   }
 
+  /** Whether a message of the same publisher or topic is waiting. */
+  wouldOvertake({ publisher, topic }: Message): boolean {
+    return this.countsByPublisher.has(publisher) || this.countsByTopic.has(topic)
+  }
+
   /** Whether the last call of `deliver` has left this message waiting. */
   isWaiting(message: Message): boolean {
     return this.last?.given === message
@@ -128,10 +128,6 @@ export class LiveDeliveries {
     }
     this.counters.deliveries += count
     return count
-  }
-
-  private wouldOvertake({ publisher, topic }: Message): boolean {
-    return this.countsByPublisher.has(publisher) || this.countsByTopic.has(topic)
   }
 
   private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {
