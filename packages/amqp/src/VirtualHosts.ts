@@ -371,7 +371,7 @@ export class VirtualHosts implements SpaceHolder {
             onSuccess: () => this.backlog.afterApplied(host, () => done(undefined)),
             onFailure: (error) =>
               done(
-                error.isInUse === true
+                error._tag === "DefinitionsError" && error.isInUse === true
                   ? exchangeInUse(host.name, unusedExchange ?? "")
                   : failureToKeep(error, run, this.backlog.whenApplied(host))
               )
