@@ -1,8 +1,9 @@
 /**
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
  *
- * The chaos suites have deadlines in real time, so they run one at a time, and they wait a lot. The simulations, types and lint have no
- * such deadlines, and use the processor time that the chaos suites leave.
+ * The chaos suites have deadlines in real time, so they run one at a time, and they wait a lot. The tests of installation and scale keep
+ * about one core busy, and so does the compilation of SQLite. Lint, types and the simulations have no deadlines, and use the idle time:
+ * lint and types start as soon as the build is done, and the simulations run beside the installation, scale and chaos suites.
  *
  * The last line is `N passed, N failed`: every test counts, and each other check counts as one. Exits 1 when anything
  * failed or a test file could not run. Each step has a time limit; the limits end a run that hangs, and leave room for a busy machine.
@@ -41,9 +42,9 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
 
 /**
  * Runs one command in a process group of its own, until the given minute of this run at most; resolves with success.
- * A step in the background has a low priority, and its output is printed when it ends.
+ * A step in the background has a low priority, and its output is printed when it ends. A step with `onMessage` gets an IPC channel.
  */
-const step = (title, words, { untilMinute, isBackground = false }) =>
+const step = (title, words, { untilMinute, isBackground = false, onMessage }) =>
   new Promise((resolve) => {
     const startedAt = Date.now()
     const minutesMax = Math.max(1, untilMinute - Math.ceil(performance.now() / 60_000))
@@ -53,11 +54,12 @@ const step = (title, words, { untilMinute, isBackground = false }) =>
     const [command, ...args] = isBackground ? [...atLowPriority, ...words] : words
     const child = spawn(command, args, {
       cwd: root,
-      stdio: ["ignore", output, output],
+      stdio: ["ignore", output, output, ...(onMessage === undefined ? [] : ["ipc"])],
       env: { ...process.env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
       detached: true
     })
     if (isBackground) closeSync(output)
+    if (onMessage !== undefined) child.on("message", onMessage)
     groupIds.add(child.pid)
     const timer = setTimeout(() => {
       process.stdout.write(`== ${title}: not done after ${minutesMax} minutes, ended\n`)
@@ -96,22 +98,33 @@ const runCheck = async (title, script, options) => {
 }
 
 const [chaos, simulations] = ["test/chaos/", "test/sim/"]
+const load = ["test/install/", "test/scale/"]
 const rings = readdirSync(join(root, "test"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
 const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name }) => `test/${name}/`)].filter(
-  (folder) => folder !== chaos && folder !== simulations
+  (folder) => ![chaos, simulations, ...load].includes(folder)
 )
 
-if (!(await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMinute: 13 }))) failures.push("set up")
-await runTests("tests", ["test"], { untilMinute: 28 })
-await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 52 })
-
-const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
-const background = async () => {
-  await runCheck("lint", "lint", { untilMinute: 60, isBackground: true })
-  await runCheck("types", "check", { untilMinute: 70, isBackground: true })
-  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
+const checkSources = async () => {
+  await runCheck("lint", "lint", { untilMinute: 30, isBackground: true })
+  await runCheck("types", "check", { untilMinute: 52, isBackground: true })
 }
-await Promise.all([runTests("chaos", ["test:extended", chaos], { untilMinute: 80 }), background()])
+let sourceChecks
+const startSourceChecks = () => (sourceChecks ??= checkSources())
+
+const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMinute: 13, onMessage: startSourceChecks })
+if (!isSetUp) failures.push("set up")
+await runTests("tests", ["test"], { untilMinute: 28 })
+await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 48 })
+// After a failed build, they have not started yet.
+await startSourceChecks()
+
+const foreground = async () => {
+  await runTests("installation and scale", ["test:extended", ...load], { untilMinute: 58 })
+  await runTests("chaos", ["test:extended", chaos], { untilMinute: 80 })
+}
+const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
+const background = runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
+await Promise.all([foreground(), background])
 
 rmSync(reports, { recursive: true, force: true })
 for (const failure of failures) process.stdout.write(`FAILED ${failure}\n`)

@@ -1,8 +1,9 @@
 /**
  * Installs a clone's npm packages, and the one binary that npm does not carry.
  */
-import { spawnSync } from "node:child_process"
+import { execFile, spawn, spawnSync } from "node:child_process"
 import { createHash } from "node:crypto"
+import { once } from "node:events"
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -16,6 +17,10 @@ export const say = (text) => process.stderr.write(`setup: ${text}\n`)
 
 /** All output goes to stderr: scripts read the name of the tarball from the stdout of `npm pack`. */
 export const run = (command, args, options = {}) => spawnSync(command, args, { cwd: root, stdio: ["ignore", 2, 2], ...options })
+
+/** Like `run`, but does not block. Resolves with the exit code. */
+export const start = async (command, args) =>
+  (await once(spawn(command, args, { cwd: root, stdio: ["ignore", 2, 2] }), "exit"))[0]
 
 /** One hash over everything that decides what npm installs. */
 const dependenciesHash = () => {
@@ -50,7 +55,7 @@ export const installPackages = () => {
 const sqliteLoads = () => run(process.execPath, ["-e", 'require("better-sqlite3")(":memory:")'], { stdio: "ignore" }).status === 0
 
 /** Downloads the binary of better-sqlite3, or compiles it. A failure is remembered, so that it does not delay every start. */
-export const buildSqlite = () => {
+export const buildSqlite = async () => {
   const failurePath = join(modules, `.better-sqlite3-${process.version}.log`)
   if (existsSync(failurePath) || sqliteLoads()) return
   run(process.execPath, [join(modules, "prebuild-install", "bin.js")], { cwd: sqlite, stdio: "ignore", timeout: 15_000 })
@@ -61,9 +66,12 @@ export const buildSqlite = () => {
   const headers = existsSync(join(prefix, "include", "node", "node.h")) ? { npm_config_nodedir: prefix } : {}
   // -O1 compiles much faster, and the stores wait for the disk, not for SQLite.
   const env = { JOBS: "2", CFLAGS: "-O1", ...headers, ...process.env }
-  const { error, signal, stderr } = run("npm", ["run", "build-release"], { cwd: sqlite, env, stdio: "pipe", timeout: 600_000 })
-  if (sqliteLoads() || signal === "SIGINT") return
-  writeFileSync(failurePath, `${error ?? stderr}`)
+  const error = await new Promise((resolve) =>
+    execFile("npm", ["run", "build-release"], { cwd: sqlite, env, timeout: 600_000 }, resolve)
+  )
+  if (sqliteLoads() || error?.signal === "SIGINT") return
+  // The error's message includes the compiler's output.
+  writeFileSync(failurePath, `${error ?? "the compiled binary does not load"}`)
   say("better-sqlite3 did not compile, so the fallback driver is used. It needs g++, make, python3 and Node's headers.")
   say(`the reason is in ${failurePath}; delete that file to try again`)
 }
