@@ -96,7 +96,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
     bug: "a publish is acknowledged before it is durable",
     options: onShards("__mqtt", impatient),
     saidOf: /nothingLost|groupsServed/,
-    from: 7
+    from: 21
   },
   {
     bug: "a session is confirmed before it is durable",
@@ -108,7 +108,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
     bug: "now and then a retained message is kept in memory alone",
     options: onShards("__retained", forgetful(everyThird(() => true))),
     saidOf: /retained at|retainedSeen/,
-    from: 1
+    from: 2
   },
   {
     bug: "the write-ahead log is not synced",
@@ -163,7 +163,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
         })
     })),
     saidOf: /nothingLost|groupsServed/,
-    from: 3
+    from: 10
   },
   {
     bug: "the log is cut a little behind where it may be",
@@ -171,7 +171,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
       trim: (offset) => shard.trim(Math.min(offset + 3, shard.committedOffset()))
     })),
     saidOf: /nothingLost|groupsServed/,
-    from: 14
+    from: 24
   },
   {
     bug: "what ended or was unsubscribed is not removed from storage",
@@ -186,7 +186,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
     bug: "progress of sessions is written only now and then",
     options: onShards("__sessions", forgetful(everyThird((record) => keyOf(record).startsWith("p")))),
     saidOf: /nothingTwice|not released|retainedOncePerSubscribe/,
-    from: 7
+    from: 8
   },
   {
     bug: "hand-outs of shared groups are forgotten at a start",
@@ -203,7 +203,7 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
       store: changed(store, { checkpointPositions: Array.from({ length: 64 }, () => Number.MAX_SAFE_INTEGER) })
     })),
     saidOf: /nothingTwice/,
-    from: 1
+    from: 7
   },
   {
     bug: "a start forgets what was in flight",

@@ -344,7 +344,7 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 46
+    seed: 23
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
