@@ -267,9 +267,11 @@ it.each([1, 3])(
     return tenants.simulate(async () => {
       await Promise.all(names.map((name) => tenants.use(name, "old")))
       await Promise.all(names.map((name) => tenants.submit("DeleteTenant", name)))
-      for (const name of names) expect(tenants.spaces(name)).toHaveLength(tenants.groupCount)
       tenants.disconnect()
       const untilMs = world.nowMs + 180_000
+      // A tenant is retired after a quiet minute at the earliest, so the costly close watch begins only then.
+      await world.sleep(58_000)
+      for (const name of names) expect(tenants.spaces(name)).toHaveLength(tenants.groupCount)
       while (names.every((name) => tenants.spaces(name).length === tenants.groupCount)) {
         expect(world.nowMs).toBeLessThan(untilMs)
         await world.sleep(2)

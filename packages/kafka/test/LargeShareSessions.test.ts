@@ -9,7 +9,7 @@ import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
 import { limits } from "../src/internal/limits.js"
 import { SharePartition } from "../src/internal/shares/SharePartition.js"
 import { callTimeoutMs } from "../src/internal/shares/shareStore.js"
-import { type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
+import { batchOf, type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
 import { ShareMember } from "./support/ShareMember.js"
 
 const count = 4 * limits.shareCallsMax
@@ -28,7 +28,8 @@ const start = async () => {
   const admin = world.connect()
   const configs = [{ name: "share.auto.offset.reset", value: "earliest" }]
   await admin.call("IncrementalAlterConfigs", 1, { resources: [{ resourceType: 32, resourceName: "g", configs }] })
-  for (const partition of indexes) await admin.produce("t", ["record"], { partition })
+  const partitionData = indexes.map((index) => ({ index, records: [batchOf(["record"])] }))
+  await admin.call("Produce", 9, { acks: -1, timeoutMs: 30_000, topicData: [{ name: "t", partitionData }] })
   const { topicId } = (await admin.call("Metadata", 12, { topics: [{ name: "t" }] })).topics[0]
   const client = world.connect()
   const member = new ShareMember(client, { groupId: "g", memberId: "m" }, { topicId, partitionIndex: 0 })
