@@ -296,7 +296,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
 
     const stopFollowing = metadata.onChange((delta) => {
       if (delta.before.topicsByName === delta.after.topicsByName) return
-      for (const space of spacesByTenant.values()) if (space.streams.noteChange(delta.topics)) run(followStreams(space))
+      for (const space of spacesByTenant.values()) if (space.streams.noteChange(delta.topics, delta)) run(followStreams(space))
     })
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {

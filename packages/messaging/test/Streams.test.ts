@@ -1,3 +1,4 @@
+import { deltaOf } from "@effectmq/metadata/core/Delta"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -116,4 +117,31 @@ it("a save looks only at the partitions that have moved, and at those that wait 
   const index = topicHash("t/a") % 3
   shards[index].commit()
   expect(saved()).toEqual([`${index} at ${shards[index].committedOffset()}`])
+})
+
+it("an earlier table of topics is released, and only a topic that is created with its filter is followed from its start", async () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const builder = new RecordBatchBuilder()
+  builder.append(0, "t/a", Buffer.from("produced before the topic is bound"))
+  shard.append(builder.finish(), () => {})
+  shard.commit()
+  const engine = { open: () => Effect.succeed(shard) } as unknown as ShardEngineService
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const positions = await Effect.runPromise(StreamPositions.open(new ManualShard(), time))
+  const streams = new Streams("default", engines, new RouteTable(1), time, { positions, run: Effect.runFork })
+  let image = imageOfTopics({ tenant: "other", name: "deleted", topicId: 9 })
+  const follow = () => Effect.runPromise(streams.follow(image))
+  const change = (...topics: ReadonlyArray<Pick<Topic, "name" | "tenant">>) => {
+    const delta = deltaOf(image, imageOfTopics(...topics))
+    image = delta.after
+    return streams.noteChange(delta.topics, delta)
+  }
+  await follow()
+  const unbound = { ...topic, mqttFilter: undefined }
+  expect(change(unbound)).toBe(false)
+  expect(Reflect.get(streams, "followedTopics")).toBe(image.topicsByName)
+  const created = { ...topic, name: "created", topicId: 2 }
+  expect(change(topic, created)).toBe(true)
+  await follow()
+  expect([positions.get(topic.topicId, 0), positions.get(created.topicId, 0)]).toEqual([1, 0])
 })

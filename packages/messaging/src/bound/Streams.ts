@@ -23,7 +23,7 @@ import { StreamPartition, type StreamReaders } from "./StreamPartition.js"
 import type { StreamPositions } from "./StreamPositions.js"
 import type { Time } from "../Time.js"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
-import type { TableDelta } from "@effectmq/metadata/core/Delta"
+import type { Delta, TableDelta } from "@effectmq/metadata/core/Delta"
 import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 
 interface Bound {
@@ -61,9 +61,9 @@ export const isWorthRetry = ({ reason }: StorageError): boolean => reason === "i
 export class Streams {
   private readonly boundByTopic = new Map<string, Bound>()
   private readonly openingByTopic = new Map<string, OpeningTopic>()
-  /** The topics at the last `follow`; undefined before that. */
+  /** The topics at the last `follow`, or after later changes that involved no filter. It is undefined before the first `follow`. */
   private followedTopics: Image["topicsByName"] | undefined
-  /** The tenant's topics that were created without a filter since then. */
+  /** The tenant's topics that were created without a filter and are not in `followedTopics`. */
   private readonly laterTopicIds = new Set<number>()
   private readers: StreamReaders | undefined
   /** The last shard that was behind when it got a message, and whose message that was. */
@@ -265,7 +265,7 @@ export class Streams {
   }
 
   /** Takes note of a change of topics. False where no filter is involved: then `follow` is not needed. */
-  noteChange({ added, changed, removed }: TableDelta<Topic>): boolean {
+  noteChange({ added, changed, removed }: TableDelta<Topic>, images?: Pick<Delta, "after" | "before">): boolean {
     const touched = [
       ...added.values(),
       ...removed.values(),
@@ -273,7 +273,10 @@ export class Streams {
     ]
     if (touched.some(({ mqttFilter, tenant }) => tenant === this.tenant && mqttFilter !== undefined)) return true
     for (const { topicId } of removed.values()) this.laterTopicIds.delete(topicId)
-    for (const { tenant, topicId } of added.values()) if (tenant === this.tenant) this.laterTopicIds.add(topicId)
+    // An earlier table would keep the deleted topics of all tenants in memory.
+    if (images !== undefined && images.before.topicsByName === this.followedTopics)
+      this.followedTopics = images.after.topicsByName
+    else for (const { tenant, topicId } of added.values()) if (tenant === this.tenant) this.laterTopicIds.add(topicId)
     return false
   }
 
