@@ -2,6 +2,7 @@
  * Shared subscriptions with members on several nodes.
  */
 import { afterEach, beforeEach, expect, it } from "vitest"
+import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster
@@ -43,6 +44,18 @@ it("keep apart topics that differ only in a subscription whose members are all o
 it("give no turns to members that are away", async () => {
   for (const clientId of ["away", "gone"]) member(1, clientId).online = false
   expect(await shares(() => cluster.publish(1, "jobs/a", "x"))).toEqual([4, 4])
+})
+
+it.each([false, true])("give no turns to the former members of a group that is restoring (persistent: %s)", async (isDurable) => {
+  const live = member(3, "live")
+  cluster.subscriber(2, "former", isDurable).subscribe("jobs/#", { group: "g" })
+  await Promise.all([cluster.routed(2), cluster.routed(3)])
+  await cluster.stop(2)
+  await cluster.start(2, async () => {
+    await eventually(() => expect((cluster.space(1).peers as TenantPeers)["forwarders"].get(2)?.group.isAwaited).toBe(false))
+    for (const text of ["a", "b", "c", "d"]) await cluster.send(1, "jobs/a", text)
+  })
+  expect(live.received).toEqual(["a", "b", "c", "d"])
 })
 
 it("give a topic to one member by its hash, wherever it is published", async () => {

@@ -16,6 +16,8 @@ export interface Interest {
 export class RouteSource {
   /** The group has gone offline since. Only its stored subscriptions are left. */
   isOffline = false
+  /** The group has been activated anew since, so the members of its shared subscriptions are no longer connected. */
+  hasRestarted = false
   /** A newer report has replaced it. Its filters no longer match, and `sweep` removes them. */
   isRetired = false
   private readonly usual: ReadonlyArray<Interest> = [1, 2, 3].map((kinds) => ({ source: this, kinds }))

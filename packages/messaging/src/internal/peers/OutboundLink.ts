@@ -52,6 +52,7 @@ export class OutboundLink implements NodeLinkHandler {
         peers.wasFenced(group)
         return this.close("the other group considers this one offline")
       case "starting":
+        peers.router.activated(group.groupId, message.start)
         return group.starting(message.start)
       case "willsHandled":
         peers.joinDeadline.extend()
@@ -103,6 +104,7 @@ export class OutboundLink implements NodeLinkHandler {
     const { group, peers } = this
     if (!peers.acceptWelcome(group, message)) return
     this.welcome = message
+    peers.router.activated(group.groupId, message.start)
     if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true, message.delayedMs)
     for (const tenant of peers.tenants()) {
       tenant.wills.forget(group.groupId)

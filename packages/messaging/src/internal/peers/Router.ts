@@ -125,6 +125,14 @@ export class Router {
     this.invalidate()
   }
 
+  /** The group has named its activation. The report of an earlier one stays in force during the restore, which can take minutes. */
+  activated(groupId: number, start: string): void {
+    const reports = [...(this.reportsByGroup.get(groupId) ?? [])]
+    const former = reports.filter((report) => !report.isOpen && !report.hasRestarted && report.start !== start)
+    for (const report of former) report.hasRestarted = true
+    if (former.length > 0) this.invalidate()
+  }
+
   /** The group has left the cluster. */
   remove(groupId: number): void {
     this.retire([...(this.reportsByGroup.get(groupId) ?? [])])

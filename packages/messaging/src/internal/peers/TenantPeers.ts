@@ -361,9 +361,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return [...found].flatMap(([key, { newestByGroup, turns }]) => {
       const remote = [...newestByGroup].flatMap(([groupId, interest]) => {
         const [forwarder, kinds] = [this.forwarders.get(groupId), kindsOf(interest)]
-        return forwarder === undefined
-          ? []
-          : { forwarder, connectedCount: membersOf(kinds), isStored: (kinds & storedKind) !== 0 }
+        const connectedCount = interest.source.hasRestarted ? 0 : membersOf(kinds)
+        return forwarder === undefined ? [] : { forwarder, connectedCount, isStored: (kinds & storedKind) !== 0 }
       })
       return remote.length === 0 ? [] : new SharedChoice(key, remote, turns, this.groupId, this.space)
     })
