@@ -13,10 +13,15 @@ import * as Layer from "effect/Layer"
 import { ConsumerGroups } from "./admin/ConsumerGroups.js"
 import { kafkaAdmin } from "./admin/kafkaAdmin.js"
 import { kafkaOptions } from "./internal/KafkaSettings.js"
+import { limits as fixedLimits, raisedWithElements } from "./internal/limits.js"
 import type { JudgeSetting } from "./KafkaOptions.js"
 import * as KafkaServer from "./KafkaServer.js"
 
-const limits = (settings: Settings) => protocolLimits(settings, settings["kafka.fetchBytesMax"])
+/** A connection's output has room for two responses to Fetch, and for one other response of the largest size. */
+const limits = (settings: Settings) => {
+  const otherBytesMax = raisedWithElements(fixedLimits.answerBytesMax, settings["kafka.requestElementsMax"])
+  return protocolLimits(settings, Math.max(settings["kafka.fetchBytesMax"], Math.ceil(otherBytesMax / 2)))
+}
 
 const judgeOf =
   (settings: ServerSettingsService): JudgeSetting =>
