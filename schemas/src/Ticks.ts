@@ -131,6 +131,17 @@ const stepMsMin = 1
 /** The jobs that continue in one turn share this time. A node that starts runs the same job for each of its shard groups. */
 const turnMsMax = 20
 
+const shortTurnTriesMax = 8
+
+/** Waits for a turn that has had little work so far, so that work which cannot be divided does not add to other such work. It waits a few turns at most. */
+export const untilShortTurn = async (): Promise<void> => {
+  for (let tries = 0; tries < shortTurnTriesMax; tries++) {
+    const fromMs = performance.now()
+    await new Promise((resolve) => setImmediate(resolve))
+    if (performance.now() - fromMs <= turnMsMax) return
+  }
+}
+
 /** The jobs that wait for the same turn of the event loop. */
 let waiting: { count: number } | undefined
 

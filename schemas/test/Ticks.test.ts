@@ -12,7 +12,8 @@ import {
   repeatOnTicks,
   sleepUntilDue,
   slicesOf,
-  Ticker
+  Ticker,
+  untilShortTurn
 } from "../src/Ticks.js"
 
 afterEach(() => void vi.useRealTimers())
@@ -118,6 +119,27 @@ it("lets one fiber pass in each turn, and the first at once", async () => {
     countsByTurn.push(passedCount)
   }
   expect([...new Set(countsByTurn)]).toEqual([1, 2, 3, 4])
+})
+
+it.each([
+  [0, 1],
+  [3, 4],
+  [100, 8]
+])("with %i long turns ahead, waits %i turns for a short one", async (longCount, expected) => {
+  let turnCount = 0
+  let nowMs = 0
+  let isDone = false
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+  const turn = () => {
+    if (isDone) return
+    nowMs += ++turnCount <= longCount ? 50 : 1
+    setImmediate(turn)
+  }
+  setImmediate(turn)
+  await untilShortTurn()
+  isDone = true
+  clock.mockRestore()
+  expect(turnCount).toBe(expected)
 })
 
 it("cuts items into slices, of which only the last may be shorter", () => {

@@ -91,7 +91,7 @@ export interface MqttOptions {
 
 export const defaultMqttOptions: MqttOptions = {
   nodeName: "effectmq",
-  softwareVersion: "0.8.3",
+  softwareVersion: "0.8.4",
   tenant: "default",
   packetSizeMax: 1024 * 1024,
   userPropertiesMax: defaultPacketLimits.userPropertiesMax,

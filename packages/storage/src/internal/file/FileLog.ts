@@ -9,7 +9,7 @@
 import { join } from "node:path"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps, untilShortTurn } from "@effectmq/schemas/Ticks"
 import type { DiskService } from "../../Disk.js"
 import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"
@@ -380,21 +380,18 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** Swaps in a catalog of what is now, then removes the files that it does not name. One at a time. */
   #save(): Promise<void> {
     const result = this.#saving.then(async () => {
+      if (this.shardsByNumber.size > shardsPerSaveTick) await untilShortTurn()
       if (!this.#goOn()) return
       this.#saveWanted = false
       const garbage = this.#discarded.take()
       const catalog = this.catalog()
       const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
       try {
-        await saveCatalog(
-          (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk,
-          this.options.directory,
-          catalog,
-          async () => {
-            await this.#writer.syncDirectory()
-            await this.#compactionWriter.syncDirectory()
-          }
-        )
+        const disk = (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk
+        await saveCatalog(disk, this.options.directory, catalog, async () => {
+          await this.#writer.syncDirectory()
+          await this.#compactionWriter.syncDirectory()
+        })
       } catch (error) {
         this.#discarded.putBack(garbage)
         this.#saveWanted = true
