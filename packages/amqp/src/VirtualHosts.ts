@@ -27,6 +27,7 @@ import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { type Admission, absentRights } from "./internal/Binders.js"
 import { eventExchange } from "./internal/events/EventSink.js"
+import { QueueExpiry } from "./internal/QueueExpiry.js"
 import { QueueQuota } from "./internal/QueueQuota.js"
 import { passDeadLetter, reachOf } from "./internal/passMessage.js"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
@@ -110,6 +111,7 @@ const failureToKeep = (
 }
 
 export class VirtualHosts implements SpaceHolder {
+  readonly expiry = new QueueExpiry()
   private readonly hostsByTenant = new Map<string, VirtualHost>()
   private readonly openingByTenant = new Map<string, Deferred.Deferred<VirtualHost>>()
   /** Tenants whose virtual host was handed out since the last `isIdle`. The caller may not have begun to use it. */
@@ -236,6 +238,7 @@ export class VirtualHosts implements SpaceHolder {
         this.restore(tenant, host),
         Effect.sync(() => this.updateBehind(host))
       )
+      yield* this.expiry.restart(host.topology)
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
       host.isRestoring = false
       yield* wakeInSteps(wakeQueues(host.topology))
@@ -374,6 +377,7 @@ export class VirtualHosts implements SpaceHolder {
       },
       find: definitions.find && ((definition) => definitions.find?.(tenant, definition)),
       bindingsFrom: (exchange) => definitions.bindingsFrom?.(tenant, exchange),
+      isSpared: this.expiry.isSpared,
       whenOwned: queues.whenOwned,
       endQueue: (queue, done) => {
         const { done: ended, ready } = queue.remove()

@@ -59,6 +59,8 @@ export interface HostPorts extends RouterPorts {
   readonly bindingsFrom?: ((exchange: string) => Iterator<Binding> | undefined) | undefined
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
+  /** Whether the queue must not end now although it is unused, because no client can reach it. */
+  readonly isSpared?: ((queue: Queue) => boolean) | undefined
   /** As `QueuesService.whenOwned`. */
   readonly whenOwned?: ((callback: () => void) => void) | undefined
   readonly topicsLoad?: TopicsLoad | undefined

@@ -409,7 +409,7 @@ export class VirtualHost implements QueueHost {
   ended(queue: Queue): void {
     this.opening.finish(queue.name)
     const hosted = this.topology.handleOf(queue)
-    if (hosted === undefined) return
+    if (hosted === undefined || this.ports.isSpared?.(queue) === true) return
     if (isKept(hosted)) this.deletions.storeEnded(hosted)
     if (!hosted.isDeleted) this.endQueue(hosted)
   }

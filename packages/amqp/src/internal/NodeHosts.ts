@@ -88,13 +88,18 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
       })
     )
     group.onLeave(() => {
+      hosts.expiry.pause()
       leaveWhere(() => true)
       if (group.isLost()) return spanning?.stop()
       // The connections need the links to other groups to give their unacknowledged messages back.
       spread.leave(new Set(Array.from(hosts.mirrors(), ([, mirror]) => mirror)), () => spanning?.stop())
     })
     yield* Effect.addFinalizer(() => Effect.async<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
+    hosts.expiry.pause()
     yield* openOwn
+    yield* group.afterActivation(
+      Effect.suspend(() => hosts.expiry.resume(Array.from(hosts.all(), ([, { topology }]) => topology)))
+    )
     return hosts
   })
 
