@@ -3,6 +3,7 @@
  * MQTT topic (key: MQTT topic), and what others append to it reaches subscribers and queues. Follows the metadata: a binding that is made,
  * changed or removed takes effect at once.
  */
+import type { GroupTables } from "@effectmq/metadata/core/Groups"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -20,6 +21,7 @@ import type { Message } from "../Message.js"
 import { OpeningTopic } from "./OpeningTopic.js"
 import type { PendingPublish } from "../Publish.js"
 import { StreamPartition, type StreamReaders } from "./StreamPartition.js"
+import { takeoverReplayFromMs } from "../internal/takeoverReplayFromMs.js"
 import type { StreamPositions } from "./StreamPositions.js"
 import type { Time } from "../Time.js"
 import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
@@ -43,9 +45,6 @@ export interface StreamFollowing {
   readonly positions: StreamPositions
   readonly run: (effect: Effect.Effect<void>) => void
 }
-
-/** Subscribers get records of this age again when a partition is taken over: its lost node may not have passed them on. */
-const takeoverReplayMs = 15_000
 
 /** Each replay reads the log by itself, and holds up to a batch of it. */
 const replaysMax = 256
@@ -72,6 +71,8 @@ export class Streams {
   private readonly busyTopicIds = new Set<number>()
   /** Topics that were created with a filter and have not opened yet. */
   private readonly newTopicIds = new Set<number>()
+  /** The groups and nodes at the last `follow`. */
+  private groups: GroupTables | undefined
   private replayCount = 0
   private readonly takers: Takers
   isStopped = false
@@ -281,6 +282,7 @@ export class Streams {
       const wanted = topics.filter(({ mqttFilter }) => mqttFilter !== undefined)
       const before = this.wantedByName
       this.wantedByName = new Map(wanted.map((topic) => [topic.name, topic]))
+      this.groups = { groupsById: image.groupsById, nodesById: image.nodesById }
       // One that is moved to another engine stays bound: its shards stay the same.
       for (const topic of before.values()) if (this.latest(topic) === undefined) this.unbind(topic)
       for (const topic of wanted) {
@@ -354,6 +356,7 @@ export class Streams {
   /** Binds the topic, or gives the binding that there is what has changed: other options, other owners, more partitions. */
   private bind(topic: Topic): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
+      const [groups, seenAtMs] = [this.groups, this.time.nowMs()]
       const engine = yield* this.engines.engine(topic.engine)
       // All are opened before any is followed: a failure must leave no follower behind.
       const opened: Array<OpenedPartition> = []
@@ -366,8 +369,11 @@ export class Streams {
         }
         const plain = yield* openPartitionIn(engine, topic, index)
         const shard = yield* this.elsewhere?.deduplicate?.(topic, index, plain) ?? Effect.succeed(plain)
-        const isTakenOver = engine.isShared === true && this.boundByTopic.get(topic.name)?.partitions[index]?.isRemote === true
-        const replayFrom = isTakenOver ? yield* shard.offsetForTimestamp(this.time.nowMs() - takeoverReplayMs) : undefined
+        const bound = this.boundByTopic.get(topic.name)
+        const replayFrom =
+          engine.isShared === true && bound?.partitions[index]?.isRemote === true
+            ? yield* shard.offsetForTimestamp(takeoverReplayFromMs(groups, bound.topic.owners?.[index], seenAtMs))
+            : undefined
         opened.push({ shard, isRemote: false, replayFrom })
       }
       if (this.latest(topic) !== undefined) this.attach(topic, opened)
