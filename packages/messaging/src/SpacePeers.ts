@@ -24,6 +24,8 @@ export type RetainedWritten = (error: StorageError | undefined, isRefused: boole
 
 /** The tenant's retained messages in the shard groups that own them. */
 export interface RetainedOwners {
+  /** Whether every online group has handed over its messages in the current layout. */
+  readonly isSettled?: boolean
   write(message: Message, done: RetainedWritten | undefined): void
   /** A retained message is going to this group's subscribers. */
   noteLive(message: Message): void

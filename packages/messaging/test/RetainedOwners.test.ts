@@ -1,9 +1,11 @@
 /**
  * Retained messages in the groups that own them. The groups here have one replica, so each message has a second copy.
  */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, expect, it, vi } from "vitest"
 import { RetainedLayout } from "../src/internal/retained/RetainedLayout.js"
 import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
+import { appendRemoval } from "../src/MessageRecord.js"
 import { systemTime, type Time } from "../src/Time.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
@@ -189,4 +191,26 @@ it("are not removed by an earlier removal that is sent again in a new layout", a
   on.say(4, 1)
   await eventually(() => expect(on.node(1).acknowledged).toContain(removal))
   expect(await on.retained(2, topic)).toEqual(["newer"])
+})
+
+it("stay removed although more than 16 MiB of removals follow while their owner is away", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2))
+  await retainAll(on, 1)
+  on.say(2, 1)
+  await on.stop(2)
+  await on.send(1, "devices/0000/state", "", { retain: true })
+  const { retained } = on.space(1)
+  const builder = new RecordBatchBuilder()
+  for (const name of names(300)) appendRemoval(builder, `${name}/${"x".repeat(60_000)}`, 1)
+  retained.merge(builder.finish())
+  const isRemembered = () => {
+    retained.sweep()
+    return retained.hasNewer({ topic: "devices/0000/state", publishedAtMs: 0, publisher: "" })
+  }
+  expect(isRemembered()).toBe(true)
+  on.say(2, undefined)
+  expect(isRemembered()).toBe(true)
+  await on.start(2)
+  await eventually(() => expect(isRemembered()).toBe(false))
+  expect(counts(on, 1, 2)).toEqual([0, 0])
 })

@@ -3,7 +3,12 @@
  *
  * Bounded in bytes; the oldest removals are forgotten first.
  */
-const bytesMax = 16 * 1024 * 1024
+/** While an older copy may still arrive, for example from a shard group that is offline. */
+const bytesMax = 128 * 1024 * 1024
+/** At other times. */
+const usualBytesMax = 16 * 1024 * 1024
+/** Many are forgotten at once, because a map is slow to find its first entry behind deleted ones. */
+const stepBytes = 8 * 1024 * 1024
 /** Of an entry, beside its topic. */
 const entryBytes = 80
 
@@ -24,10 +29,17 @@ export class Removals {
     this.forget(topic)
     this.atMsByTopic.set(topic, newestMs)
     this.sizeBytes += entryBytes + topic.length
-    if (this.sizeBytes <= bytesMax) return
-    // Many at once: a map is slow to find its first entry behind deleted ones.
+    if (this.sizeBytes > bytesMax) this.shrinkTo(bytesMax - stepBytes)
+  }
+
+  /** Takes one step towards the usual size, unless the removals are still needed. */
+  trim(areNeeded: () => boolean): void {
+    if (this.sizeBytes > usualBytesMax && !areNeeded()) this.shrinkTo(Math.max(usualBytesMax, this.sizeBytes - stepBytes))
+  }
+
+  private shrinkTo(sizeBytes: number): void {
     for (const oldest of this.atMsByTopic.keys()) {
-      if (this.sizeBytes <= bytesMax * 0.9) return
+      if (this.sizeBytes <= sizeBytes) return
       this.forget(oldest)
     }
   }

@@ -83,6 +83,8 @@ export class Retained {
   refusedCount = 0
   /** While this is true, a message for a topic that has none is refused as at a limit. */
   isHeapFull: () => boolean = () => false
+  /** Whether another shard group may still hand over a message that has been removed here. */
+  needsRemovals: () => boolean = () => false
   private refusedTopic = ""
   private toldCount = 0
   private toldAtMs = 0
@@ -347,6 +349,7 @@ export class Retained {
 
   /** Removes what has expired, a part of them at a time. */
   sweep(): number {
+    this.removals?.trim(this.needsRemovals)
     if (this.expiringCount === 0) return 0
     const nowMs = this.time.nowMs()
     if (this.swept === undefined || this.swept.done) {

@@ -92,6 +92,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.offline = new OfflineFilters(space, store, table, peers.barrier)
     space.routes.watcher = this.own
     space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
+    space.retained.needsRemovals = () =>
+      this.retained?.isSettled === false || [...this.forwarders.values()].some(({ group }) => group.isOffline)
     table.listeners.add(this)
   }
 

@@ -347,6 +347,9 @@ export class ClusterRetained {
       released: (cursor) => readers.released(cursor)
     }
     return {
+      get isSettled() {
+        return cluster.isSettled
+      },
       write: (message, done) => {
         tenant.retainedWriteCount++
         this.dispatch({ tenant, message, done, operation: peers.barrier.begin(), open: 0, error: undefined, isRefused: false })

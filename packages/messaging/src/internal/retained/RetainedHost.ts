@@ -13,7 +13,7 @@ import type { Time } from "../../Time.js"
 import type { Written } from "./RetainedCaller.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
-import type { WriteOrder } from "./WriteOrder.js"
+import { uptimeMsOf, type WriteOrder } from "./WriteOrder.js"
 
 export interface HostParts {
   readonly time: Time
@@ -53,12 +53,13 @@ export class RetainedHost implements NodeLinkHandler {
     if (header.is === "read") for (const read of header.reads) this.whenRoom(() => this.read(read, header.mayPostpone === true))
     if (header.is !== "write" && header.is !== "merge") return
     const release = stream.hold()
+    const arrivedAtMs = uptimeMsOf(parts.time)
     parts.withStore(header.tenant, (retained) => {
       release()
       if (!this.hosts.has(this)) return
       // One of the two groups has older metadata. The caller sends all its batches again, in order.
       if (header.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
-      if (header.is === "write") return this.write(retained, header, batch)
+      if (header.is === "write") return this.write(retained, header, batch, uptimeMsOf(parts.time) - arrivedAtMs)
       retained.merge(batch, true)
       retained.whenDurable((error) => this.written(header.number, error))
     })
@@ -79,9 +80,15 @@ export class RetainedHost implements NodeLinkHandler {
     this.onClose()
   }
 
-  private write(retained: Retained, header: Extract<RetainedHeader, { readonly is: "write" }>, batch: Buffer): void {
+  /** `heldMs`: how long the batch has waited here for its tenant to open. */
+  private write(
+    retained: Retained,
+    header: Extract<RetainedHeader, { readonly is: "write" }>,
+    batch: Buffer,
+    heldMs: number
+  ): void {
     const { groupId = -1, number, readsTooLarge = false, tenant, waitedMs = 0 } = header
-    const origin = { groupId, waitedMs }
+    const origin = { groupId, waitedMs: waitedMs + heldMs }
     const refused: Array<number> = []
     const tooLarge: Array<number> = []
     let open = 1

@@ -11,6 +11,7 @@
  * - The publishes of one group keep their order.
  * - A publish that is too large for the storage engine overtakes no other, because it is not stored.
  */
+import { LargeMap } from "../../core/LargeMap.js"
 import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
@@ -26,9 +27,11 @@ interface LastWrite {
   readonly atMs: number
 }
 
-/** How long after a change of a link publishes are remembered. */
+/** How long publishes are remembered after a change of a link, and after the last publish that was late. */
 const watchMs = 30_000
-/** Publishes to further topics are applied in the order of their arrival. */
+/** A publish that has waited this long is part of a backlog, of which more may follow. */
+const lateMs = 1000
+/** This many topics are remembered beyond the number that the tenant has stored. Publishes to further ones are applied as they arrive. */
 const topicsMax = 200_000
 
 export const uptimeMsOf = (time: Time): number => time.uptimeMs?.() ?? time.nowMs()
@@ -41,7 +44,7 @@ export class WriteOrder {
 
   /** A link has begun or ended, or this group has started, so publishes that have waited may arrive. */
   watch(): void {
-    this.lastByTopic ??= new Map()
+    this.lastByTopic ??= new LargeMap<string, LastWrite>()
     this.untilMs = uptimeMsOf(this.time) + watchMs
   }
 
@@ -51,13 +54,14 @@ export class WriteOrder {
 
   /** Returns false if a later publish from another group has been applied already. Otherwise it notes this one as the topic's last. */
   admit(tenant: string, store: Retained, message: Message, { groupId, waitedMs }: WriteOrigin): boolean {
+    if (waitedMs >= lateMs) this.watch()
     const { lastByTopic } = this
     if (lastByTopic === undefined) return true
     const key = `${tenant}\0${message.topic}`
     const last = lastByTopic.get(key)
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
-    if ((last !== undefined || lastByTopic.size < topicsMax) && !store.isTooLarge(message))
+    if ((last !== undefined || lastByTopic.size < topicsMax + store.count) && !store.isTooLarge(message))
       lastByTopic.set(key, { groupId, atMs })
     return true
   }

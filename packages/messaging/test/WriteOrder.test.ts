@@ -1,0 +1,52 @@
+/**
+ * The order of retained publishes that have waited for their owner, when the wait is long or the topics are many.
+ */
+import type { NodeStream } from "@effectmq/network/NodeStream"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualTime } from "@effectmq/testing/ManualTime"
+import * as Effect from "effect/Effect"
+import { expect, it } from "vitest"
+import { encodeFrame } from "../src/internal/retained/RetainedFrames.js"
+import { RetainedHost } from "../src/internal/retained/RetainedHost.js"
+import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
+import { WriteOrder } from "../src/internal/retained/WriteOrder.js"
+import { Message } from "../src/Message.js"
+import { appendMessage } from "../src/MessageRecord.js"
+import { Retained } from "../src/retained/Retained.js"
+
+const messageOf = (topic: string, text: string) =>
+  new Message(topic, Buffer.from(text), 0, text.length, 1, true, undefined, 1, 0, "device", undefined)
+
+it("a will does not replace the later state of its device after the owner has needed three minutes to open", () => {
+  const time = new ManualTime()
+  const limits = { messagesMax: 10, bytesMax: 100_000, payloadBytesMax: 100 }
+  const retained = Effect.runSync(Retained.open(new ManualShard(), time, limits))
+  const order = new WriteOrder(time)
+  const waiting: Array<(store: Retained) => void> = []
+  const withStore = (_: string, use: (store: Retained) => void) => void waiting.push(use)
+  const parts = { time, pages: new RetainedPages("start", time), order, layoutId: "", withStore }
+  const stream = { send: () => {}, hold: () => () => {} } as unknown as NodeStream
+  const write = (groupId: number, text: string, waitedMs: number) => {
+    const builder = new RecordBatchBuilder()
+    appendMessage(builder, messageOf("state", text))
+    const header = { is: "write", number: 1, tenant: "default", layout: "", groupId, waitedMs } as const
+    new RetainedHost(stream, parts, new Set()).onFrame(encodeFrame(header, builder.finish()))
+  }
+  write(2, "online", 0)
+  write(3, "offline", 500)
+  time.advance(180_000)
+  order.tick()
+  for (const use of waiting) use(retained)
+  expect(String(retained.get("state")?.message.payload)).toBe("online")
+})
+
+it("remembers as many topics as the tenant has stored", () => {
+  const order = new WriteOrder(new ManualTime())
+  const store = { count: 200_001, isTooLarge: () => false } as unknown as Retained
+  const admit = (index: number, groupId: number, waitedMs: number) =>
+    order.admit("", store, { topic: String(index) } as Message, { groupId, waitedMs })
+  order.watch()
+  for (let index = 0; index < store.count; index++) admit(index, 2, 0)
+  expect(admit(store.count - 1, 3, 500)).toBe(false)
+})
