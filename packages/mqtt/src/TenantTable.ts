@@ -46,13 +46,15 @@ export interface OpenTenant extends TenantSessions {
   readonly store: TenantSessionStore
 }
 
-/** How long clients wait at start, and the broker at stop, for wills that storage does not take. */
+/** How long clients wait at start, and the broker at stop, while storage takes no will. */
 const willsTimeout = "5 seconds"
 
 /** How long the last progress may take to be written at stop. */
-const saveTimeout = "5 seconds"
+const saveMsMax = 5000
+/** Each session adds this much, because a stop changes the record of every client that was connected. */
+const saveMsPerSession = 0.2
 
-/** After this part of `saveTimeout`, the backlog is written in one round. On a slow disk, limited rounds would leave ends of sessions and wills unwritten. */
+/** After this part of `saveMsMax`, the backlog is written in one round. On a slow disk, limited rounds would leave ends of sessions and wills unwritten. */
 const limitedRoundsTimeout = "2 seconds"
 
 /** A tenant with more sessions saves only those whose progress has moved or that have lost messages. The others read a little more of the log. */
@@ -234,10 +236,13 @@ export class TenantTable {
       ({ registry }) => Effect.async<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
       { discard: true }
     )
-  ).pipe(
-    Effect.interruptible,
-    Timeouts.timeoutOption(willsTimeout),
-    Effect.flatMap((done) => (done._tag === "None" ? Effect.logWarning("wills could not be published in time") : Effect.void))
+  ).pipe(Effect.interruptible, Timeouts.timeoutOption(willsTimeout), (wait) =>
+    Effect.gen(this, function* () {
+      // This number rises when a will is finished, and does not change when one begins.
+      const progress = () => this.sum(({ publishingCount, willsPublished }) => willsPublished - publishingCount)
+      for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
+        if (progress() <= before) return yield* Effect.logWarning("wills could not be published in time")
+    })
   )
 
   /** Writes the progress of the persistent sessions, and waits for it. */
@@ -258,7 +263,7 @@ export class TenantTable {
     (save) => Effect.acquireUseRelease(Effect.fork(this.liftRoundLimitsLater()), () => save, Fiber.interrupt),
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
-    Timeouts.timeoutOption(saveTimeout),
+    (save) => Effect.suspend(() => Timeouts.timeoutOption(save, saveMsMax + saveMsPerSession * this.sum(({ size }) => size))),
     Effect.flatMap((saved) => (saved._tag === "None" ? Effect.logWarning("sessions could not be saved in time") : Effect.void))
   )
 
@@ -266,6 +271,12 @@ export class TenantTable {
     return Effect.map(Effect.interruptible(Effect.sleep(limitedRoundsTimeout)), () => {
       for (const { store } of this.tenantsByName.values()) store.liftRoundLimit()
     })
+  }
+
+  private sum(of: (registry: SessionRegistry) => number): number {
+    let sum = 0
+    for (const { registry } of this.tenantsByName.values()) sum += of(registry)
+    return sum
   }
 
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
