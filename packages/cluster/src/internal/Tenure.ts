@@ -339,9 +339,16 @@ export class Tenure {
       yield* Effect.logInfo(`a shard group moves to node ${to}`)
       if (this.replica.options.logEngine.fenced() !== undefined)
         return yield* Effect.asVoid(changeGroup(this.host, group, this.passedTo(group, to)))
-      yield* this.deactivate()
-      yield* attempt(() => owner.sendVolatile(to))
-      yield* this.propose(owner, group, replicas, this.passedTo(group, to))
+      const move = Effect.gen(this, function* () {
+        yield* this.deactivate()
+        yield* attempt(() => owner.sendVolatile(to))
+        yield* this.propose(owner, group, replicas, this.passedTo(group, to))
+      })
+      const lists = yield* Effect.forEach(this.replica.options.volatileEngines, ({ list }) => list)
+      if (lists.every(({ length }) => length === 0)) return yield* move
+      // Volatile shards exist only here, so the time limit of a stop must not end their transfer. Each of its steps fails if it stalls.
+      // A child fiber would be interrupted together with this one.
+      yield* Effect.uninterruptible(Effect.flatMap(Effect.forkDaemon(Effect.interruptible(move)), Fiber.join))
     })
   }
 

@@ -1,0 +1,26 @@
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { expect, it, vi } from "vitest"
+import { Tenure } from "../src/internal/Tenure.js"
+
+it.each([
+  [["shard"], 1],
+  [[], 0]
+])("the time limit of a stop ends a handover only if the group has no volatile shards (%j)", (shards, transfers) =>
+  Effect.gen(function* () {
+    const [isClosing, isClosed] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const sendVolatile = vi.fn(async () => {})
+    const tenure = {
+      replica: { options: { logEngine: { fenced: () => undefined }, volatileEngines: [{ list: Effect.succeed(shards) }] } },
+      deactivate: () => Effect.zipRight(isClosing.open, isClosed.await),
+      passedTo: () => ({}),
+      propose: () => Effect.void
+    }
+    const handOver = Reflect.get(Tenure.prototype, "handOver") as (...given: ReadonlyArray<unknown>) => Effect.Effect<void>
+    const moving = yield* Effect.fork(handOver.call(tenure, { sendVolatile }, {}, { to: 2 }))
+    yield* isClosing.await
+    yield* Effect.zipRight(Fiber.interruptFork(moving), Effect.yieldNow())
+    yield* Effect.zipRight(isClosed.open, Fiber.await(moving))
+    expect(sendVolatile).toHaveBeenCalledTimes(transfers)
+  }).pipe(Effect.runPromise)
+)
