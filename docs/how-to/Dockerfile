@@ -8,6 +8,6 @@ ENV PATH=/opt/effectmq/node_modules/.bin:$PATH
 USER node
 VOLUME /data
 EXPOSE 1883 8083 9092 5672 9876 9644
-HEALTHCHECK CMD ["node", "-e", "fetch('http://127.0.0.1:9644/health/ready').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
+HEALTHCHECK --start-period=30m CMD ["node", "-e", "fetch('http://127.0.0.1:9644/health/ready').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["effectmq"]
 CMD ["start", "--data-dir", "/data"]

@@ -114,7 +114,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
         } else if (name === "COPY") await sh(`cp ${tarball("effectmq")} .`, folder)
         else if (name === "RUN") await sh(inside(text), folder)
         else if (name === "ENV") path = inside(text).replace("PATH=", "").replace("$PATH", path)
-        else if (name === "HEALTHCHECK") health = JSON.parse(text.replace("CMD ", "")) as Array<string>
+        else if (name === "HEALTHCHECK") health = JSON.parse(text.replace(/^.*?CMD /, "")) as Array<string>
         else if (name === "ENTRYPOINT" || name === "CMD") command.push(...(JSON.parse(inside(text)) as Array<string>))
       }
       const [admin, mqtt] = [await freePort(), await freePort()]
