@@ -42,6 +42,33 @@ it("a QoS 2 append to another node is neither given up nor overtaken, however of
   expect(appenders[0]?.needsOutcome?.()).toBe(false)
 })
 
+it.each([
+  ["its node was fenced", 100_000, 85_000],
+  ["the move was seen", undefined, 285_000]
+])("a slow takeover replays a partition from 15 s before %s", async (_, fencedAtMs, expectedMs) => {
+  const time = new ManualTime()
+  const beganMs = time.nowMs()
+  const offsetForTimestamp = vi.fn((_: number) => Effect.succeed(0))
+  const shard = Object.assign(new ManualShard(), { offsetForTimestamp })
+  const open = () =>
+    Effect.as(
+      Effect.sync(() => time.advance(180_000)),
+      shard
+    )
+  const engine = { isShared: true, open } as unknown as ShardEngineService
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const elsewhere = { has: ({ owners }: Topic) => owners?.[0] === 1, appender: () => new ManualShard() }
+  const streams = new Streams("default", engines, new RouteTable(1), time, undefined, elsewhere)
+  const node = { nodeId: 2, roles: ["broker"], fencedAtMs: fencedAtMs && beganMs + fencedAtMs }
+  const tables = { groupsById: new Map([["2", implicitGroup(2)]]), nodesById: new Map([["2", node]]) }
+  for (const owner of [2, 1]) {
+    const topicsByName = new Map([["t", { ...topic, owners: [owner] }]])
+    await Effect.runPromise(streams.follow({ ...tables, topicsByName } as unknown as Image))
+    time.advance(300_000)
+  }
+  expect(offsetForTimestamp.mock.calls).toEqual([[beganMs + expectedMs]])
+})
+
 it("an added partition is followed from its start, also in a group that does not have the first partition", async () => {
   const [added, time] = [new ManualShard(), new ManualTime()]
   const engine = { open: () => Effect.succeed(added) } as unknown as ShardEngineService
@@ -119,31 +146,4 @@ it("a save looks only at the partitions that have moved, and at those that wait 
   const index = topicHash("t/a") % 3
   shards[index].commit()
   expect(saved()).toEqual([`${index} at ${shards[index].committedOffset()}`])
-})
-
-it.each([
-  ["its node was fenced", 100_000, 85_000],
-  ["the move was seen", undefined, 285_000]
-])("a slow takeover replays a partition from 15 s before %s", async (_, fencedAtMs, expectedMs) => {
-  const time = new ManualTime()
-  const beganMs = time.nowMs()
-  const offsetForTimestamp = vi.fn((_: number) => Effect.succeed(0))
-  const shard = Object.assign(new ManualShard(), { offsetForTimestamp })
-  const open = () =>
-    Effect.as(
-      Effect.sync(() => time.advance(180_000)),
-      shard
-    )
-  const engine = { isShared: true, open } as unknown as ShardEngineService
-  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
-  const elsewhere = { has: ({ owners }: Topic) => owners?.[0] === 1, appender: () => new ManualShard() }
-  const streams = new Streams("default", engines, new RouteTable(1), time, undefined, elsewhere)
-  const node = { nodeId: 2, roles: ["broker"], fencedAtMs: fencedAtMs && beganMs + fencedAtMs }
-  const tables = { groupsById: new Map([["2", implicitGroup(2)]]), nodesById: new Map([["2", node]]) }
-  for (const owner of [2, 1]) {
-    const topicsByName = new Map([["t", { ...topic, owners: [owner] }]])
-    await Effect.runPromise(streams.follow({ ...tables, topicsByName } as unknown as Image))
-    time.advance(300_000)
-  }
-  expect(offsetForTimestamp.mock.calls).toEqual([[beganMs + expectedMs]])
 })
