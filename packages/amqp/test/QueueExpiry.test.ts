@@ -16,8 +16,7 @@ import { QueueWorld } from "./QueueWorld.js"
 const expiresMs = 60_000
 const slowMs = 180_000
 
-it.each(["restore of its virtual host", "activation of its shard group"])("a queue outlasts a slow %s", async (phase) => {
-  const isRestoreSlow = phase.startsWith("restore")
+const start = async (isRestoreSlow: boolean) => {
   const { time, turns } = new QueueWorld()
   const pass = (durationMs: number) => {
     time.endTick()
@@ -46,6 +45,12 @@ it.each(["restore of its virtual host", "activation of its shard group"])("a que
   })
   if (!isRestoreSlow) hosts.expiry.pause()
   const { topology } = await Effect.runPromise(hosts.open("default"))
+  return { hosts, pass, topology }
+}
+
+it.each(["restore of its virtual host", "activation of its shard group"])("a queue outlasts a slow %s", async (phase) => {
+  const isRestoreSlow = phase.startsWith("restore")
+  const { hosts, pass, topology } = await start(isRestoreSlow)
   if (!isRestoreSlow) {
     pass(slowMs)
     await Effect.runPromise(hosts.expiry.resume([topology]))
@@ -53,5 +58,13 @@ it.each(["restore of its virtual host", "activation of its shard group"])("a que
   pass(expiresMs - 1)
   expect(topology.queue("jobs")).toBeDefined()
   pass(1)
+  expect(topology.queue("jobs")).toBeUndefined()
+})
+
+it("a spared queue still expires if its virtual host opened after the end of the pause had begun", async () => {
+  const { hosts, pass, topology } = await start(false)
+  pass(expiresMs)
+  await Effect.runPromise(hosts.expiry.resume([]))
+  pass(0)
   expect(topology.queue("jobs")).toBeUndefined()
 })

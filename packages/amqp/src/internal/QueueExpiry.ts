@@ -12,41 +12,43 @@ import { wakeInSteps } from "./wakeQueues.js"
 const expires = ({ kind, settings }: Queue): boolean => settings.expiresMs !== undefined && kind !== "stream"
 
 export class QueueExpiry {
-  private isPaused = false
+  /** The queues whose time ran out during the pause. It is undefined if there is no pause. */
+  private spared: Set<Queue> | undefined
 
-  readonly isSpared = (queue: Queue): boolean => this.isPaused && expires(queue)
-
-  pause(): void {
-    this.isPaused = true
+  readonly isSpared = (queue: Queue): boolean => {
+    if (this.spared === undefined || !expires(queue)) return false
+    this.spared.add(queue)
+    return true
   }
 
-  /** Gives each queue its whole time again. Returns the queues that can expire. */
-  restart({ queuesByName }: Topology): Effect.Effect<ReadonlyArray<Queue>> {
-    return Effect.suspend(() => {
-      const expiring: Array<Queue> = []
-      const visit = visitInSteps(queuesByName.values(), ({ queue }) => {
+  pause(): void {
+    this.spared ??= new Set()
+  }
+
+  /** Gives each queue its whole time again. */
+  restart({ queuesByName }: Topology): Effect.Effect<void> {
+    return Effect.suspend(() =>
+      visitInSteps(queuesByName.values(), ({ queue }) => {
         // A queue of another shard group begins its time when it is attached. A touch would move it ahead of the link's backlog.
-        if (!expires(queue) || (queue instanceof RemoteQueue && !queue.isAttached)) return
-        queue.touch()
-        expiring.push(queue)
+        if (expires(queue) && !(queue instanceof RemoteQueue && !queue.isAttached)) queue.touch()
       })
-      return Effect.as(visit, expiring)
-    })
+    )
   }
 
   resume(topologies: ReadonlyArray<Topology>): Effect.Effect<void> {
     return Effect.flatMap(
-      Effect.forEach(topologies, (topology) => this.restart(topology)),
-      (expiring) => {
-        this.isPaused = false
-        return wakeInSteps(wake(expiring.flat()))
+      Effect.forEach(topologies, (topology) => this.restart(topology), { discard: true }),
+      () => {
+        const { spared = [] } = this
+        this.spared = undefined
+        return wakeInSteps(wake(spared))
       }
     )
   }
 }
 
 /** A queue that was spared has no timer any more. */
-function* wake(queues: ReadonlyArray<Queue>): Generator<Queue> {
+function* wake(queues: Iterable<Queue>): Generator<Queue> {
   for (const queue of queues) {
     queue.configure(queue.settings)
     yield queue
