@@ -191,3 +191,17 @@ it("a due message that is not for a crowd waits only behind messages of its own 
   }
   expect([received, delayed.count, outcomes()]).toEqual([["9 to one/b", "3 to one/a", "8 to one/a"], 0, [4]])
 })
+
+it("paused messages are published although new messages are scheduled more often than the pause is checked", () => {
+  const { outcomes, world } = fleet(1100, false)
+  const { delayed } = world.space
+  delayed.limits = { ...delayed.limits, countMax: 100 }
+  const schedule = (message: Message, delayMs: number) => delayed.schedule(message, world.time.nowMs() + delayMs, undefined, 0)
+  for (let number = 0; number < 4; number++) schedule(messageOf(number, 0, Buffer.alloc(mebibyte)), 1)
+  for (let number = 4; number < 14; number++) {
+    schedule(messageOf(number, 0, Buffer.alloc(1)), 3_600_000)
+    world.commit()
+    world.time.advance(5)
+  }
+  expect([delayed.count, outcomes()]).toEqual([10, [4]])
+})

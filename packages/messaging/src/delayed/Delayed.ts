@@ -126,6 +126,8 @@ export class Delayed {
   /** The owner sets it during a publish whose receivers are behind. The due messages that it affects stay here while it is congested. */
   pausedBy: Pause | undefined
   private readonly paused = new PausedMessages()
+  /** The next check of the pause counts from here. If it counted from each `arm`, a steady stream of new messages would put it off forever. */
+  private firedAtMs = 0
 
   private constructor(
     private readonly shard: Shard,
@@ -313,7 +315,8 @@ export class Delayed {
   }
 
   private nextDueMs(): number | undefined {
-    const checkMs = this.time.nowMs() + (this.pausedBy === undefined ? 0 : pauseCheckMs)
+    const nowMs = this.time.nowMs()
+    const checkMs = this.pausedBy === undefined ? nowMs : Math.min(this.firedAtMs, nowMs) + pauseCheckMs
     if (!this.jobs.isEmpty) return checkMs
     const queuedMs = this.queue.nextMs()
     return this.paused.isEmpty ? queuedMs : Math.min(checkMs, queuedMs ?? checkMs)
@@ -339,6 +342,7 @@ export class Delayed {
   private fire(): void {
     if (this.pausedBy?.isCongested() !== true) this.pausedBy = undefined
     const nowMs = this.time.nowMs()
+    this.firedAtMs = nowMs
     if (this.jobs.isEmpty && this.hasFutureStamps()) this.jobs.add(this.restartFutureDelays(nowMs))
     // A job can publish, and does not ask the pause.
     if (this.pausedBy === undefined) this.jobs.run(firedPerTurnMax)
