@@ -63,7 +63,7 @@ it.each([
   const node = { nodeId: 2, roles: ["broker"], fencedAtMs: fencedAtMs && beganMs + fencedAtMs }
   const tables = { groupsById: new Map([["2", implicitGroup(2)]]), nodesById: new Map([["2", node]]) }
   for (const owner of [2, 1]) {
-    const topicsByName = new Map([["t", { ...topic, owners: [owner] }]])
+    const { topicsByName } = imageOfTopics({ ...topic, owners: [owner] })
     await Effect.runPromise(streams.follow({ ...tables, topicsByName } as unknown as Image))
     time.advance(300_000)
   }
