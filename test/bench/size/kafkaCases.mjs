@@ -123,7 +123,6 @@ const members = (partitionsPerTopic) => async (run, count) => {
   await member.untilAssigned(all.length)
   await run.read("/metrics", "/topics", "/groups", "/backlog", "/status")
   await openDashboard(run)
-  // The tenant may be at its limit of topics.
   await run.step("delete a topic and create it again, 10 times", () =>
     pooled(10, 1, () => kafka.delete([names[0]]).then(() => kafka.create([names[0]], partitionsPerTopic)))
   )
@@ -259,11 +258,14 @@ const compacted = async (run, count) => {
   )
 }
 
+/** In a cluster, the broker's own topics count towards the limit of the default tenant. */
+const roomForTopics = { "limits.tenant.topicsMax": 101_000 }
+
 export const kafkaCases = {
   partitions: { size: 100_000, objects: "partitions", run: partitions },
   spread: { size: 5000, objects: "partitions that are written evenly", run: spread },
   members: { size: 100_000, objects: "partitions of one member, in topics of 1,000", run: members(1000) },
-  topics: { size: 100_000, objects: "topics of one member, each with one partition", run: members(1) },
+  topics: { size: 100_000, objects: "topics of one member, each with one partition", run: members(1), settings: roomForTopics },
   shares: { size: 100_000, objects: "partitions of one share session", run: shares },
   groups: { size: 20_000, objects: "consumer groups", run: groups },
   producers: { size: 200_000, objects: "idempotent producers of one partition", run: producers },

@@ -8,16 +8,16 @@ import { kafkaCases } from "./kafkaCases.mjs"
 import { mqttCases } from "./mqttCases.mjs"
 import { Run } from "./Run.mjs"
 
-/** Each case has its full `size`, the name of the `objects` that it counts, and `run(run, count)`. `launch` names another program than the command line. */
+/** Each case has its full `size`, the name of the `objects` that it counts, and `run(run, count)`. `launch` names another program than the command line, and `settings` are those that it needs. */
 const cases = { ...kafkaCases, ...amqpCases, ...mqttCases }
 
 /** Returns the finished run, or undefined if it has failed. */
 const runCase = async (name, scale, options) => {
-  const { launch, objects, run: load, size } = cases[name]
+  const { launch, objects, run: load, settings, size } = cases[name]
   const { nodeCount, say } = options
   const count = Math.ceil(size * scale)
   say(`\n### ${name}: ${count.toLocaleString("en")} ${objects} on ${nodeCount} ${nodeCount === 1 ? "node" : "nodes"}\n`)
-  const run = await Run.start({ launch, ...options })
+  const run = await Run.start({ launch, ...options, settings: { ...settings, ...options.settings } })
   try {
     await load(run, count)
     return run
