@@ -157,7 +157,7 @@ const roles = (
   const { settings } = serverSettings.atStart
   const protocols = settings["node.roles"].includes("broker") ? offered : []
   const shared = new SharedStores(settings["node.id"])
-  return Groups.started.pipe(
+  return afterTurn(Groups.started).pipe(
     Layer.provideMerge(
       Layer.mergeAll(
         AlarmRules.layer(liveWithRoom),
@@ -175,7 +175,7 @@ const roles = (
     Layer.provideMerge(Layer.provide(afterTurn(Protocols.layer(protocols)), [Machine.network, SchemaValidation.deadLetters])),
     Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
     Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
-    Layer.provideMerge(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)),
+    Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer))),
     Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
     Layer.provideMerge(
       Layer.provideMerge(Layer.merge(shared.following, shared.finishingDeletions), Groups.layer(settings, shared, live))
@@ -207,7 +207,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
   protocols?: ReadonlyArray<P>
 ): Layer.Layer<ServerServices | Protocols.ServicesOf<P>, ServerError> => {
   const { settings } = serverSettings.atStart
-  const whole: Layer.Layer<ServerServices, ServerError> = RegistryServer.layer.pipe(
+  const whole: Layer.Layer<ServerServices, ServerError> = afterTurn(RegistryServer.layer).pipe(
     Layer.provideMerge(afterTurn(AdminApi.layerStrict)),
     Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(afterTurn(roles(serverSettings, replaced, protocols))),
