@@ -13,7 +13,7 @@ import * as Layer from "effect/Layer"
 import { ConsumerGroups } from "./admin/ConsumerGroups.js"
 import { kafkaAdmin } from "./admin/kafkaAdmin.js"
 import { kafkaOptions } from "./internal/KafkaSettings.js"
-import { limits as fixedLimits, raisedWithElements } from "./internal/limits.js"
+import { elementBytes, limits as fixedLimits, raisedWithElements } from "./internal/limits.js"
 import type { JudgeSetting } from "./KafkaOptions.js"
 import * as KafkaServer from "./KafkaServer.js"
 
@@ -35,7 +35,12 @@ export const registration = define({
   title: "Kafka",
   listeners: (atStart, open) => protocolListeners("kafka", atStart, open, limits(atStart.settings)),
   limits,
-  memoryBytes: (settings) => Math.max(settings["kafka.unfinishedRequests.bytesMax"], 2 * settings["kafka.maxRequestBytes"]),
+  memoryBytes: (settings) =>
+    Math.max(
+      settings["kafka.unfinishedRequests.bytesMax"],
+      2 * settings["kafka.maxRequestBytes"],
+      2 * elementBytes * settings["kafka.requestElementsMax"]
+    ),
   start: (live, listeners) =>
     Effect.gen(function* () {
       const judgeSetting = judgeOf(yield* ServerSettings)

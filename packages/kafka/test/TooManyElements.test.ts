@@ -6,7 +6,7 @@ import { expect, it } from "vitest"
 import { apis } from "../src/Apis.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
-import { limits } from "../src/internal/limits.js"
+import { elementBytes, limits, requestElementsMaxOf } from "../src/internal/limits.js"
 import { TooManyElements } from "../src/internal/TooManyElements.js"
 import { registration } from "../src/KafkaProtocol.js"
 
@@ -17,6 +17,11 @@ it("a connection's output has room for the largest response that the limit on el
     )
     expect(outputBytesMax).toBeGreaterThan(factor * limits.answerBytesMax)
   }
+})
+
+it("the default memory budget has room for a consumer's request with as many elements as the limit allows", () => {
+  const memoryBytes = registration.memoryBytes?.(settingsWith({ "kafka.requestElementsMax": 1_000_000 }))
+  expect(memoryBytes).toBeGreaterThan(elementBytes * requestElementsMaxOf("Fetch", 1_000_000, 0))
 })
 
 it("the refusal of too many elements can be encoded in every version that has one", () => {

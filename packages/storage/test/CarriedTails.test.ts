@@ -7,7 +7,7 @@ import { describe, expect, it, vi } from "vitest"
 import { cleanInRounds } from "../src/internal/file/cleanInRounds.js"
 import { type FileLogOptions, fileLogDefaults } from "../src/internal/file/FileLogOptions.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
-import { rewriteLog } from "../src/internal/file/rewriteLog.js"
+import { flushLog, rewriteLog } from "../src/internal/file/rewriteLog.js"
 import { scrub } from "../src/internal/file/Scrub.js"
 import { ShardsSnapshot } from "../src/internal/file/ShardsSnapshot.js"
 import { lend } from "../src/LentBatch.js"
@@ -58,6 +58,25 @@ const scrubAll = async (log: Parameters<typeof scrub>[0]) => {
 }
 
 describe("a checkpoint", () => {
+  it("keeps the files of the log if the log is fenced before the catalog is saved", async () => {
+    const { close, disk, fileLog, write } = await carrying(12)
+    await write(2)
+    fileLog.files.retireAll()
+    // A checkpoint advances this number just before it saves the catalog.
+    let { walSequence } = fileLog
+    Object.defineProperty(fileLog, "walSequence", {
+      get: () => walSequence,
+      set: (sequence: number) => {
+        walSequence = sequence
+        fileLog.wal.fence(new Error("the disk has failed"))
+      }
+    })
+    await expect(flushLog(fileLog)).rejects.toThrow("the disk has failed")
+    await close()
+    await disk.syncDirectory("/data/wal")
+    expect(await valuesAfterCrash(disk, "t3")).toEqual(["1 of 3", "2 of 3"])
+  })
+
   it("makes about as many calls of the disk for 2,000 short tails as for 200, and a start has all records", async () => {
     const calls: Array<number> = []
     for (const count of [200, 2000]) {

@@ -319,7 +319,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
         if (!this.#goOn()) return
         this.walSequence = Math.max(this.walSequence, Math.min(begun, this.wal.cutSequence))
         await this.#save()
-        this.wal.release(this.walSequence)
+        // A log that was fenced or closed meanwhile may have saved no catalog.
+        if (this.#goOn()) this.wal.release(this.walSequence)
       })
       this.#retryCheckpoint = !done
     }

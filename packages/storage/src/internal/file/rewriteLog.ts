@@ -23,6 +23,8 @@ export const flushLog = async (log: FileLog): Promise<void> => {
   const sequence = log.wal.cutSequence
   const ends = Array.from(log.writeBehind.dirty, (shard) => ({ shard, end: shard.committed }))
   await log.checkpoint("segments")
+  const error = log.wal.error as StorageError | undefined
+  if (error !== undefined && error.reason !== "full") throw error
   if (log.walSequence < sequence || ends.some(({ end, shard }) => !shard.removed && shard.tail.firstOffset(end) < end))
     throw log.wal.error ?? definiteError({ reason: "full", message: "there is no room for a checkpoint" })
 }
