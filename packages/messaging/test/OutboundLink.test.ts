@@ -15,7 +15,7 @@ const welcomed = (log: string, routes: number | undefined) => {
     start: "s1",
     outbound: new Set(),
     namedTenants: [],
-    router: { id: "r", has: () => false },
+    router: { id: "r", has: () => false, activated: () => {} },
     acceptWelcome: () => true,
     tenants: () => [],
     tenant: () => ({ logName: { current: "current" } }),
