@@ -55,7 +55,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     checkNotices(project)
   })
 
-  it("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
+  it.runIf(isFull)("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
     await project.install("effect@4.2.2")
     await project.install(tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
