@@ -25,7 +25,7 @@ export class TopicList {
   /** Only clients that name topics by id need it. */
   private topicsById: Map<number, Topic> | undefined
   private sorted: Array<Topic> | undefined
-  /** Of the topics in `sorted`. */
+  /** The total number of partitions of the topics in `sorted`. */
   private partitions = 0
   /** A caller may hold `sorted`, and takes another array as the sign of a change. */
   private isLent = false

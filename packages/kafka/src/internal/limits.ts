@@ -12,9 +12,9 @@ export const limits = {
   requestElementsMax: 100_000,
   /** A member may always have this many elements in a heartbeat, and subscribe to as many names. See `requestElementsMaxOf`. */
   heartbeatElementsMin: 120_000,
-  /** Of every request but Produce. See `raisedWithElements`. */
+  /** The maximum size of any request except Produce. See `raisedWithElements`. */
   controlRequestBytesMax: 16 * mebibyte,
-  /** Of an answer other than to Fetch. See `raisedWithElements`. */
+  /** The maximum size of any response except that to Fetch. See `raisedWithElements`. */
   answerBytesMax: 100 * mebibyte,
   /** Produce requests of one connection that wait for storage. */
   overlappingMax: 4096,

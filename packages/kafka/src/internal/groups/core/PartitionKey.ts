@@ -15,7 +15,7 @@ export interface GroupTopic {
 /** The topics of a tenant. */
 export interface GroupTopics {
   readonly tenantCreatedAtMs?: number | undefined
-  /** Of the listed topics. Without it they are counted. */
+  /** The total number of partitions of the listed topics. If it is absent, the caller counts them. */
   readonly partitionCount?: number
   get(name: string): GroupTopic | undefined
   /** In the order of names. It is the same array until a topic changes. */
