@@ -261,6 +261,8 @@ describe("RocketMQ", () => {
           return answer
         }
         const half = locatorOf(await send("half", { TRAN_MSG: true }))
+        // The broker may notice the full disk before the next message arrives, so one message is stored first.
+        expect((await send("before")).code).toBe(0)
         disk.fill()
         for (let number = 0; (await send(`${number}`, number % 8 === 7 ? { DELAY: 1 } : {})).code === 0; number++);
         expect((await send("delayed", { DELAY: 1 })).code).not.toBe(-1)

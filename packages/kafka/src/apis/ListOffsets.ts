@@ -157,7 +157,9 @@ export const listOffsets = api(
             const answer = answerOf(name, wanted, isolationLevel === 1, search, call)
             return Effect.isEffect(answer) ? answer : Effect.succeed(answer)
           }
-          const concurrency = partitions.some(({ timestamp }) => timestamp >= 0) ? searchesAtOnce : 1
+          // Concurrent work costs a fiber for each partition, which is many times the cost of a refusal.
+          const isSearch = call.client.topics.get(name) !== undefined && partitions.some(({ timestamp }) => timestamp >= 0)
+          const concurrency = isSearch ? searchesAtOnce : 1
           return Effect.map(forEachInTurns(call, partitions, answerOne, concurrency), (answers) => ({
             name,
             partitions: answers
