@@ -44,3 +44,22 @@ it("appends the writes that are being encoded, and those behind them, at a flush
   log.flush()
   expect(appended()).toEqual(counts)
 })
+
+it("encodes and appends a very large record in turns of their own, ahead of later writes", () => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const append = vi.spyOn(shard, "append")
+  const log = new CoordinatorLog(shard, time)
+  const record: KeyedRecord = [Buffer.from("key"), undefined]
+  const encode = vi.fn(() => [record, record])
+  const ended: Array<string> = []
+  log.write(encode, () => ended.push("large"))
+  log.write([record], () => ended.push("small"))
+  const counts = Array.from({ length: 4 }, () => {
+    const before = [encode.mock.calls.length, append.mock.calls.length]
+    time.endTurn()
+    return before.join()
+  })
+  shard.commit()
+  expect(counts).toEqual(["0,0", "1,0", "1,1", "1,2"])
+  expect(ended).toEqual(["large", "small"])
+})

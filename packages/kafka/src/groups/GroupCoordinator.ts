@@ -13,7 +13,7 @@ import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { CoordinatorLog, type KeyedRecord } from "../internal/CoordinatorLog.js"
+import { CoordinatorLog, type KeyedRecord, type Records } from "../internal/CoordinatorLog.js"
 import { GroupMemory } from "../internal/GroupMemory.js"
 import { heartbeatClassic, leaveClassic } from "../internal/groups/core/classicMembers.js"
 import {
@@ -448,8 +448,8 @@ export class GroupCoordinator {
     }
   }
 
-  private write(group: Kept, records: ReadonlyArray<KeyedRecord>, done: Done): void {
-    if (records.length === 0) done(undefined)
+  private write(group: Kept, records: Records, done: Done): void {
+    if (typeof records !== "function" && records.length === 0) done(undefined)
     else this.log.write(records, this.beginWrite(group, done))
   }
 

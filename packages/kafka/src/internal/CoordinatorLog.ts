@@ -4,7 +4,7 @@
  *
  * Invariants
  * - The records of one `write` are stored together or not at all. The writes of a tick share a batch.
- * - A write of very many records is encoded in steps. Later writes wait behind it.
+ * - A write of very many records, or of a very large one, is encoded in steps. Later writes wait behind it.
  * - `done` is called in the order of the writes, and never within `write`.
  * - No record's time is before the creation of its tenant, whichever clock said when that was. A log of only older records may be removed.
  */
@@ -22,10 +22,13 @@ import type * as Effect from "effect/Effect"
 /** Without a value it removes its key. */
 export type KeyedRecord = readonly [key: Buffer, value: Buffer | undefined]
 
+/** A function stands for records that take long to encode. It is called in a later turn, so it may only read values that never change. */
+export type Records = ReadonlyArray<KeyedRecord> | (() => ReadonlyArray<KeyedRecord>)
+
 export type Written = (error: StorageError | undefined) => void
 
-interface Write {
-  readonly records: ReadonlyArray<KeyedRecord>
+interface Write<R extends Records = ReadonlyArray<KeyedRecord>> {
+  readonly records: R
   readonly done: Written
 }
 
@@ -36,7 +39,7 @@ export class CoordinatorLog {
   private readonly writer: ShardWriter<Write>
   /** The large write that is being encoded. */
   private encoding: Generator<void> | undefined
-  private readonly waiting: Array<Write> = []
+  private readonly waiting: Array<Write<Records>> = []
 
   constructor(
     private readonly shard: Shard,
@@ -67,9 +70,12 @@ export class CoordinatorLog {
   }
 
   /** There must be at least one record. */
-  write(records: ReadonlyArray<KeyedRecord>, done: Written): void {
+  write(records: Records, done: Written): void {
     if (this.encoding !== undefined) this.waiting.push({ records, done })
-    else if (records.length <= recordsAtOnceMax) this.writer.append({ records, done })
+    else if (typeof records === "function") {
+      const turnForEachStep = { isDue: () => true, resume: (task: () => void) => this.time.afterTick(task) }
+      runInSteps((this.encoding = this.encodeAndWrite(records, done)), turnForEachStep)
+    } else if (records.length <= recordsAtOnceMax) this.writer.append({ records, done })
     else runInSteps((this.encoding = this.writeInSteps({ records, done })))
   }
 
@@ -81,6 +87,13 @@ export class CoordinatorLog {
 
   private timestampMs(): number {
     return Math.max(this.time.nowMs(), this.tenantCreatedAtMs() ?? 0)
+  }
+
+  private *encodeAndWrite(encode: () => ReadonlyArray<KeyedRecord>, done: Written): Generator<void> {
+    yield
+    const records = encode()
+    yield
+    yield* this.writeInSteps({ records, done })
   }
 
   private *writeInSteps({ done, records }: Write): Generator<void> {

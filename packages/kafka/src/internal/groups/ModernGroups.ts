@@ -19,7 +19,7 @@ import {
   syncRefused
 } from "../../groups/core/GroupMessages.js"
 import { encodeGroup, groupKey } from "../../groups/core/GroupRecords.js"
-import type { KeyedRecord, Written } from "../CoordinatorLog.js"
+import type { Records, Written } from "../CoordinatorLog.js"
 import type { CountedGroup, GroupMemory } from "../GroupMemory.js"
 import { downgrade, joinClassic, syncClassic, upgrade } from "./core/classicMembers.js"
 import { encodeEvent } from "./core/eventRecords.js"
@@ -48,7 +48,7 @@ export interface ModernHost<Group> {
   readonly topics: GroupTopics
   readonly memory: GroupMemory
   uptimeMs(): number
-  write(group: Group, records: ReadonlyArray<KeyedRecord>, done: Written): void
+  write(group: Group, records: Records, done: Written): void
   whenWritten(groupId: string, callback: () => void): void
   settle(group: Group): void
 }
@@ -58,6 +58,16 @@ const notStored = refusal(unavailable, "the group cannot be stored now")
 
 /** As in Kafka, the first member gets epoch 2. */
 const firstEpoch = 1
+
+/** An event with more topics or partitions is encoded in a turn of its own. */
+const entriesAtOnceMax = 20_000
+
+const entriesOf = ({ kind, value }: GroupEvent): number => {
+  if (kind === "epochs" || value === undefined) return 0
+  return kind === "subscription"
+    ? value.topicNames.length + value.matchedNames.length
+    : value.assigned.size + value.revoking.size + value.target.length
+}
 
 export class ModernGroups<Group extends ConvertibleGroup> {
   /** The groups whose assignment is being computed. They take turns, one step in each turn of the event loop. */
@@ -191,7 +201,9 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     const lastByKey = new Map(events.map((event) => [event.kind + ("memberId" in event ? event.memberId : ""), event]))
     for (const [key, event] of lastByKey) {
       if (event.kind === "epochs") group.sinceMs = this.host.time.nowMs()
-      this.host.write(group, [encodeEvent(group.classic.groupId, event, group.sinceMs)], (error) => {
+      const { classic, sinceMs } = group
+      const encode = () => [encodeEvent(classic.groupId, event, sinceMs)]
+      this.host.write(group, entriesOf(event) > entriesAtOnceMax ? encode : encode(), (error) => {
         if (error !== undefined) group.unstored = (group.unstored ?? new Map()).set(key, event)
       })
     }
