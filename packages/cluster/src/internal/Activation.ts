@@ -1,7 +1,7 @@
 /**
  * The controllers of one group while this node owns it, with the services that they see.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -118,8 +118,11 @@ export class Activation implements ActiveGroup, LinkOwner {
       this.provideMetadata()
       const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
       for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId, gate), own)
+      // The finalizers of all controllers would make a long turn, so the event loop may turn between two controllers.
+      const pauseAtClose = Scope.addFinalizer(yield* Effect.scope, makePause())
       for (const one of host.registrations) {
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
+        yield* pauseAtClose
       }
       if (!this.isLeaving) host.active.push(this)
       const rankOf = (one: Activation) => (one.groupId === host.nodeId ? 0 : one.isDedicated ? 2 : 1)
