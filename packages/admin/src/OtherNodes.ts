@@ -59,7 +59,7 @@ const unavailable = (message: string) => new AdminError({ status: 503, error: "N
 /** Every node has these routes, but they need the registry, the rules and the subscribers of a broker. */
 const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribers"])
 
-/** A node that keeps giving signs of life may take so long for a list that only it has. */
+/** A node that keeps giving signs of life may take so long for a list or an object that only it has. */
 const readMsMax = 120_000
 /** A larger import is not passed on, and its route refuses it. */
 const forwardedImportBytesMax = 64 * 1024 * 1024
@@ -241,7 +241,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
         if (own.status !== 404) return responseOf(own)
         const silent = [...lost]
         for (const target of others()) {
-          const answer = yield* ask(target, asked)
+          const answer = yield* ask(target, asked, asked.method === "GET" ? readMsMax : answerMsMax)
           if (answer === undefined) silent.push(target.nodeId)
           else if (answer.status !== 404) return responseOf(answer)
         }

@@ -1,6 +1,8 @@
 /**
  * The requests of one consumer that reads 100,000 partitions, and the work for many topics and offsets.
  */
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
+import * as TopicShards from "@effectmq/storage/TopicShards"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
@@ -8,8 +10,9 @@ import { afterEach, expect, it, vi } from "vitest"
 import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"
 import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
 import { GroupOperations } from "../src/groups/GroupOperations.js"
+import { KafkaServer } from "../src/KafkaServer.js"
 import { TenantTopics } from "../src/topics/TenantTopics.js"
-import { type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
+import { batchOf, type Fields, KafkaWorld, until } from "./support/KafkaWorld.js"
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
 
@@ -56,6 +59,24 @@ it("a commit of 100,000 offsets is stored, unless its records exceed one batch",
   expect([await commit("g".repeat(80)), await commit("g".repeat(100))]).toEqual([[0], [28]])
   const { topics } = await client.call("OffsetFetch", 5, { groupId: "g".repeat(80), topics: null })
   expect(topics.map((topic: Fields) => topic.partitions[999].committedOffset)).toEqual(names.map(() => 999))
+})
+
+it("the lag of a group does not create its unused partitions", async () => {
+  world = await KafkaWorld.make()
+  await world.createTopic("t", { partitions: 3 })
+  const shard = await world.shard("t")
+  await new Promise((resolve) => shard.append(batchOf(["a", "b"]), resolve))
+  const partitions = range(3).map((partitionIndex) => ({ partitionIndex, committedOffset: 0, committedMetadata: "" }))
+  await world.connect().call("OffsetCommit", 8, { groupId: "g", topics: [{ name: "t", partitions }] })
+  const [progress, stored] = await world.run(
+    Effect.gen(function* () {
+      const groups = yield* (yield* KafkaServer).groups("default")
+      const progress = yield* groups.progress(yield* groups.find("g"))
+      return [progress, yield* TopicShards.list(yield* ShardEngines, { tenant: "default", name: "t", engine: "memory" })] as const
+    })
+  )
+  expect(progress.map(({ lag }) => lag)).toEqual([2, 0, 0])
+  expect(stored).toMatchObject([{ partition: 0 }])
 })
 
 it("a page of DescribeTopicPartitions does not read the topics of other pages", async () => {

@@ -24,6 +24,22 @@ export const partitionsIn = (
   engines.partitionsOf?.(engine.name, tenant, name) ??
   Effect.map(engine.list, (ids) => ids.filter((id) => id.tenant === tenant && id.topic === name).map((id) => id.partition))
 
+/**
+ * The partitions of a topic that are stored or open. The others are empty, and opening one would create it on every replica.
+ * Returns undefined if the partitions must be opened to find out, because a shared store or several engines may have them.
+ */
+export const usedPartitions = (
+  engines: ShardEnginesService,
+  topic: StoredTopic
+): Effect.Effect<ReadonlySet<number> | undefined> => {
+  const engine = engines.all.find(({ name }) => name === topic.engine)
+  if (engine === undefined || engine.isShared === true || (topic.formerEngines ?? []).length > 0) return Effect.succeed(undefined)
+  return Effect.match(partitionsIn(engines, engine, topic), {
+    onSuccess: (partitions) => new Set(partitions),
+    onFailure: () => undefined
+  })
+}
+
 const enginesOf = ({ all }: ShardEnginesService, { engine, formerEngines = [] }: StoredTopic) =>
   all.filter(({ name }) => name === engine || formerEngines.includes(name))
 

@@ -16,7 +16,7 @@ import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/TopicShard"
-import { partitionsIn } from "@effectmq/storage/TopicShards"
+import { usedPartitions } from "@effectmq/storage/TopicShards"
 import * as Effect from "effect/Effect"
 import { ForwardedAppends } from "./internal/ForwardedAppends.js"
 import type { Deduplicate } from "./internal/PartitionSources.js"
@@ -35,16 +35,6 @@ const notHere = (name: string, partition: number): string => `the node does not 
 
 const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
   all.some((engine) => engine.name === topic.engine && engine.isShared === true)
-
-/** Returns undefined if the partitions must be opened to find out, because a shared store or several engines may have them. */
-const storedPartitions = (engines: ShardEnginesService, topic: Topic): Effect.Effect<ReadonlySet<number> | undefined> => {
-  const engine = engines.all.find(({ name }) => name === topic.engine)
-  if (engine === undefined || engine.isShared === true || (topic.formerEngines ?? []).length > 0) return Effect.succeed(undefined)
-  return Effect.match(partitionsIn(engines, engine, topic), {
-    onSuccess: (partitions) => new Set(partitions),
-    onFailure: () => undefined
-  })
-}
 
 const readsAtOnceMax = 64
 
@@ -164,9 +154,8 @@ export const localPartitions = Effect.gen(function* () {
           let found: Shard | string | undefined = notHere(name, partition)
           if (topic !== undefined && group !== undefined) {
             const known = group.shardsByTopic.get(topic)?.[partition]
-            // Opening a partition creates it on every replica, which a listing of thousands of unused partitions must not do.
-            if (withDetails === true && known === undefined && !storedByGroup.has(group))
-              storedByGroup.set(group, yield* storedPartitions(group.engines, topic))
+            if (known === undefined && !storedByGroup.has(group))
+              storedByGroup.set(group, yield* Effect.zipLeft(usedPartitions(group.engines, topic), pause))
             const isUnused = storedByGroup.get(group)?.has(partition) === false
             found = known ?? (isUnused ? undefined : yield* Effect.zipLeft(openOrReason(group, topic, partition), pause))
             const isShared = known === undefined && isInSharedStore(group.engines, topic)

@@ -172,6 +172,8 @@ it.live("the ends of many partitions come in their order, with a reason for each
         { startOffset: 0, endOffset: 0 }
       ])
     }
+    // Asking has not created the unused partition.
+    expect(yield* StoredShards.list(yield* ShardEngines.ShardEngines, topic)).toMatchObject([{ partition: 1 }])
   }).pipe(Effect.scoped, Effect.provide(services))
 )
 

@@ -19,7 +19,7 @@ import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { readOnlyReasonOf } from "@effectmq/metadata/MirroredTopics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, makePause, visitInSteps } from "@effectmq/schemas/Ticks"
 import {
   endsByLooks,
   type PartitionEnds,
@@ -147,14 +147,16 @@ export class TenantTopics {
 
   /** Closes the partitions whose topic was deleted, whose shard group has left this node, or that have left their group. With `only`, it looks at one group. */
   closeDeparted(names: Iterable<string> = this.partitionsByTopic.keys(), only?: Ownership): void {
+    // All partitions of a group that has left are closed, so their topics need not be looked up.
+    const mayStay = only === undefined || this.groups.all().some(({ ownership }) => ownership === only)
     for (const name of names) {
       const partitions = this.partitionsByTopic.get(name)
       if (partitions === undefined) continue
       let forgetting: Set<PartitionGroup | undefined> | undefined
       for (const partition of partitions) {
         if (partition === undefined || (only !== undefined && partition.ownership !== only)) continue
-        const topic = this.latest(partition.topic)
-        if (this.groupOf(topic ?? partition.topic, partition.index) === partition.group) {
+        const topic = mayStay ? this.latest(partition.topic) : undefined
+        if (mayStay && this.groupOf(topic ?? partition.topic, partition.index) === partition.group) {
           if (topic !== undefined) continue
           const count = Math.max(partitions.length, partition.topic.partitions)
           if (forgetting?.has(partition.group) !== true) partition.group?.producersByTenant.get(this.tenant)?.forget(name, count)
@@ -239,12 +241,26 @@ export class TenantTopics {
       const { elsewhere } = this
       const ends = new Array<PartitionEnds>(wanted.length)
       const [remote, others]: Array<Array<number>> = [[], []]
+      const pause = makePause()
+      let last:
+        | { readonly topic: Topic; readonly group: PartitionGroup; readonly used?: ReadonlySet<number> | undefined }
+        | undefined
       for (let at = 0; at < wanted.length; at++) {
         const [topic, index] = wanted[at]
         const partition = this.opened(topic.name, index)
-        if (partition?.topic.topicId === topic.topicId)
+        if (partition?.topic.topicId === topic.topicId) {
           ends[at] = { startOffset: partition.shard.startOffset(), endOffset: partition.shard.committedOffset() }
-        else if (elsewhere?.endsOf !== undefined && !this.leads(topic, index)) remote.push(at)
+          continue
+        }
+        // In a cluster, that service also reads this node's partitions, without loading their producers.
+        if (elsewhere?.endsOf !== undefined) {
+          remote.push(at)
+          continue
+        }
+        const group = this.groupOf(topic, index)
+        if (group !== undefined && (last?.topic !== topic || last.group !== group))
+          last = { topic, group, used: yield* Effect.zipLeft(TopicShards.usedPartitions(group.engines, topic), pause) }
+        if (group !== undefined && last?.used?.has(index) === false) ends[at] = { startOffset: 0, endOffset: 0 }
         else others.push(at)
       }
       const pick = (places: ReadonlyArray<number>) => places.map((at) => wanted[at])
