@@ -228,8 +228,9 @@ const users = async (run, count) => {
   const [{ name, secret }] = (await add(["first"])).devices
   // The limit of users must leave room for the 51 others.
   await loadAccounts(run, "users", Math.max(1, count - 51))
-  await run.memory("filled", count)
+  // A snapshot of the metadata that is still being written would add to the memory.
   await run.settleAndIdle()
+  await run.memory("filled", count)
   await run.step("add one, 50 times", () => pooled(50, 1, (at) => add([`more-${at}`])))
   await run.step("delete one, 50 times", () => pooled(50, 1, (at) => run.api("DELETE", `/users/more-${at}`)))
   await run.step("log in, 500 times", () =>

@@ -19,8 +19,8 @@ export interface RecentEntriesLimits {
 export const recentEntriesLimits: RecentEntriesLimits = { entriesMax: 65_536, bytesMax: 16 * 1024 * 1024 }
 
 export class RecentEntries {
-  private entries: Array<AppliedEntry> = []
-  /** Of the first kept one in `entries`; what is before it is gone and is cut off now and then. */
+  private entries: Array<AppliedEntry | undefined> = []
+  /** The position of the first kept entry. The places before it are empty, and are cut off now and then. */
   private first = 0
   private bytes = 0
 
@@ -78,7 +78,8 @@ export class RecentEntries {
   }
 
   private forgetFirst(): void {
-    const entry = this.entries[this.first++] as AppliedEntry
+    const entry = this.entries[this.first] as AppliedEntry
+    this.entries[this.first++] = undefined
     this.bytes -= entry.data.length
     this.floorPoint = { index: entry.index, hash: entry.hash }
   }
