@@ -9,7 +9,6 @@ import { type FileLogOptions, fileLogDefaults } from "../src/internal/file/FileL
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { flushLog, rewriteLog } from "../src/internal/file/rewriteLog.js"
 import { scrub } from "../src/internal/file/Scrub.js"
-import { ShardsSnapshot } from "../src/internal/file/ShardsSnapshot.js"
 import { lend } from "../src/LentBatch.js"
 import type { Shard } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
@@ -255,19 +254,6 @@ describe("the file of carried tails", () => {
 })
 
 describe("the catalog of very many shards", () => {
-  it("describes the moment at which it was taken, although it is encoded later", async () => {
-    const { close, engine, fileLog, shards, write } = await carrying(3)
-    const snapshot = new ShardsSnapshot(fileLog.shardsByNumber.values())
-    const before = structuredClone([...snapshot])
-    await write(2)
-    await fileLog.checkpoint()
-    await run(shards[1].trim(2))
-    await run(engine.remove(idOf("t2")))
-    expect(before.map(({ segments }) => segments.length)).toEqual([1, 1, 1, 1])
-    expect(structuredClone([...snapshot])).toEqual(before)
-    await close()
-  })
-
   it("is saved once for all shards that were removed since the last tick", async () => {
     const { close, disk, engine, fileLog, shards, tick } = await carrying(5)
     for (let at = 0; at < 10_000; at++) fileLog.open(idOf("idle", at), { durability: "fsync", cleanup: "delete" })

@@ -1,5 +1,5 @@
 /**
- * A large number in one shard must not make V8 convert all other shards, which `ShardsSnapshot` would do in a single turn.
+ * A large number in one shard must not make V8 convert all other shards. The next pass over the shards would pay for that.
  */
 import { setFlagsFromString } from "node:v8"
 import { expect, it } from "vitest"

@@ -18,7 +18,8 @@ type BatchKind = "fresh" | "stored"
 export const removedError = () => definiteError({ reason: "closed", message: "the shard was removed" })
 
 export abstract class BaseShard {
-  // The constructor assigns the numbers that can grow large. `ShardsSnapshot` gives the reason.
+  // The constructor assigns the numbers that can grow large. V8 would reserve a field that is declared as 0 for small integers, and
+  // after the first time or large offset in one shard it would convert every other shard. That takes 400 ms for 100,000 of them.
   start: number
   committed: number
   end: number

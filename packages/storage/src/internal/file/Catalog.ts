@@ -19,6 +19,8 @@ import { corrupt } from "./StorageFailure.js"
 
 const checksumBytes = 9
 const shardsPerLine = 250
+/** The first steps of a job never pause, so a step is much shorter than a line. */
+const shardsPerStep = 25
 
 export type CatalogFormat = 1 | 2 | 3
 
@@ -95,8 +97,17 @@ const shardToRow = ({ name, number, segments, startOffset, storedOffset }: Catal
   segments.map(segmentToRow)
 ]
 
-/** Returns the text in pieces. */
-function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: AnyCatalog): Generator<undefined, Array<Buffer>> {
+function* concatenate(pieces: ReadonlyArray<Buffer>): Generator<undefined, Buffer> {
+  const bytes = Buffer.allocUnsafe(pieces.reduce((sum, { length }) => sum + length, 0))
+  let at = 0
+  for (const piece of pieces) {
+    at += piece.copy(bytes, at)
+    yield
+  }
+  return bytes
+}
+
+function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: AnyCatalog): Generator<undefined, Buffer> {
   const head = { format: tails === undefined ? format : 4, walSequence, nextShardNumber }
   const rest = { ...(cuts.length > 0 ? { cuts } : {}), tails }
   const pieces = [Buffer.alloc(checksumBytes, "\n")]
@@ -113,11 +124,9 @@ function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: 
     rows = []
   }
   for (const shard of shards) {
-    if (rows.length === shardsPerLine) {
-      addLine()
-      yield
-    }
+    if (rows.length === shardsPerLine) addLine()
     rows.push(shardToRow(shard))
+    if (rows.length % shardsPerStep === 0) yield
   }
   if (pieces.length === 1) add(JSON.stringify({ ...head, shards: rows, ...rest } satisfies CatalogText))
   else {
@@ -125,14 +134,13 @@ function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: 
     add("\n]}")
   }
   pieces[0].write(toHex(checksum), "latin1")
-  return pieces
+  return yield* concatenate(pieces)
 }
 
-export const encodeCatalog = (catalog: AnyCatalog): Buffer => Buffer.concat(finishAtOnce(encode(catalog)))
+export const encodeCatalog = (catalog: AnyCatalog): Buffer => finishAtOnce(encode(catalog))
 
 /** The catalog is read in steps, so it must not change. */
-export const encodeCatalogInSteps = async (catalog: AnyCatalog): Promise<Buffer> =>
-  Buffer.concat(await finishInSteps(encode(catalog)))
+export const encodeCatalogInSteps = (catalog: AnyCatalog): Promise<Buffer> => finishInSteps(encode(catalog))
 
 const toHex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
 

@@ -51,6 +51,7 @@ export class Compaction {
       const outputs = await this.#rewrite(shard, sources, pass)
       const isSame = sources.every((segment, index) => shard.segments[index] === segment)
       if (shard.removed || !isSame || !this.goOn()) return shard.host.discard(outputs)
+      shard.beforeChange()
       shard.segments.splice(0, sources.length, ...outputs)
       shard.tombstonesDueMs = pass.tombstonesDueMs
       shard.host.discard(sources)
@@ -95,6 +96,7 @@ export class Compaction {
       const first = shard.segments.indexOf(sources[0])
       const isSame = first >= 0 && sources.every((segment, index) => shard.segments[first + index] === segment)
       if (!isSame || !this.goOn()) return shard.host.discard(outputs)
+      shard.beforeChange()
       shard.segments.splice(first, sources.length, ...outputs)
       shard.host.discard(sources)
     } catch (error) {

@@ -9,7 +9,7 @@
 import { join } from "node:path"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { finishInSteps, untilShortTurn } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/schemas/Ticks"
 import type { DiskService } from "../../Disk.js"
 import { inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"
@@ -17,7 +17,7 @@ import { StorageError, withUnknownOutcome } from "../../StorageError.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { guard } from "../guard.js"
 import { CarriedTails } from "./CarriedTails.js"
-import { type Catalog, type Cut, saveCatalog } from "./Catalog.js"
+import { type Cut, saveCatalog } from "./Catalog.js"
 import { chooseCarried } from "./chooseCarried.js"
 import { CleaningCandidates } from "./CleaningCandidates.js"
 import { cleanShard } from "./cleanShard.js"
@@ -33,11 +33,12 @@ import type { Segment } from "./Segment.js"
 import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
 import { SegmentWriter } from "./SegmentWriter.js"
-import { ShardsSnapshot } from "./ShardsSnapshot.js"
+import type { ShardsSnapshot } from "./ShardsSnapshot.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { storeReferenced } from "./storeReferenced.js"
 import type { WalFiles } from "./WalFiles.js"
 import { type FrameFields, frameKind, frameSizeBytes } from "./WalFrame.js"
+import { withCatalog } from "./withCatalog.js"
 import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
@@ -50,6 +51,7 @@ const smallBatchBytesMax = 32 * 1024
 export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly shardsByName = new Map<string, FileShard>()
   readonly shardsByNumber = new Map<number, FileShard>()
+  readonly snapshots = new Set<ShardsSnapshot>()
   readonly tails = { sizeBytes: 0 }
   readonly cleanings = { count: 0 }
   readonly candidates: CleaningCandidates = new CleaningCandidates(this, this.shardsByNumber)
@@ -207,6 +209,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   }
 
   forget(shard: FileShard): void {
+    shard.beforeChange()
     shard.removed = true
     this.shardsByName.delete(shard.name)
     this.shardsByNumber.delete(shard.number)
@@ -280,18 +283,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     const release = this.#discarded.hold()
     // The directory may be another process's by now, which removes what it does not need.
     return () => release(() => this.wal.error?.reason !== "closed")
-  }
-
-  /** What there is now. */
-  catalog(): Catalog<ShardsSnapshot> {
-    return {
-      format: this.frames.format,
-      cuts: this.cuts.filter(({ walSequence }) => walSequence >= this.walSequence),
-      walSequence: this.walSequence,
-      nextShardNumber: this.nextShardNumber,
-      shards: new ShardsSnapshot(this.shardsByNumber.values()),
-      tails: this.carried.named
-    }
   }
 
   // Checkpoints and the catalog
@@ -381,26 +372,26 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** Swaps in a catalog of what is now, then removes the files that it does not name. One at a time. */
   #save(): Promise<void> {
     const result = this.#saving.then(async () => {
-      if (this.shardsByNumber.size > shardsPerSaveTick) await untilShortTurn()
       if (!this.#goOn()) return
       this.#saveWanted = false
       const garbage = this.#discarded.take()
-      const catalog = this.catalog()
-      const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
-      try {
-        const disk = (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk
-        await saveCatalog(disk, this.options.directory, catalog, async () => {
-          await this.#writer.syncDirectory()
-          await this.#compactionWriter.syncDirectory()
-        })
-      } catch (error) {
-        this.#discarded.putBack(garbage)
-        this.#saveWanted = true
-        throw error
-      }
-      this.frames.savedFormat = catalog.format
-      this.#areCutsSaved = true
-      this.discard(this.large.release(catalog))
+      await withCatalog(this, async (catalog) => {
+        const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
+        try {
+          const disk = (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk
+          await saveCatalog(disk, this.options.directory, catalog, async () => {
+            await this.#writer.syncDirectory()
+            await this.#compactionWriter.syncDirectory()
+          })
+        } catch (error) {
+          this.#discarded.putBack(garbage)
+          this.#saveWanted = true
+          throw error
+        }
+        this.frames.savedFormat = catalog.format
+        this.#areCutsSaved = true
+        this.discard(this.large.release(catalog))
+      })
       await this.#discarded.removeAll(garbage)
       if (garbage.length > 0) void this.reserve?.refresh()
     })
@@ -467,8 +458,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     return this.#exclusively(async () => {
       // Else its large batches would stay in its file as waste.
       const shard = this.shardsByNumber.get(growing.shardNumber)
-      if (shard !== undefined && this.large.isAhead(growing)) await this.writeBehind.flush(shard)
-      if (!growing.dropped && !growing.sealed) await this.writeBehind.seal(growing)
+      if (shard === undefined) return
+      if (this.large.isAhead(growing)) await this.writeBehind.flush(shard)
+      if (!growing.dropped && !growing.sealed) await this.writeBehind.seal(shard, growing)
       this.candidates.changed(shard)
     })
   }

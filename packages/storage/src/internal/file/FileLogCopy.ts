@@ -12,13 +12,15 @@ import { join } from "node:path"
 import { Steps } from "@effectmq/schemas/Ticks"
 import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
 import { definiteError } from "../../WriteOutcome.js"
-import { encodeCatalogInSteps } from "./Catalog.js"
+import { type Catalog, encodeCatalogInSteps } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { NeededFile } from "./LargeBatches.js"
 import { type ScrubReports, scrubTails } from "./Scrub.js"
 import type { Segment } from "./Segment.js"
 import { SegmentCheck } from "./SegmentCheck.js"
+import type { ShardsSnapshot } from "./ShardsSnapshot.js"
 import { corrupt } from "./StorageFailure.js"
+import { withCatalog } from "./withCatalog.js"
 
 export interface CopiedFile {
   readonly path: string
@@ -158,9 +160,12 @@ const copyWal = async (log: FileLog, walSequence: number): Promise<ReadonlyArray
 }
 
 /** Adds the files to `onDisk`, so that the caller can close them. */
-const captureFiles = async (log: FileLog, onDisk: Array<OnDisk>): Promise<ReadonlyArray<CopiedFile>> => {
-  // The catalog and the sizes of all files are noted before the first `await`. The rest reads only these notes.
-  const catalog = log.catalog()
+const captureFiles = async (
+  log: FileLog,
+  catalog: Catalog<ShardsSnapshot>,
+  onDisk: Array<OnDisk>
+): Promise<ReadonlyArray<CopiedFile>> => {
+  // The sizes of all other files are noted before the first `await`, at the moment of the catalog. The rest reads only these notes.
   const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
   const overlaysByName = new Map<string, NeededFile["unadopted"]>()
   const source = (name: string, bytes: number, inspection: Inspection) => {
@@ -215,5 +220,5 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
     await release()
     throw error
   }
-  return { capture: () => (captured ??= captureFiles(log, onDisk)), release }
+  return { capture: () => (captured ??= withCatalog(log, (catalog) => captureFiles(log, catalog, onDisk))), release }
 }

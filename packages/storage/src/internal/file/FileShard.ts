@@ -61,6 +61,7 @@ export interface ShardHost {
   /** See `Shard.cleanings`. */
   readonly cleanings: { count: number }
   readonly candidates: { changed(shard: FileShard): void }
+  readonly snapshots: Iterable<{ preserve(shard: FileShard): void }>
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead
   /** Why a batch of this size, or any other entry, cannot be appended now. */
@@ -104,8 +105,13 @@ export class FileShard extends BaseShard implements Shard {
     super(id, options, host.batchBytesMax)
     this.name = shardIdToString(id)
     this.tail = new BatchTail(host.tails)
-    // These fields have no initializers, for the reason that `ShardsSnapshot` gives.
+    // These fields have no initializers, for the reason that `BaseShard` gives.
     this.stored = this.carried = this.tailSinceMs = 0
+  }
+
+  /** Must be called right before `start`, `stored`, `segments` or the growing segment changes, with no pause in between. */
+  beforeChange(): void {
+    for (const snapshot of this.host.snapshots) snapshot.preserve(this)
   }
 
   /** What lies before was left by a compaction. */
@@ -242,6 +248,7 @@ export class FileShard extends BaseShard implements Shard {
 
   /** Moves the start and lets go of what lies before, in memory. */
   trimNow(offset: number): void {
+    this.beforeChange()
     this.start = Math.max(this.start, offset)
     this.host.cleanings.count++
     const count = this.segmentIndexOf(this.start)
@@ -274,6 +281,7 @@ export class FileShard extends BaseShard implements Shard {
   drop(from: number, to: number): void {
     const gone = this.segments.filter(({ baseOffset, endOffset, sealed }) => sealed && baseOffset >= from && endOffset <= to)
     if (gone.length === 0) return
+    this.beforeChange()
     this.segments = this.segments.filter((segment) => !gone.includes(segment))
     this.host.discard(gone)
   }
@@ -340,6 +348,7 @@ export class FileShard extends BaseShard implements Shard {
   }
 
   #skipTo(offset: number): void {
+    this.beforeChange()
     this.tail.dropFirst(this.tail.count)
     this.stored = offset
     this.committed = offset

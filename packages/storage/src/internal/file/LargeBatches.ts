@@ -283,13 +283,8 @@ export class LargeBatches {
   /** Forgets the references that a saved catalog has made needless. Returns the files that did not become segments. */
   release(saved: Catalog<ShardsSnapshot>): Array<Segment> {
     const unused: Array<Segment> = []
-    if (this.#filesByShard.size === 0) return unused
-    const wanted = new Set(this.#filesByShard.keys())
-    for (const files of this.#filesByShard.values())
-      for (const { staged } of files) for (const { journal } of staged) wanted.add(journal.number)
-    const storedByShard = saved.shards.storedOffsets(wanted)
     const storedOf = (number: number) =>
-      storedByShard.get(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
+      saved.shards.storedOffsetOf(number) ?? (number < saved.nextShardNumber ? Number.POSITIVE_INFINITY : 0)
     for (const [number, files] of this.#filesByShard) {
       const stored = storedOf(number)
       const kept = files.filter((file) => {

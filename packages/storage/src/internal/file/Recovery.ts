@@ -23,6 +23,7 @@ import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
 import { decodeWalHeader, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
 import { readSyncedEnd, type SyncedEnd, witnessAdvice } from "./WalWitness.js"
+import { withCatalog } from "./withCatalog.js"
 
 interface FoundFile {
   readonly file: DiskFile
@@ -237,7 +238,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     })
     files.advance()
     await files.writeHeader()
-    await saveCatalog(disk, options.directory, log.catalog())
+    await withCatalog(log, (empty) => saveCatalog(disk, options.directory, empty))
     return log.recovered([])
   }
   await finishInSteps(restore(log, catalog))

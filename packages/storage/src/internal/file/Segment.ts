@@ -30,7 +30,7 @@ export class Segment {
     readonly openedAtMs: number
   ) {
     this.endOffset = baseOffset
-    // These fields have no initializers, for the reason that `ShardsSnapshot` gives.
+    // These fields have no initializers, for the reason that `BaseShard` gives.
     this.sizeBytes = this.indexBytes = this.maxTimestampMs = 0
   }
 

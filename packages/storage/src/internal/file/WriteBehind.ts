@@ -119,6 +119,7 @@ export class WriteBehind {
         if (isNew) shard.host.discard([segment])
         break
       }
+      shard.beforeChange()
       this.writer.publish(growth)
       if (isNew) shard.segments.push(segment)
       shard.host.candidates.changed(shard)
@@ -166,7 +167,7 @@ export class WriteBehind {
     const last = shard.segments[shard.segments.length - 1]
     if (last !== undefined && !last.sealed) {
       if (this.#takesMore(shard, last)) return last
-      await this.seal(last)
+      await this.seal(shard, last)
     }
     if (shard.tail.count === 0) return undefined
     const openedAtMs = compacts(shard.options.cleanup) ? shard.tailSinceMs : this.options.now()
@@ -182,8 +183,9 @@ export class WriteBehind {
   }
 
   /** Ends a segment: nothing more is added to it. */
-  async seal(segment: Segment): Promise<void> {
+  async seal(shard: FileShard, segment: Segment): Promise<void> {
     await this.writer.syncIndex(segment)
+    shard.beforeChange()
     segment.sealed = true
   }
 
