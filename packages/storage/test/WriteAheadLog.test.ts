@@ -1,7 +1,8 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { DiskError } from "@effectmq/storage/Disk"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { expect, it } from "vitest"
-import { fileLayer, plainOptions, seeded, start } from "./Support.js"
+import { append, fileLayer, idOf, plainOptions, seeded, start, startBare } from "./Support.js"
 
 it("writes a backlog of small batches in several turns, in order", async () => {
   const running = await start(fileLayer(new SimulatedDisk(seeded(1)), { walFileBytes: 4 << 20, groupBytesMax: 256 << 10 }))
@@ -28,4 +29,49 @@ it("writes a backlog of small batches in several turns, in order", async () => {
   await running.close()
   expect(offsets.every((offset, index) => offset === index)).toBe(true)
   expect(Math.max(...stretches)).toBe(8192)
+})
+
+const records = [{ key: "k", value: "v" }]
+
+/** The next write of the log finds no space. */
+const almostFull = async () => {
+  const disk = new SimulatedDisk(seeded(1))
+  const { close, fileLog, open } = await startBare(disk)
+  const shard = await open("a")
+  await append(shard, records)
+  await fileLog.checkpoint()
+  const writev = disk.writev.bind(disk)
+  disk.writev = () => {
+    disk.writev = writev
+    throw new DiskError("ENOSPC", "no space")
+  }
+  return { close, disk, fileLog, shard }
+}
+
+it.each(["succeeds", "fails"])("stays fenced if it is fenced while it takes back a write, and that %s", async (outcome) => {
+  const { close, fileLog, shard } = await almostFull()
+  const { files } = fileLog
+  const undoWrite = files.undoWrite.bind(files)
+  files.undoWrite = () => {
+    fileLog.wal.fence(new Error("a segment could not be synced"))
+    return outcome === "fails" ? Promise.reject(new DiskError("EIO", "broken")) : undoWrite()
+  }
+  await expect(append(shard, records)).rejects.toMatchObject({ reason: "fenced" })
+  await fileLog.resume()
+  expect(fileLog.wal.error?.reason).toBe("fenced")
+  await close()
+})
+
+it("saves its last catalog before it closes while it is full, and then leaves the disk alone", async () => {
+  const { close, disk, fileLog, shard } = await almostFull()
+  await expect(append(shard, records)).rejects.toMatchObject({ reason: "full" })
+  void fileLog.remove(idOf("a"))
+  await close()
+  const { calls } = disk
+  await fileLog.tick()
+  await fileLog.checkpoint()
+  expect([disk.calls, disk.openFiles, fileLog.wal.error?.reason]).toEqual([calls, 0, "closed"])
+  const restarted = await startBare(disk.restarted("lost"))
+  expect(restarted.fileLog.shardsByName.size).toBe(0)
+  await restarted.close()
 })

@@ -87,6 +87,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   /** The offsets behind a cut are not given again until the catalog on disk has it. */
   #areCutsSaved = true
   #retryCheckpoint = false
+  /** Once it is false, it stays false. So a true result also says that no earlier step was skipped. */
   readonly #goOn = () => this.wal.error === undefined || this.wal.error.reason === "full"
 
   constructor(
@@ -282,7 +283,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   holdSegments(): () => Promise<void> {
     const release = this.#discarded.hold()
     // The directory may be another process's by now, which removes what it does not need.
-    return () => release(() => this.wal.error?.reason !== "closed")
+    return () => release(this.#goOn)
   }
 
   // Checkpoints and the catalog
@@ -478,6 +479,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** Writes what is gathered, waits for what runs, and closes all files. */
   async close(): Promise<void> {
+    // A full log has acknowledged trims and removals that only a catalog can store.
+    if (this.#saveWanted && this.wal.error?.reason === "full") await this.#durably(() => this.#save())
     await this.wal.close()
     await this.#cleaning
     await this.#checkpoint

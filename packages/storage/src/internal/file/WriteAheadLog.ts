@@ -342,13 +342,19 @@ export class WriteAheadLog<E extends WalEntry> {
   }
 
   #fence(group: ReadonlyArray<E>, cause: unknown): void {
-    if (this.error?.reason === "fenced" || this.error?.reason === "closed") return
+    if (this.#finalError !== undefined && group.length === 0) return
     const why = cause instanceof Error ? ` (${cause.message})` : ""
     const message = `a write or sync of the log failed${why}; it rejects writes until the node is restarted`
     this.#refuse(group, definiteError({ reason: "fenced", message, cause, isDeviceFault: true }))
   }
 
-  #refuse(group: ReadonlyArray<E>, error: StorageError): void {
+  get #finalError(): StorageError | undefined {
+    return this.error?.reason === "full" ? undefined : this.error
+  }
+
+  #refuse(group: ReadonlyArray<E>, newError: StorageError): void {
+    // The log may have been fenced from outside while a write was taken back.
+    const error = this.#finalError ?? newError
     const entries = [...group, ...this.#gathered]
     this.error = error
     this.#gathered = []
@@ -420,7 +426,8 @@ export class WriteAheadLog<E extends WalEntry> {
       this.#pump()
       await idle
     }
-    this.error ??= definiteError({ reason: "closed", message: "the storage engine was closed" })
+    this.error = this.#finalError ?? definiteError({ reason: "closed", message: "the storage engine was closed" })
+    await this.#resuming
     await this.files.close()
   }
 }
