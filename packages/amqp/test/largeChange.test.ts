@@ -402,3 +402,35 @@ it("deletes an exchange as unused, together with a stored binding whose queue is
   expect(await deleteIfUnused(await open())).toBeUndefined()
   expect(definitions.count?.("default")).toBe(1)
 })
+
+const toOrders: Definition = {
+  kind: "binding",
+  binding: { ...bindingOf("k"), destinationKind: "exchange", destination: "orders" }
+}
+const deleteOrders = (host: VirtualHost) => new Promise((resolve) => host.deleteExchange("orders", false, resolve))
+const deleteJobs = (host: VirtualHost) => new Promise((resolve) => host.deleteQueue(host.queueNamed("jobs", undefined), resolve))
+
+it.each([
+  { end: "source", binding: fromOrders, remove: deleteOrders, left: "queue" },
+  { end: "destination exchange", binding: toOrders, remove: deleteOrders, left: "queue" },
+  { end: "queue", binding: fromOrders, remove: deleteJobs, left: "exchange" }
+])("removes another node's binding that is stored just before the deletion of its $end", async ({ binding, left, remove }) => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [exchangeOf(false)])
+  const host = await open()
+  beforeNextCommand(() => write("put", [binding]))
+  expect(await remove(host)).toBeUndefined()
+  await vi.waitFor(() => expect(definitions.of("default")?.map(({ kind }) => kind)).toEqual([left]))
+})
+
+it("leaves that binding to an exchange that another node has declared and bound again meanwhile", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [exchangeOf(false)])
+  const host = await open()
+  beforeNextCommand(async () => {
+    await write("put", [fromOrders])
+    beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
+  })
+  expect(await deleteOrders(host)).toBeUndefined()
+  expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
+})

@@ -6,6 +6,7 @@
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
  * - A deletion includes the bindings that are still being stored or that wait for their queue to open, so that a successor inherits none.
  * - The store checks again that an exchange is unused, because another node can store a binding directly, as an import does.
+ * - Such a binding can also overtake any other deletion. None can follow a deletion, so those that overtook it are removed before the name is free.
  * - Very many bindings to an object are read from the topology between the writes. A queue that leaves earlier must use `storeEnded`.
  */
 import { groupBy } from "effect/Array"
@@ -27,7 +28,10 @@ interface Deletion {
   readonly early: Array<Binding>
   /** More of them, which refill `early`. */
   unread: Iterator<Binding> | undefined
+  /** The last write. It is empty if the object is gone, and only the bindings that overtook its deletion remain. */
   readonly changes: ReadonlyArray<DefinitionChange>
+  /** The bindings to the object that were stored after its deletion had begun. */
+  readonly late: Array<Binding>
   /** The exchange's name, if the store is to refuse its deletion once it has a new binding. */
   readonly unusedExchange: string | undefined
   /** The requests that wait for the outcome. It is undefined after a write that has failed. */
@@ -46,6 +50,12 @@ const removalOf = (binding: Binding): DefinitionChange => ({ change: "deleted", 
 
 export const definitionOf = (handle: HostedQueue | Exchange): Definition =>
   handle instanceof Exchange ? { kind: "exchange", exchange: handle.declaration } : { kind: "queue", queue: handle.definition }
+
+/** As an expected object, it makes the store ignore a write if the name has a successor. */
+const withoutId = (object: Definition): Definition => {
+  if (object.kind === "exchange") return { ...object, exchange: { ...object.exchange, id: undefined } }
+  return object.kind === "queue" ? { ...object, queue: { ...object.queue, id: undefined, placement: undefined } } : object
+}
 
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
@@ -105,6 +115,12 @@ export class Deletions {
     )
   }
 
+  /** Must be called for each stored binding that is applied, because the store cannot be asked for the bindings to an object. */
+  noteStored(binding: Binding): void {
+    if (this.deletionsByKey.size === 0) return
+    this.deletionsByKey.get(keyOf(binding.destinationKind, binding.destination))?.late.push(binding)
+  }
+
   /** Whether the exchange is the source of a binding, even of one that is being stored or that waits for its queue to open. */
   isUsed({ bindingsByKey, name }: Exchange): boolean {
     if (bindingsByKey.size > 0 || this.opening?.hasBindingsFrom(name) === true) return true
@@ -136,7 +152,8 @@ export class Deletions {
     bindings.push(...(stale ?? []))
     const object = definitionOf(handle)
     const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
-    this.write(keyOf(kind, name), { object, early, unread, changes, unusedExchange, waiting: [] }, done, () => handle.isDeleted)
+    const deletion = { object, early, unread, changes, late: [], unusedExchange, waiting: [] }
+    this.write(keyOf(kind, name), deletion, done, () => handle.isDeleted)
   }
 
   /** The stored bindings of an unused exchange, whose destinations have ended. Returns undefined if they are too many for one write. */
@@ -177,6 +194,15 @@ export class Deletions {
     return true
   }
 
+  /** Returns the removal of the bindings that a stored deletion has left behind, if there are any. */
+  private remainderOf({ late, object, waiting }: Deletion): Deletion | undefined {
+    const unread = object.kind === "exchange" ? this.storedFrom?.(object.exchange.name) : undefined
+    const first = unread?.next()
+    const early = first === undefined || first.done === true ? late : [...late, first.value]
+    if (early.length === 0) return undefined
+    return { object: withoutId(object), early, unread, changes: [], late: [], unusedExchange: undefined, waiting }
+  }
+
   private write(key: string, deletion: Deletion, done: Done, hasLeft: () => boolean): void {
     this.deletionsByKey.set(key, deletion)
     const stored: Done = (error) => {
@@ -188,13 +214,21 @@ export class Deletions {
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
     }
     const { changes, early, object, unusedExchange } = deletion
+    const deleted: Done = (error) => {
+      const remainder = error === undefined ? this.remainderOf(deletion) : undefined
+      if (remainder === undefined) return stored(error)
+      // The object is gone, even if this write fails. The next request for its name then repeats the write.
+      const succeeded = () => done(undefined)
+      this.write(key, remainder, succeeded, () => true)
+    }
     const writeNext = (): void => {
       while (early.length < bindingsPerWriteMax) {
         const next = deletion.unread?.next()
         if (next === undefined || next.done === true) break
         early.push(next.value)
       }
-      if (early.length === 0) return this.keep(changes, stored, [object], unusedExchange)
+      if (early.length === 0)
+        return changes.length === 0 ? stored(undefined) : this.keep(changes, deleted, [object], unusedExchange)
       const some = early.slice(-bindingsPerWriteMax)
       const written: Done = (error) => {
         if (error !== undefined) return stored(error)

@@ -429,6 +429,7 @@ export class VirtualHost implements QueueHost {
       case "queue":
         return this.openQueue(definition.queue, undefined, (error) => done(error))
       case "binding": {
+        if (isStored) this.deletions.noteStored(definition.binding)
         const again = () => this.put(definition, done, isStored)
         if (this.opening.defersBinding(definition.binding, again, () => done(undefined))) return
         if (isStored && this.opening.hasFailed(definition.binding)) this.opening.hold(definition.binding)
