@@ -16,7 +16,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 4, release: "0.7.1" },
   { level: 5, release: "0.7.1" },
   { level: 6, release: "0.7.1" },
-  { level: 7, release: "0.8.2" }
+  { level: 7, release: "0.8.2" },
+  { level: 8, release: "0.8.4" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -158,6 +159,11 @@ const changesByName = {
     description:
       "The limits of the engine memory, of delayed Kafka records and of held RocketMQ messages count all memory of a batch or message, so fewer small ones fit.",
     defaultsBefore: { "limits.countMemoryOverhead": false }
+  },
+  "share-overhead": {
+    level: 8,
+    description:
+      "A partition of a Kafka share session counts 2 KiB in the memory budget instead of 1 KiB, so half as many fit. Raise limits.memoryBytesMax if a node's sessions have more than 100,000 partitions in total."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -236,7 +236,9 @@ export class KafkaWorld {
     return this.submit({ _tag: "RegisterNode", version: "0.4.0", addresses: [], roles: ["broker"], ...node })
   }
 
-  run<A, E>(effect: Effect.Effect<A, E, KafkaServer.KafkaServer | Metadata | ShardEngines.ShardEngines>): Promise<A> {
+  run<A, E>(
+    effect: Effect.Effect<A, E, KafkaServer.KafkaServer | Metadata | Controller | ShardEngines.ShardEngines>
+  ): Promise<A> {
     return this.runtime.runPromise(effect)
   }
 

@@ -8,7 +8,7 @@
  */
 import { systemTime } from "@effectmq/messaging/Time"
 import { type DeliveredRun, type Lease, Leases, type Settlement } from "@effectmq/queues/core/Leases"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { batchBaseOffset, batchEndOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { LoadedShare, LoadShareCall, ShareRefusal, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { makePause } from "@effectmq/schemas/Ticks"
@@ -65,8 +65,10 @@ export class SharePartition {
   private isDoubtful = true
   private readonly users = new Set<object>()
   private readonly watchers = new LazySet<PartitionWatcher>()
-  private readonly reading = inTurns(1)
-  private readonly calling = inTurns(1)
+  /** These two queues exist only while they are in use, because most partitions of a large session are idle. */
+  private reading: InTurn | undefined
+  private calling: InTurn | undefined
+  private reads = 0
   private reader: CommittedReader | undefined
   private loading: Deferred.Deferred<ShareRefusal | undefined> | undefined
   /** `loading` waits for its turn. */
@@ -166,12 +168,18 @@ export class SharePartition {
       }
       return acquired
     })
-    return this.reading(
-      Effect.ensuring(
-        acquire,
-        Effect.sync(() => this.follow())
-      )
+    const followed = Effect.ensuring(
+      acquire,
+      Effect.sync(() => this.follow())
     )
+    const ended = Effect.sync(() => {
+      if (--this.reads === 0) this.reading = undefined
+    })
+    return Effect.suspend(() => {
+      this.reads++
+      this.reading ??= inTurns(1)
+      return Effect.ensuring(this.reading(followed), ended)
+    })
   }
 
   /** undefined: the holder does not hold one of the records, and nothing has changed. The Effect waits until the change is stored. */
@@ -283,8 +291,9 @@ export class SharePartition {
   /** Runs in its turn, and to its end also if the request that began it is cancelled. */
   private call<A>(effect: Effect.Effect<A>, result: Deferred.Deferred<A>): Deferred.Deferred<A> {
     this.calls++
+    this.calling ??= inTurns(1)
     const ended = Effect.sync(() => {
-      this.calls--
+      if (--this.calls === 0) this.calling = undefined
       this.endIfUnused()
     })
     this.host.run(Effect.intoDeferred(Effect.ensuring(this.calling(effect), ended), result))
@@ -304,6 +313,7 @@ export class SharePartition {
     if (leases === undefined) return
     if (droppedCount > 0) host.dropped(droppedCount)
     leases.droppedCount = 0
+    if (leases.leasedCount === 0) return this.stopTimer()
     if (wakeMs >= (this.timer?.atMs ?? Number.POSITIVE_INFINITY)) return
     this.timer?.stop()
     const stop = systemTime.after(Math.ceil(wakeMs - uptimeMs()), () => {
@@ -311,6 +321,11 @@ export class SharePartition {
       host.expireSoon(() => this.expire())
     })
     this.timer = { atMs: wakeMs, stop }
+  }
+
+  private stopTimer(): void {
+    this.timer?.stop()
+    this.timer = undefined
   }
 
   private expire(): void {
@@ -321,8 +336,7 @@ export class SharePartition {
 
   private endIfUnused(): void {
     if (this.users.size > 0 || this.calls > 0) return
-    this.timer?.stop()
-    this.timer = undefined
+    this.stopTimer()
     this.leases = undefined
     this.follow()
     this.host.forget()

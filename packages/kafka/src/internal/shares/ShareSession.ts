@@ -28,9 +28,6 @@ export const placeKey = ({ partitionIndex, topicId }: SharePlace): string => `${
 
 export const sessionEpochs = { open: 0, close: -1 } as const
 
-/** What a partition of a session counts in the memory budget. */
-const placeBytes = 1024
-
 const notHeld = failed(ErrorCode.invalidRecordState, "the member does not hold one of the records: its lock may have ended")
 
 let sessionCount = 0
@@ -44,6 +41,7 @@ export class ShareSession {
   readonly holder = String(++sessionCount)
   private readonly entered = new LargeMap<string, SharePartition>()
   private chargedPlaces = 0
+  private chargedBytes = 0
   private isClosed = false
 
   constructor(
@@ -57,10 +55,14 @@ export class ShareSession {
   chargePlaces(): boolean {
     const more = Math.max(this.fetched.size, this.entered.size) - this.chargedPlaces
     if (more <= 0) return true
-    const fits = this.chargedPlaces + more <= this.connection.elementsMax && this.connection.takeMemory(more * placeBytes)
-    if (fits) this.chargedPlaces += more
-    else this.close()
-    return fits
+    const bytes = more * this.shares.partitionBytes()
+    if (this.chargedPlaces + more > this.connection.elementsMax || !this.connection.takeMemory(bytes)) {
+      this.close()
+      return false
+    }
+    this.chargedPlaces += more
+    this.chargedBytes += bytes
+    return true
   }
 
   /** The partition, if this node leads it and the client may read it, or an error code. */
@@ -123,8 +125,9 @@ export class ShareSession {
   close(done?: () => void): void {
     this.isClosed = true
     this.connection.shares?.delete(this.key)
-    this.connection.budget.memory.give(this.chargedPlaces * placeBytes)
+    this.connection.budget.memory.give(this.chargedBytes)
     this.chargedPlaces = 0
+    this.chargedBytes = 0
     const entered = this.entered.valueArray()
     this.entered.clear()
     runInSteps(this.leaveAll(entered, done))

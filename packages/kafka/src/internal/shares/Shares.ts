@@ -1,10 +1,10 @@
 /**
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
-import { randomBytes } from "node:crypto"
 import { LargeMap } from "@effectmq/messaging/core/LargeMap"
 import { makeSlices } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/messaging/Time"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
@@ -24,6 +24,7 @@ import { Topics } from "../../topics/Topics.js"
 import { groupTexts, type ShareSettings, shareSettings } from "../groups/groupConfigs.js"
 import { limits } from "../limits.js"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
+import { NodeShareHost, type ShareNode } from "./NodeShareHost.js"
 import { ShareCallQueue } from "./ShareCallQueue.js"
 import { SharePartition } from "./SharePartition.js"
 import { callTimeoutMs, loadShare, type ShareHome, storeShare } from "./shareStore.js"
@@ -32,10 +33,15 @@ export interface SharesService {
   settings(tenant: string, groupId: string): ShareSettings
   /** The caller enters it in the same turn. */
   open(partition: Partition, groupId: string): SharePartition
+  /** What a partition of a session counts in the memory budget. */
+  partitionBytes(): number
 }
 
 export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, SharesService>() {}
 
+/** The measured memory of a partition in a session that waits for records. `kafka.groups.unsettledRecordsMax` limits that of its records. */
+const sharePartitionBytes = 2048
+const earlierSharePartitionBytes = 1024
 const expiriesPerTurnMax = 500
 const tooManyUnsettled = "share groups get no new records until they settle some: see kafka.groups.unsettledRecordsMax"
 
@@ -117,51 +123,35 @@ const make = Effect.gen(function* () {
     return Math.max(0, max - outstanding)
   }
 
+  const node: ShareNode = {
+    settings,
+    load: (call) => callCoordinator(call, (to) => to.LoadShare(call)),
+    store: (call) => callCoordinator(call, (to) => to.StoreShare(call)),
+    run,
+    expireSoon,
+    countUnsettled,
+    dropped,
+    forget: (partition, groupId) => {
+      const sharesByPartition = sharesByGroup.get(groupId)
+      sharesByPartition?.delete(partition)
+      if (sharesByPartition?.size === 0) sharesByGroup.delete(groupId)
+    }
+  }
+
   const open: SharesService["open"] = (partition, groupId) => {
     const sharesByPartition = sharesByGroup.get(groupId) ?? new LargeMap<Partition, SharePartition>()
     sharesByGroup.set(groupId, sharesByPartition)
     const known = sharesByPartition.get(partition)
     if (known !== undefined) return known
-    const { name: topic, tenant, topicId } = partition.topic
-    const token = randomBytes(9).toString("base64")
-    let sequence = 0
-    const place = () => ({
-      tenant,
-      groupId,
-      topic,
-      topicId,
-      partition: partition.index,
-      leaderEpoch: partition.leaderEpoch,
-      token,
-      sequence: ++sequence
-    })
-    // It keeps this queue even if the group moves, so that its calls stay in order.
-    const queue = queueOf(tenant, groupId)
-    let isWarned = false
-    const share: SharePartition = new SharePartition(partition, {
-      settings: () => settings(tenant, groupId),
-      load: (call) => callCoordinator({ tenant, groupId }, (to) => to.LoadShare({ ...place(), ...call })),
-      store: (call) => callCoordinator({ tenant, groupId }, (to) => to.StoreShare({ ...place(), ...call })),
-      run: (effect) => queue.add(tenant, groupId, (ended) => run(effect).addObserver(ended)),
-      expireSoon,
-      count: (more) => countUnsettled(tenant, more),
-      dropped: (count) => {
-        dropped.value += count
-        const line = Effect.logWarning("a share group gives up records at its delivery limit")
-        if (!isWarned) run(Effect.annotateLogs(line, { tenant, groupId, topic, partition: partition.index }))
-        isWarned = true
-      },
-      forget: () => {
-        if (sharesByPartition.get(partition) !== share) return
-        sharesByPartition.delete(partition)
-        if (sharesByPartition.size === 0) sharesByGroup.delete(groupId)
-      }
-    })
+    const host = new NodeShareHost(node, partition, groupId, queueOf(partition.topic.tenant, groupId))
+    const share = new SharePartition(partition, host)
     sharesByPartition.set(partition, share)
     return share
   }
 
-  return Shares.of({ settings, open })
+  const partitionBytes = () => (hasChange(metadata.image(), "share-overhead") ? sharePartitionBytes : earlierSharePartitionBytes)
+
+  return Shares.of({ settings, open, partitionBytes })
 })
 
 export const layer: Layer.Layer<Shares, never, Broker | Metadata | Topics | Groups | Meters> = Layer.scoped(Shares, make)
