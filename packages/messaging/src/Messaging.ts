@@ -117,6 +117,8 @@ export interface MessagingService {
   readonly join?: Effect.Effect<void>
   /** Announces a call of `join`, however long the restore takes. Otherwise the group joins by itself 30 s after its activation. */
   expectJoin?(): void
+  /** For a protocol that restores subscriptions and does not call `join`. The group does not join until the result is called. */
+  holdJoin?(): () => void
 }
 
 export class Messaging extends Context.Tag("@effectmq/messaging/Messaging")<Messaging, MessagingService>() {}

@@ -143,6 +143,23 @@ describe("subscribers on other nodes", () => {
     await eventually(() => expect(subscriber.received).toEqual(["during the restore", "later"]))
   })
 
+  it("are not announced while a protocol that does not join is restoring", async () => {
+    cluster = await PeerCluster.start(1, 2)
+    await cluster.stop(2)
+    const passDeadline = holdJoinDeadline()
+    await cluster.start(2, () => {
+      const { holdJoin, join = Effect.void } = cluster.node(2).messaging ?? {}
+      const releases = [holdJoin?.(), holdJoin?.()]
+      passDeadline()
+      Effect.runCallback(join)
+      for (const release of releases) {
+        expect(peerGroupsOf(2).isRestored).toBe(false)
+        release?.()
+      }
+      expect(peerGroupsOf(2).isRestored).toBe(true)
+    })
+  })
+
   it("are announced by a group without a protocol that joins", async () => {
     cluster = await PeerCluster.start(1, 2)
     await cluster.stop(2)

@@ -1,6 +1,9 @@
 /**
  * Brokers wired by hand from the parts that docs/composing.md names: they compile and run, and a forgotten part does not compile.
  */
+import * as AmqpServer from "@effectmq/amqp/AmqpServer"
+import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
+import * as Queues from "@effectmq/amqp/Queues"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
@@ -157,6 +160,26 @@ describe("a broker wired by hand", () => {
     )
     await Effect.runPromise(Effect.scoped(Layer.build(server)))
     expect([...new Set(calls)]).toEqual(["expectJoin", "space", "join"])
+  })
+
+  it("lets AMQP alone hold the join while it restores its bindings", async () => {
+    const calls: Array<string> = []
+    const watch = (inner: Messaging.MessagingService): Messaging.MessagingService => ({
+      ...inner,
+      holdJoin: () => {
+        calls.push("hold")
+        return () => void calls.push("release")
+      }
+    })
+    const watched = Layer.effect(Messaging.Messaging, Effect.map(Messaging.Messaging, watch))
+    const server = AmqpServer.layerStrict({ listeners: [] }).pipe(
+      Layer.provide([MetadataDefinitions.layer, Queues.layer({ engine: "memory" }), watched]),
+      Layer.provide([AclAuthorizer.layerAllowAll, Bans.layerNone, Messaging.layer({ engine: "memory" }), Network.layer]),
+      Layer.provide([ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer()]),
+      Layer.provide([OptionalParts.layerNone, PrometheusMeters.layer(), Presets.passwords(() => true)])
+    )
+    await Effect.runPromise(Effect.scoped(Layer.build(server)))
+    expect(calls).toEqual(["hold", "release"])
   })
 
   it("does not compile where a part is forgotten", () => {

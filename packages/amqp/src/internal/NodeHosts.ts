@@ -42,6 +42,8 @@ const partsOf = (common: CommonParts, metadata: MetadataService | undefined) =>
 
 const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataService | undefined, spread: SpreadPorts) =>
   Effect.gen(function* () {
+    // A failed restore keeps its hold, because the other groups would take the partial routes as complete.
+    const releaseJoin = (yield* Messaging).holdJoin?.()
     const parts = yield* partsOf(common, metadata)
     const { definitions } = parts
     const spanning =
@@ -97,6 +99,7 @@ const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataSer
     yield* Effect.addFinalizer(() => Effect.async<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
     hosts.expiry.pause()
     yield* openOwn
+    releaseJoin?.()
     yield* group.afterActivation(
       Effect.suspend(() => hosts.expiry.resume(Array.from(hosts.all(), ([, { topology }]) => topology)))
     )

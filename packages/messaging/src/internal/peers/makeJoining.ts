@@ -15,6 +15,7 @@ export const unannouncedJoinMsMax = 30_000
 
 export interface Joining {
   readonly expectJoin: () => void
+  readonly holdJoin: () => () => void
   readonly join: Effect.Effect<void>
 }
 
@@ -24,13 +25,25 @@ export const makeJoining = (
   time: Pick<Time, "after">
 ): Effect.Effect<Joining, never, Scope> => {
   let isExpected = false
-  const joinUnlessExpected = () => {
-    if (!isExpected && !peers.isRestored) peers.restored(() => {})
-  }
+  const holds = new Set<unknown>()
+  const waiting: Array<() => void> = []
+  const whenReleased = (task: () => void) => (holds.size === 0 ? task() : void waiting.push(task))
+  const joinUnlessExpected = () =>
+    whenReleased(() => {
+      if (!isExpected && !peers.isRestored) peers.restored(() => {})
+    })
   return Effect.as(group.afterActivation(Effect.sync(() => void time.after(unannouncedJoinMsMax, joinUnlessExpected))), {
     expectJoin: () => {
       isExpected = true
     },
-    join: Effect.async<void>((resume) => peers.restored(() => resume(Effect.void)))
+    holdJoin: () => {
+      const release = () => {
+        holds.delete(release)
+        if (holds.size === 0) for (const task of waiting.splice(0)) task()
+      }
+      holds.add(release)
+      return release
+    },
+    join: Effect.async<void>((resume) => whenReleased(() => peers.restored(() => resume(Effect.void))))
   })
 }
