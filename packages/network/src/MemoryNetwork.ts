@@ -30,6 +30,11 @@ export interface MemoryNetworkOptions {
   readonly automatic?: boolean
   /** How many bytes of large messages are written before other connections get a turn. */
   readonly largeBytesPerTurn?: number
+  /**
+   * With `automatic`, bounds a turn of the event loop as sockets do. A turn runs only the tasks that were due when it began, and reads the
+   * first packets of a limited number of connections. `advance` runs no tasks. Default false.
+   */
+  readonly isPaced?: boolean
 }
 
 interface MemoryListener {
@@ -56,6 +61,7 @@ export class MemoryNetworkService {
   private nextPort = firstFreePort
   private nextClientPort = 1024
   private readonly automatic: boolean
+  private readonly isPaced: boolean
   private readonly flush: TickFlush
 
   constructor(
@@ -64,21 +70,31 @@ export class MemoryNetworkService {
     options: MemoryNetworkOptions = {}
   ) {
     this.automatic = options.automatic ?? true
+    this.isPaced = this.automatic && options.isPaced === true
     this.flush = new TickFlush((run) => this.schedule(run), options.largeBytesPerTurn)
   }
 
   /** @internal runs a task after all that are due already */
   readonly schedule = (task: () => void): void => {
-    if (this.tasks.push(task) === 1 && this.automatic && !this.running) setImmediate(() => this.settle())
+    if (this.tasks.push(task) === 1 && this.automatic && !this.running) setImmediate(this.turn)
+  }
+
+  private readonly turn = (): void => {
+    this.run(this.isPaced)
+    if (this.tasks.length > 0) setImmediate(this.turn)
   }
 
   /** Does all that is due, and what comes of it, until nothing is. */
   settle(): void {
+    this.run(false)
+  }
+
+  private run(isOneRound: boolean): void {
     if (this.running) return
     this.running = true
     try {
       let done = 0
-      while (this.tasks.length > 0) {
+      while (this.tasks.length > 0 && !(isOneRound && done > 0)) {
         const batch = this.tasks
         this.tasks = []
         for (const task of batch) task()
@@ -92,18 +108,22 @@ export class MemoryNetworkService {
 
   /** Lets time pass for deadlines, and does what is due. */
   advance(ms: number): void {
-    this.settle()
+    this.pass(ms, !this.isPaced)
+  }
+
+  private pass(ms: number, settles: boolean): void {
+    if (settles) this.settle()
     const untilMs = this.nowMs + ms
     while (this.nowMs < untilMs) {
       this.nowMs = Math.min(untilMs, this.nowMs + scanIntervalMs)
       for (const { home } of this.listenersByPort.values()) home.scan(this.nowMs)
-      this.settle()
+      if (settles) this.settle()
     }
   }
 
   /** Connects to a listener of this network. A refused client is `closed()` as soon as the queue has run. */
   connect(port: number, options: MemoryClientOptions = {}): MemoryClient {
-    const client = new MemoryClient(this.schedule, options)
+    const client = new MemoryClient(this.schedule, options, this.isPaced)
     const remoteAddress = options.remoteAddress ?? "127.0.0.1"
     const remotePort = this.nextClientPort++
     this.schedule(() => {
@@ -179,7 +199,7 @@ export class MemoryNetworkService {
     listener.admission.closed = true
     listener.home.beginShutdown()
     this.settle()
-    if (listener.home.connections.size > 0) this.advance(listener.drainTimeoutMs)
+    if (listener.home.connections.size > 0) this.pass(listener.drainTimeoutMs, true)
     listener.home.destroyAll()
     this.settle()
     this.listenersByPort.delete(port)

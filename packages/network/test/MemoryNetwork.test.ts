@@ -172,3 +172,21 @@ describe("deadlines", () => {
     })
   )
 })
+
+it.scopedLive("in a paced network, a turn reads the first packets of 64 connections, as among sockets", () =>
+  Effect.gen(function* () {
+    const network = yield* Memory.MemoryNetwork
+    let count = 0
+    const { port } = yield* start({}, (peer) => {
+      peer.onChunk = () => void count++
+    })
+    for (let at = 0; at < 400; at++) network.connect(port).write(Buffer.from("hello"))
+    for (let before = 0; count < 400; before = count) {
+      network.advance(1)
+      yield* Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+      expect(count - before).toBeLessThanOrEqual(64)
+    }
+  }).pipe(
+    Effect.provide(Layer.provide(Memory.layer({ isPaced: true }), Layer.provideMerge(ConnectionLimits.layer(), layerMemory)))
+  )
+)

@@ -35,7 +35,10 @@ let memory
 
 /** The server's own limit of connections follows the limit of open files, which does not concern connections in memory. */
 const memoryNetwork = Layer.fresh(
-  Layer.provide(MemoryNetwork.layer(), ConnectionLimits.layer({ connectionsMax: 1e8, connectionsPerAddressMax: 1e8 }))
+  Layer.provide(
+    MemoryNetwork.layer({ isPaced: true }),
+    ConnectionLimits.layer({ connectionsMax: 1e8, connectionsPerAddressMax: 1e8 })
+  )
 )
 
 const network = Layer.scoped(

@@ -47,7 +47,8 @@ export class MemoryClient {
   /** @internal use `MemoryNetwork.connect` */
   constructor(
     private readonly schedule: (task: () => void) => void,
-    options: MemoryClientOptions
+    options: MemoryClientOptions,
+    private readonly isPaced = false
   ) {
     this.chunkBytes = options.chunkBytes ?? Number.MAX_SAFE_INTEGER
     this.windowBytes = options.windowBytes ?? 64 * 1024
@@ -139,6 +140,7 @@ export class MemoryClient {
   /** One chunk to the broker for each task, so that connections take turns. */
   private deliver(): void {
     if (this.connection === undefined || !this.brokerReads || this.isClosed) return
+    if (this.isPaced && this.outgoing.length > 0 && !this.connection.home.hasTurn(this.connection)) return
     const first = this.outgoing.shift()
     // An emptied array keeps its room, which a million idle clients would pay for.
     if (this.outgoing.length === 0) this.outgoing.length = 0
