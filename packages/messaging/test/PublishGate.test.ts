@@ -59,3 +59,12 @@ it("holds a will beyond its limit, so that no retry publishes it after the keepe
   hold("publisher", false)
   expect([refused, gate.heldCount]).toEqual([["publisher"], clientIds.length])
 })
+
+it("holds the QoS 0 wills of its own clients up to a higher limit", () => {
+  const { space, time } = World.make()
+  const gate = new PublishGate({ time, ownership: soleOwnership }, new OwnOutage(time, () => []), () => {})
+  const payload = Buffer.alloc(1024 * 1024)
+  const will = new Message("t", payload, 0, payload.length, 0, false, undefined, 0, 0, "c", undefined)
+  const results = Array.from({ length: 513 }, () => gate.hold(space, will, { isWill: true, acknowledged: () => {} }, 0))
+  expect([gate.heldCount, results.indexOf(false)]).toEqual([512, 512])
+})

@@ -448,7 +448,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   }
 
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
-    this.gate.hold(space, message, acknowledger, token)
+    if (!this.gate.hold(space, message, acknowledger, token) && message.qos === 0) this.counters.dropped++
   }
 
   tick(): void {

@@ -31,6 +31,8 @@ interface Held {
 /** The gate closes by itself if the next tick is much too late. */
 const leaseMs = tickMs + 500
 const heldBytesMax = 64 * 1024 * 1024
+/** For the QoS 0 wills of the group's own clients. A restore publishes all of them while the gate is closed. */
+const heldWillBytesMax = 512 * 1024 * 1024
 
 const tooMuch = definiteError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
 const withdrawn = definiteError({ reason: "io", message: "the shard group of the client publishes the will itself" })
@@ -71,19 +73,22 @@ export class PublishGate implements OwnershipWaiter {
     return isOpen
   }
 
-  hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
+  /** Returns false if the message is refused. */
+  hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean {
     const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
-    // A refused will of this group would stay in memory too, and its retry could come after the keeper's report is forgotten.
-    const isRetriedWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true && message.qos > 0
-    if (fault !== undefined || (this.heldBytes > heldBytesMax && !isRetriedWill)) {
+    const isOwnWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true
+    // A refused will of QoS 1 or 2 would stay in memory too, and its retry could come after the keeper's report is forgotten.
+    const bytesMax = !isOwnWill ? heldBytesMax : message.qos === 0 ? heldWillBytesMax : Number.POSITIVE_INFINITY
+    if (fault !== undefined || this.heldBytes > bytesMax) {
       const error = fault === undefined ? tooMuch : definiteError({ reason: "full", message: `this node ${fault}` })
       acknowledger?.acknowledged(token, error, 0, -1, -1)
-      return
+      return false
     }
     const kept = message.compact()
     this.heldBytes += kept.sizeBytes
     if (this.isStepScheduled) this.arrivedCount++
     this.held.push({ space, message: kept, acknowledger, token })
+    return true
   }
 
   /** Publishes the held messages in steps, apart from wills that another group has published, and messages that would overtake a retry. */
