@@ -16,6 +16,8 @@ export interface Acknowledger {
   readonly isWill?: boolean
   /** Identifies the connection that set the will, as the timestamp of its `KeptWill` does. */
   readonly willConnection?: number | undefined
+  /** How long the will has been due. In a cluster it replaces no retained message that another group has accepted since. */
+  waitedMs?(): number
   /** The will is that of another shard group's client, so no outage of this group has published it. */
   readonly isOfOtherGroup?: boolean
   /** Asked for such a will if it was held back: whether the client's group has returned meanwhile, and publishes it itself. */
@@ -76,6 +78,10 @@ export class PendingPublish implements LogEntry {
   /** A will has no publisher who could be told of a refusal. */
   get isWill(): boolean {
     return this.acknowledger?.isWill === true
+  }
+
+  get waitedMs(): number {
+    return this.acknowledger?.waitedMs?.() ?? 0
   }
 
   whenOriginDurable(write: () => void): void {

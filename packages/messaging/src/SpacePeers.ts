@@ -26,7 +26,8 @@ export type RetainedWritten = (error: StorageError | undefined, isRefused: boole
 export interface RetainedOwners {
   /** Whether every online group has handed over its messages in the current layout. */
   readonly isSettled?: boolean
-  write(message: Message, done: RetainedWritten | undefined): void
+  /** `waitedMs`: how long ago the message should have been published. */
+  write(message: Message, done: RetainedWritten | undefined, waitedMs?: number): void
   /** A retained message is going to this group's subscribers. */
   noteLive(message: Message): void
   /** `position` is that of an earlier cursor, to go on from. */

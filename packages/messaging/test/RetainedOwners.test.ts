@@ -3,8 +3,11 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, expect, it, vi } from "vitest"
+import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
+import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
 import { RetainedLayout } from "../src/internal/retained/RetainedLayout.js"
 import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
+import { Message } from "../src/Message.js"
 import { appendRemoval } from "../src/MessageRecord.js"
 import { systemTime, type Time } from "../src/Time.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
@@ -22,6 +25,7 @@ const retainAll = async (on: PeerCluster, count: number, padding = "") => {
   await eventually(() => expect(on.node(1).acknowledged).toHaveLength(count))
 }
 const counts = (on: PeerCluster, ...nodeIds: ReadonlyArray<number>) => nodeIds.map((nodeId) => on.space(nodeId).retained.count)
+const peersOf = (on: PeerCluster, nodeId: number) => (on.space(nodeId).peers as TenantPeers)["peers"] as PeerGroups
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((total, number) => total + number, 0)
 
 it("have one holder among replicated groups, and only a new group's share of them moves", () => {
@@ -137,6 +141,32 @@ it("that waited for their owner do not replace one that was published later in a
   expect(await on.retained(1, topic)).toEqual(["online"])
 })
 
+it("are not replaced by the wills that a group publishes after a long restore", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2, 3))
+  const ids = names(12)
+  const clock = vi.spyOn(systemTime as Required<Time>, "uptimeMs")
+  await on.stop(1)
+  await on.start(1, async () => {
+    const activatedAtMs = performance.now()
+    const pass = (ms: number) => {
+      clock.mockImplementation(() => performance.now() + ms)
+      for (const nodeId of [1, 2, 3]) peersOf(on, nodeId).tick()
+    }
+    await eventually(() => expect([2, 3].map((nodeId) => peersOf(on, nodeId).group(1)?.isAwaited)).toEqual([false, false]))
+    pass(10_000)
+    for (const id of ids.slice(0, 8)) await on.send(2, `devices/${id}`, id < "0004" ? "online" : "", { retain: true })
+    pass(100_000)
+    const waitedMs = () => performance.now() + 100_000 - activatedAtMs
+    const acknowledged = () => void on.node(1).acknowledged.push(0)
+    for (const id of ids) {
+      const will = new Message(`devices/${id}`, Buffer.from("offline"), 0, 7, 1, true, undefined, Date.now(), 0, id, id)
+      on.space(1).publish(will, { isWill: true, waitedMs, acknowledged })
+    }
+  })
+  await eventually(() => expect(on.node(1).acknowledged).toHaveLength(ids.length))
+  expect(await on.retained(3, "#")).toEqual([...Array(4).fill("offline"), ...Array(4).fill("online")])
+})
+
 it("that are too large for the engine fail alone, and overtake no other", async () => {
   const on = (cluster = new PeerCluster())
   on.batchBytesMax = 4096
@@ -213,4 +243,26 @@ it("stay removed although more than 16 MiB of removals follow while their owner 
   await on.start(2)
   await eventually(() => expect(isRemembered()).toBe(false))
   expect(counts(on, 1, 2)).toEqual([0, 0])
+})
+
+it.each(["storeBytesMax", "bytesMax"] as const)("cannot be removed beyond %s until their owner is back", async (limit) => {
+  const on = (cluster = await PeerCluster.start(1, 2, 3))
+  await retainAll(on, 20)
+  on.say(3, 1)
+  await on.stop(3)
+  for (const nodeId of [1, 2]) Object.assign(peersOf(on, nodeId).router.removals, { [limit]: 1000, storeBytesMin: 0 })
+  const { acknowledged, failed } = on.node(1)
+  const tokens = names(20).map((name) => on.publish(1, `devices/${name}/state`, "", { retain: true }))
+  await eventually(() => expect(acknowledged.length + failed.length).toBe(40))
+  expect(failed).toEqual(tokens.slice(11))
+  on.publish(1, "devices/0019/state", "", { retain: true, qos: 0 })
+  await eventually(() => expect(peersOf(on, 1).counters.dropped).toBe(1))
+  on.say(3, undefined)
+  await on.start(3)
+  await eventually(() => expect([1, 2, 3].every((nodeId) => on.space(nodeId).peers?.retained?.isSettled)).toBe(true))
+  expect(await on.retained(3, "#")).toEqual(names(20).slice(11))
+  await on.send(1, "devices/0019/state", "", { retain: true })
+  const budget = peersOf(on, 1).router.removals
+  await on.stop(1)
+  expect(budget.sizeBytes).toBe(0)
 })

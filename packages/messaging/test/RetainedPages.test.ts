@@ -148,7 +148,7 @@ it.each([true, false])("a link postpones reads only if its caller allows that (%
 it("QoS 0 writes beyond the limit for an owner are counted, and logged once a minute", () => {
   const time = new ManualTime()
   const counters = new PeerCounters()
-  const peers = { groupId: 1, start: "start", counters, barrier: new Barrier(), tenants: () => [] }
+  const peers = { groupId: 1, start: "start", counters, barrier: new Barrier(), tenants: () => [], group: () => undefined }
   const warn = vi.fn()
   const cluster = new ClusterRetained(peers as unknown as PeerGroups, time, [], warn)
   cluster.follow(new RetainedLayout([{ groupId: 2, replicas: [1, 2, 3] }]), false)

@@ -3,6 +3,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { RemovalBudget, type RemovalNeed, Removals } from "../src/internal/Removals.js"
 import { Message } from "../src/Message.js"
 import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
@@ -53,4 +54,29 @@ it("a burst of publishes does not carry a topic's time into the future, where it
   expect(valueOf(retained)).toBe("value 4999")
   retained.merge(changes(message("from the next owner", 12)), true)
   expect(valueOf(retained)).toBe("from the next owner")
+})
+
+it("the stores of a process share one limit, and forget removals only when no older copy can arrive", () => {
+  const budget = new RemovalBudget()
+  let need: RemovalNeed = "outage"
+  const stores = [new Removals(), new Removals(), new Removals(), new Removals()]
+  for (const store of stores) store.share(budget, () => need)
+  const [first, second, third] = stores
+  const fill = (store: Removals, mebibytes: number) => {
+    // Only the length of a topic counts, so this one needs no memory.
+    for (let at = 0; at < mebibytes; at++) store.add({ length: 1024 * 1024 } as string, 1)
+  }
+  const areFull = () => stores.map(({ isFull }) => isFull)
+  first.add("oldest", 1)
+  fill(first, 150)
+  fill(second, 100)
+  expect(areFull()).toEqual([true, false, false, false])
+  fill(third, 10)
+  expect(areFull()).toEqual([true, true, true, false])
+  need = "handover"
+  first.trim()
+  expect([first.atMs("oldest"), ...areFull()]).toEqual([1, false, false, false, false])
+  need = "none"
+  for (let round = 0; round < 20; round++) for (const store of stores) store.trim()
+  expect(budget.sizeBytes).toBeLessThan(64 * 1024 * 1024)
 })

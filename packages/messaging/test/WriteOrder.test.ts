@@ -43,7 +43,7 @@ it("a will does not replace the later state of its device after the owner has ne
 
 it("remembers as many topics as the tenant has stored", () => {
   const order = new WriteOrder(new ManualTime())
-  const store = { count: 200_001, isTooLarge: () => false } as unknown as Retained
+  const store = { count: 200_001, isTooLarge: () => false, refusesRemoval: () => false } as unknown as Retained
   const admit = (index: number, groupId: number, waitedMs: number) =>
     order.admit("", store, { topic: String(index) } as Message, { groupId, waitedMs })
   order.watch()

@@ -24,11 +24,12 @@ import { changeInSteps } from "./internal/changeInSteps.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
+import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { SessionTable } from "./internal/SessionTable.js"
 import { sessionSet } from "./internal/sessionSet.js"
-import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
-import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
+import { seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
+import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
 
 export type { OpenRequest, SessionSummary }
 
@@ -60,7 +61,10 @@ export class SessionRegistry {
   onSession: ((clientId: string, exists: boolean) => void) | undefined = undefined
   readonly ending: EndingSessions
 
-  constructor(private readonly context: SessionContext<Session>) {
+  constructor(
+    private readonly context: SessionContext<Session>,
+    private readonly restore = new RestorePeriod()
+  ) {
     this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
     context.space.log.holdSessions(() => this.values())
   }
@@ -202,7 +206,8 @@ export class SessionRegistry {
     else if (startsNew || session.expirySeconds === 0) this.takeOver(session, startsNew)
     if (session.ended) return 0
     if (!startsNew) return seenAtMs(session)
-    this.end(session)
+    // The client of a restored session may have been in the other group for as long as the restore has taken.
+    this.end(session, session.connectedAtMs === 0)
     return 0
   }
 
@@ -210,15 +215,16 @@ export class SessionRegistry {
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
     this.followClock(session)
-    const isDue = expiresAtMs(session) <= nowMs
-    if (isDue && expiresAtMs(session) + postponedMs(session.disconnectedAtMs) <= nowMs) {
+    const expiresAtMs = this.restore.expiresAtMs(session, nowMs)
+    const isDue = expiresAtMs <= nowMs
+    if (isDue && expiresAtMs + postponedMs(session.disconnectedAtMs) <= nowMs) {
       this.sessionsExpired++
       this.end(session)
       return
     }
     if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
     if (isDue) this.timers.set(session, nowMs + recheckPostponedMs)
-    else this.arm(session)
+    else this.arm(session, nowMs)
   }
 
   /** Lets deadlines come that have, in steps if they are many. Called a few times a second. */
@@ -365,16 +371,7 @@ export class SessionRegistry {
   /** Follows every change of a will. Another node publishes it should this one be lost. */
   private tellWill(session: Session): void {
     this.track(session)
-    const { clientId, expirySeconds, external, user, will } = session
-    const { peers } = this.context.space
-    if (peers === undefined) return
-    const kept = will && {
-      message: willMessage(clientId, will, session.connection, undefined),
-      delaySeconds: Math.min(will.delaySeconds, expirySeconds),
-      user,
-      external
-    }
-    peers.setWill(clientId, kept)
+    this.context.space.peers?.setWill(session.clientId, keptWillOf(session))
   }
 
   /** The will of a session that ends with its connection has a record from the beginning: a crash of the broker is such an end. */
@@ -407,7 +404,7 @@ export class SessionRegistry {
     client.end(ReasonCode.sessionTakenOver, "another connection has taken over the session")
   }
 
-  private end(session: Session): void {
+  private end(session: Session, isWillOverdue?: boolean): void {
     const { client } = session
     if (client !== undefined) {
       session.client = undefined
@@ -422,7 +419,7 @@ export class SessionRegistry {
     session.end()
     if (session.durable) this.ending.add(session)
     else this.reportEnd(session.clientId)
-    if (session.will !== undefined) this.publishWill(session)
+    if (session.will !== undefined) this.publishWill(session, isWillOverdue)
   }
 
   /** The owner of the client id must keep asking this group for as long as a crash could restore a session. */
@@ -430,15 +427,15 @@ export class SessionRegistry {
     if (!this.sessionsByClientId.has(clientId) && !this.ending.has(clientId)) this.onSession?.(clientId, false)
   }
 
-  private arm(session: Session): void {
+  private arm(session: Session, nowMs = 0): void {
     const willDueMs = session.willDueMs === 0 ? Number.POSITIVE_INFINITY : session.willDueMs
-    const deadlineMs = Math.min(willDueMs, expiresAtMs(session))
+    const deadlineMs = Math.min(willDueMs, this.restore.expiresAtMs(session, nowMs))
     if (deadlineMs === Number.POSITIVE_INFINITY) this.timers.clear(session)
     else this.timers.set(session, deadlineMs)
   }
 
   /** A will is no longer the session's, but its own: it outlives the session, and a restart. */
-  private publishWill(session: Session): void {
+  private publishWill(session: Session, isOverdue = this.restore.isOverdue(session)): void {
     const { will, willOrigin, clientId } = session
     session.willDueMs = 0
     if (will === undefined) return
@@ -455,12 +452,13 @@ export class SessionRegistry {
     if (session.durable) this.context.journal.headerChanged(session)
     if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
     const { address, connection, external, user } = session
-    this.publish({ clientId, user, external, address }, will, origin, connection)
+    this.publish({ clientId, user, external, address }, will, origin, isOverdue, connection)
   }
 
-  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, connection: number | undefined): void {
+  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
     this.publishingCount++
-    new WillPublication(this.context, owner, will, origin, () => this.published(), connection).publish()
+    const waitedMs = this.restore.waitOf(isOverdue)
+    new WillPublication(this.context, owner, will, origin, () => this.published(), connection, waitedMs).publish()
   }
 
   private published(): void {
@@ -490,7 +488,8 @@ export class SessionRegistry {
       if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
         this.context.journal.willChanged(clientId, origin, undefined)
       } else {
-        this.publish({ clientId, user: owner?.user, external: owner?.external, address: "" }, will, origin, found?.connection)
+        const publisher = { clientId, user: owner?.user, external: owner?.external, address: "" }
+        this.publish(publisher, will, origin, true, found?.connection)
       }
     }
   }

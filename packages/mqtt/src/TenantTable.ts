@@ -29,6 +29,7 @@ import { ExclusiveFilters } from "./core/ExclusiveFilters.js"
 import { SessionCounters, type SessionContext } from "./core/SessionPorts.js"
 import { SlowSubscribers } from "./features/SlowSubscribers.js"
 import { SysTopics } from "./features/SysTopics.js"
+import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { SessionRegistry } from "./SessionRegistry.js"
 import { restoreSessions } from "./SessionRestore.js"
 import type { SessionStoreService, TenantSessionStore } from "./SessionStore.js"
@@ -75,6 +76,7 @@ export class TenantTable {
   private readonly openingByName = new Map<string, Deferred.Deferred<OpenTenant, StorageError>>()
   private readonly startedMs: number
   private readonly clock: ClockWatch
+  private readonly restore = new RestorePeriod(() => this.clocks.uptimeMs())
   /** Of the clients of all tenants. */
   private readonly waiting = { bytes: 0 }
   private isClosed = false
@@ -112,6 +114,7 @@ export class TenantTable {
   ) {
     this.startedMs = clocks.uptimeMs()
     this.clock = new ClockWatch(clocks, (byMs) => {
+      this.restore.clockSet(byMs)
       for (const { registry } of this.tenantsByName.values()) registry.clockSet(byMs)
     })
   }
@@ -137,6 +140,12 @@ export class TenantTable {
 
   values(): IterableIterator<OpenTenant> {
     return this.tenantsByName.values()
+  }
+
+  /** To be called before the stored tenants are opened. The result is called when their clients can connect. */
+  beginRestore(): () => void {
+    this.restore.begin(this.clock.nowMs())
+    return () => this.restore.end(this.clock.nowMs())
   }
 
   /** The tenant, opened on first use. */
@@ -323,7 +332,7 @@ export class TenantTable {
         const publisher = { clientId: message.publisher, user, external, address: "" }
         return context.mayPublish?.(publisher, message) !== false
       }
-      const registry: SessionRegistry = new SessionRegistry(context)
+      const registry: SessionRegistry = new SessionRegistry(context, this.restore)
       space.nodeName = options.nodeName
       space.clientOf = (clientId) => registry.get(clientId)
       if (space.peers !== undefined) {

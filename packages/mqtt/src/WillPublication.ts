@@ -6,6 +6,7 @@
 import { Message } from "@effectmq/messaging/Message"
 import { passWill } from "@effectmq/messaging/pipeline/passWill"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
+import type { KeptWill } from "@effectmq/messaging/SpacePeers"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Will } from "./codec/Packets.js"
 import type { Session } from "./core/Session.js"
@@ -33,7 +34,8 @@ export class WillPublication implements Acknowledger {
     private readonly origin: string | undefined,
     /** The broker has taken it over. */
     private readonly done: () => void = () => {},
-    readonly willConnection: number | undefined = undefined
+    readonly willConnection: number | undefined = undefined,
+    readonly waitedMs: () => number = () => 0
   ) {}
 
   publish(): void {
@@ -78,6 +80,15 @@ export class WillPublication implements Acknowledger {
     if (isLogged) deliver?.()
   }
 }
+
+/** The session's will as another shard group keeps it. */
+export const keptWillOf = ({ clientId, connection, expirySeconds, external, user, will }: Session): KeptWill | undefined =>
+  will && {
+    message: willMessage(clientId, will, connection, undefined),
+    delaySeconds: Math.min(will.delaySeconds, expirySeconds),
+    user,
+    external
+  }
 
 /** The will as it is stored apart from its session. */
 export const ownedBy = ({ external, user }: Pick<SessionPublisher, "external" | "user">, will: Will): StoredWill => ({

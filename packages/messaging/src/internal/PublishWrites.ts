@@ -19,15 +19,17 @@ import type { Message } from "../Message.js"
 import { type Acknowledger, PendingPublish } from "../Publish.js"
 import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
-import type { SpacePeers } from "../SpacePeers.js"
+import type { RetainedWritten, SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../WaitingOrder.js"
 import { HeldCopies } from "./HeldCopies.js"
 import { PublishSequences } from "./PublishSequences.js"
+import { tooManyRemovals } from "./Removals.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
 const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
   const acknowledger: Acknowledger = {
     isWill: whole.isWill,
+    waitedMs: () => whole.waitedMs,
     acknowledged: (_, error) => done(error),
     refused: (_, reason, isOverLimit) => whole.refused(reason, isOverLimit)
   }
@@ -194,14 +196,16 @@ export class PublishWrites {
     if (message.qos === 0 && this.lacksRoomToRetain(message)) return
     const owners = isNodeFigure(message.topic) ? undefined : this.space.peers?.retained
     if (route.isReceived && (owners !== undefined || this.retained.hasNewer(message))) return
-    if (owners !== undefined && message.qos === 0) return owners.write(message, undefined)
+    if (owners !== undefined && message.qos === 0) return owners.write(message, undefined, publish.waitedMs)
     if (message.qos === 0) return void this.retained.publish(message, undefined)
     publish.waiting++
     if (owners !== undefined) {
-      return owners.write(message, (error, isRefused) => {
+      const written: RetainedWritten = (error, isRefused) => {
         if (isRefused) publish.refused("a limit of retained messages is reached", true)
-        publish.done(error)
-      })
+        // A will that fails would be delivered again every second, until the outage ends.
+        publish.done(error === tooManyRemovals && publish.isWill ? undefined : error)
+      }
+      return owners.write(message, written, publish.waitedMs)
     }
     if (!this.retained.publish(message, (error) => publish.done(error))) publish.done(undefined)
   }

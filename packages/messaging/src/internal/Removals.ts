@@ -1,20 +1,58 @@
 /**
- * When retained messages were removed. Without it, an older copy that a returning node sends would bring one back.
+ * When retained messages were removed. Without it, an older copy that a returning shard group sends would bring one back.
  *
- * Bounded in bytes; the oldest removals are forgotten first.
+ * Invariant: no removal is forgotten while an older copy may arrive. At a limit, clients' further removals are refused instead.
  */
-/** While an older copy may still arrive, for example from a shard group that is offline. */
-const bytesMax = 128 * 1024 * 1024
-/** At other times. */
-const usualBytesMax = 16 * 1024 * 1024
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+
+export const tooManyRemovals = definiteError({
+  reason: "full",
+  message: "too many removals of retained messages are kept for a shard group that is offline or has not caught up"
+})
+
+/** Why an older copy may arrive: a group is offline, or a handover is incomplete. */
+export type RemovalNeed = "outage" | "handover" | "none"
+
+const mebibyte = 1024 * 1024
+
+/** The memory of the removals of all tenants and shard groups in one process. */
+export class RemovalBudget {
+  sizeBytes = 0
+  /** The limits during an outage. */
+  bytesMax = 256 * mebibyte
+  storeBytesMax = 112 * mebibyte
+  /** A store may always have this much, so that other tenants cannot block all its removals. */
+  storeBytesMin = mebibyte / 4
+}
+
+/** A restart hands over all removals that are on disk. They are forgotten soon, and should not cause refusals. */
+const handoverFactor = 2
+/** Of a store's removals that are not needed. A replay is cut to this size, which is above the limit of an outage. */
+const unneededBytesMax = 128 * mebibyte
+/** Unneeded removals are trimmed to these sizes, for a store and for the process. */
+const usualBytesMax = 16 * mebibyte
+const usualBudgetBytesMax = 64 * mebibyte
 /** Many are forgotten at once, because a map is slow to find its first entry behind deleted ones. */
-const stepBytes = 8 * 1024 * 1024
+const stepBytes = 8 * mebibyte
 /** Of an entry, beside its topic. */
 const entryBytes = 80
 
 export class Removals {
   private readonly atMsByTopic = new Map<string, number>()
   private sizeBytes = 0
+  private budget = new RemovalBudget()
+  private need: () => RemovalNeed = () => "none"
+
+  /** Counts the removals against the budget of the process, until the result is called. */
+  share(budget: RemovalBudget, need: () => RemovalNeed): () => void {
+    this.moveTo(budget)
+    this.need = need
+    return () => this.moveTo(new RemovalBudget())
+  }
+
+  get isFull(): boolean {
+    return this.isOverLimit(1) && (this.need() === "outage" || (this.need() === "handover" && this.isOverLimit(handoverFactor)))
+  }
 
   atMs(topic: string): number | undefined {
     return this.atMsByTopic.get(topic)
@@ -28,13 +66,24 @@ export class Removals {
     const newestMs = Math.max(atMs, this.atMs(topic) ?? atMs)
     this.forget(topic)
     this.atMsByTopic.set(topic, newestMs)
-    this.sizeBytes += entryBytes + topic.length
-    if (this.sizeBytes > bytesMax) this.shrinkTo(bytesMax - stepBytes)
+    this.count(entryBytes + topic.length)
+    if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
   /** Takes one step towards the usual size, unless the removals are still needed. */
-  trim(areNeeded: () => boolean): void {
-    if (this.sizeBytes > usualBytesMax && !areNeeded()) this.shrinkTo(Math.max(usualBytesMax, this.sizeBytes - stepBytes))
+  trim(): void {
+    const wantedBytes = this.budget.sizeBytes > usualBudgetBytesMax ? this.budget.storeBytesMin : usualBytesMax
+    if (this.sizeBytes > wantedBytes && this.need() === "none") this.shrinkTo(Math.max(wantedBytes, this.sizeBytes - stepBytes))
+  }
+
+  forget(topic: string): void {
+    if (this.atMsByTopic.delete(topic)) this.count(-entryBytes - topic.length)
+  }
+
+  private isOverLimit(factor: number): boolean {
+    const { budget, sizeBytes } = this
+    if (sizeBytes >= factor * budget.storeBytesMax) return true
+    return sizeBytes >= budget.storeBytesMin && budget.sizeBytes >= factor * budget.bytesMax
   }
 
   private shrinkTo(sizeBytes: number): void {
@@ -44,7 +93,14 @@ export class Removals {
     }
   }
 
-  forget(topic: string): void {
-    if (this.atMsByTopic.delete(topic)) this.sizeBytes -= entryBytes + topic.length
+  private count(bytes: number): void {
+    this.sizeBytes += bytes
+    this.budget.sizeBytes += bytes
+  }
+
+  private moveTo(budget: RemovalBudget): void {
+    this.budget.sizeBytes -= this.sizeBytes
+    this.budget = budget
+    budget.sizeBytes += this.sizeBytes
   }
 }

@@ -87,6 +87,7 @@ export class PublishTrace {
     const traced: Acknowledger = {
       isWill: inner?.isWill === true,
       willConnection: inner?.willConnection,
+      waitedMs: () => inner?.waitedMs?.() ?? 0,
       isOfOtherGroup: inner?.isOfOtherGroup === true,
       isWithdrawn: () => inner?.isWithdrawn?.() === true,
       acknowledged,

@@ -83,8 +83,6 @@ export class Retained {
   refusedCount = 0
   /** While this is true, a message for a topic that has none is refused as at a limit. */
   isHeapFull: () => boolean = () => false
-  /** Whether another shard group may still hand over a message that has been removed here. */
-  needsRemovals: () => boolean = () => false
   private refusedTopic = ""
   private toldCount = 0
   private toldAtMs = 0
@@ -95,7 +93,7 @@ export class Retained {
     /** May be replaced; what is over a bound that was lowered stays. */
     public limits: RetainedLimits,
     /** Only among other nodes. */
-    private readonly removals: Removals | undefined
+    readonly removals: Removals | undefined
   ) {
     this.table = new StateTable(shard, time, codec, {
       get: (topic) => this.entries.get(topic),
@@ -214,9 +212,18 @@ export class Retained {
 
   /** Stores a publish as the owner of its topic, whatever the publisher's clock says. `done` is always called. False if a limit refuses it. */
   replace(message: Message, done: (error: StorageError | undefined) => void): boolean {
+    if (this.refusesRemoval(message)) {
+      done(undefined)
+      return false
+    }
     const { refusedCount } = this
     if (!this.publish(this.asOwnersNewest(message), done)) done(undefined)
     return refusedCount === this.refusedCount
+  }
+
+  /** Whether the message is a removal that its owner has no room to remember. */
+  refusesRemoval({ payloadEnd, payloadStart, topic }: Message): boolean {
+    return payloadEnd === payloadStart && this.removals?.isFull === true && this.removals.atMs(topic) === undefined
   }
 
   /** Whether the storage engine would refuse the message, so that its topic keeps what it has. */
@@ -349,8 +356,9 @@ export class Retained {
 
   /** Removes what has expired, a part of them at a time. */
   sweep(): number {
-    this.removals?.trim(this.needsRemovals)
-    if (this.expiringCount === 0) return 0
+    this.removals?.trim()
+    // An expired message is not served, and takes the place of its removal until there is room for that.
+    if (this.expiringCount === 0 || this.removals?.isFull === true) return 0
     const nowMs = this.time.nowMs()
     if (this.swept === undefined || this.swept.done) {
       if (nowMs < this.expiresAtMsMin) return 0

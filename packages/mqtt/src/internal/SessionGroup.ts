@@ -45,6 +45,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
       undefined
     const tenants = yield* TenantTable.make(messaging, sessions, options, clocks, quotas, authorizer, mayStay)
     tenants.onRetired = parts.onRetired
+    const endRestore = tenants.beginRestore()
     // Wills, expiry and delayed messages of every tenant go on from the start.
     for (const tenant of new Set([options.tenant, ...(yield* sessions.tenants)])) yield* tenants.open(tenant)
     yield* tenants.followSpaces
@@ -81,6 +82,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
         if (messaging.join !== undefined) yield* messaging.join
         // Before clients are let in: a late "offline" would overwrite their "online".
         yield* tenants.willsPublished
+        endRestore()
         active.isServing = true
       })
     )

@@ -1,13 +1,10 @@
 /**
- * The times of a session that decide when it expires, and which of two sessions of a client stays.
+ * The times of a session that follow the clock, and that decide which of two sessions of a client stays.
  */
-import { neverExpires, type Session } from "../core/Session.js"
+import type { Session } from "../core/Session.js"
 
 /** Not the time of its disconnect: a failover sets that, and would make a discarded session look newer than its successor. */
 export const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Math.max(connectedAtMs, createdAtMs)
-
-export const expiresAtMs = (session: Session): number =>
-  session.expirySeconds === neverExpires ? Number.POSITIVE_INFINITY : session.disconnectedAtMs + session.expirySeconds * 1000
 
 /** The clock was set by `byMs`. A session without a client, and its will, keep as much time as they had left. */
 export const shiftTimes = (

@@ -55,6 +55,8 @@ export class MqttWorld {
     readonly fields: Readonly<Record<string, unknown>>
   }> = []
   tenants!: TenantTable
+  /** Ends the restore of a world that has restarted with `restoreMs`. */
+  serve!: () => void
   private review!: RightsReview
   private assigned = 0
 
@@ -110,10 +112,10 @@ export class MqttWorld {
   }
 
   /** The process dies: only what was committed, and `extra` more batches of each shard, is left. With `peers` it restarts in a cluster. */
-  async crash(extra = 0, peers?: SpacePeers): Promise<MqttWorld> {
+  async crash(extra = 0, peers?: SpacePeers, restoreMs?: number): Promise<MqttWorld> {
     const shards = new Map([...this.shardsByTopic].map(([topic, shard]) => [topic, shard.afterCrash(extra)]))
     const world = new MqttWorld(shards, this.given, this.time.nowMs() + 1000)
-    await world.open(peers)
+    await world.open(peers, restoreMs)
     return world
   }
 
@@ -131,7 +133,7 @@ export class MqttWorld {
     return this.shardsByTopic.values()
   }
 
-  private async open(peers?: SpacePeers): Promise<void> {
+  private async open(peers?: SpacePeers, restoreMs?: number): Promise<void> {
     const { time } = this
     const sources = this.given.sources ?? 2
     const logShards = Array.from({ length: sources }, (_, index) => this.shard(`__mqtt/${index}`))
@@ -198,7 +200,10 @@ export class MqttWorld {
       nowMs: () => time.nowMs(),
       log: (message, fields) => this.context.log("info", message, fields)
     })
+    this.serve = this.tenants.beginRestore()
+    if (restoreMs !== undefined) time.advance(restoreMs)
     this.tenant = await Effect.runPromise(this.tenants.open("default"))
+    if (restoreMs === undefined) this.serve()
     for (const [index, shard] of logShards.entries()) shard.slowReads = slow[index] as boolean
   }
 

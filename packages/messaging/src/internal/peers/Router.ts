@@ -11,6 +11,7 @@ import { PeerTable, RouteSource } from "../../core/PeerTable.js"
 import type { Slices } from "../../core/Slices.js"
 import { makeSlices } from "../../makeSlices.js"
 import type { Time } from "../../Time.js"
+import { RemovalBudget } from "../Removals.js"
 
 /** A group that is active in this process. */
 export interface RouterMember {
@@ -43,6 +44,7 @@ export const tickMs = 200
 export class Router {
   /** Identifies this process to other groups. */
   readonly id: string
+  readonly removals = new RemovalBudget()
   private readonly tablesByTenant = new Map<string, PeerTable>()
   private readonly reportsByGroup = new Map<number, Set<RouteReport>>()
   private readonly members = new Set<RouterMember>()

@@ -20,6 +20,7 @@ import type { Acknowledger, PendingPublish } from "../../Publish.js"
 import type { KeptWill, RetainedOwners, SpacePeers } from "../../SpacePeers.js"
 import type { LogEntry, OpenPublish } from "../../Subscriber.js"
 import type { TenantSpace } from "../../TenantSpace.js"
+import type { RemovalBudget, RemovalNeed } from "../Removals.js"
 import { Forwarder } from "./Forwarder.js"
 import { LogName } from "./LogName.js"
 import { OfflineFilters } from "./OfflineFilters.js"
@@ -36,6 +37,7 @@ import { SharedChoice, type Turns } from "./SharedChoice.js"
 export interface TenantHost {
   readonly groupId: number
   readonly barrier: Barrier
+  readonly router: { readonly removals: RemovalBudget }
   /** The cluster has nodes of release 0.6.0. */
   readonly isMixed: boolean
   readonly peerCount: number
@@ -67,6 +69,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   /** The topics of a fleet match the same shared subscriptions, and share what is prepared for them. */
   private readonly routesBySignature = new Map<string, PeerRoute>()
   private preparedCount = 0
+  private readonly releaseRemovals: (() => void) | undefined
   /** Writes of retained messages that their holders have not answered. */
   retainedWriteCount = 0
 
@@ -92,8 +95,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.offline = new OfflineFilters(space, store, table, peers.barrier)
     space.routes.watcher = this.own
     space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
-    space.retained.needsRemovals = () =>
-      this.retained?.isSettled === false || [...this.forwarders.values()].some(({ group }) => group.isOffline)
+    this.releaseRemovals = space.retained.removals?.share(peers.router.removals, () => this.removalNeed())
     table.listeners.add(this)
   }
 
@@ -141,6 +143,15 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   stop(): void {
     this.table.listeners.delete(this)
     this.store.wills.stop()
+    this.releaseRemovals?.()
+  }
+
+  /** Without owners, a returning group sends only its latest changes. A dedicated group holds no retained messages. */
+  private removalNeed(): RemovalNeed {
+    const { retained } = this
+    if (retained === undefined) return "none"
+    for (const { group } of this.forwarders.values()) if (group.isOffline && group.hasSubscribers) return "outage"
+    return retained.isSettled === false ? "handover" : "none"
   }
 
   /** No group has a route or a will in the tenant, and nothing is being sent or written. */

@@ -17,6 +17,7 @@ import type { Time } from "../../Time.js"
 import type { PeerGroups } from "../peers/PeerGroups.js"
 import type { PeerGroupsParts } from "../peers/PeerGroupsParts.js"
 import type { TenantPeers } from "../peers/TenantPeers.js"
+import { tooManyRemovals } from "../Removals.js"
 import { type CursorHost, MergedCursor } from "./MergedCursor.js"
 import { RetainedCaller, type State, type Written } from "./RetainedCaller.js"
 import { RetainedHandover } from "./RetainedHandover.js"
@@ -24,12 +25,13 @@ import { RetainedHost } from "./RetainedHost.js"
 import type { RetainedLayout } from "./RetainedLayout.js"
 import { RetainedPages } from "./RetainedPages.js"
 import { RetainedReaders } from "./RetainedReaders.js"
-import { WriteOrder } from "./WriteOrder.js"
+import { uptimeMsOf, WriteOrder } from "./WriteOrder.js"
 
 interface Write {
   readonly tenant: TenantPeers
   readonly message: Message
   readonly done: RetainedWritten | undefined
+  readonly dueAtMs: number | undefined
   /** Its number in the group's barrier. */
   readonly operation: number
   /** How many holders have not answered. */
@@ -74,7 +76,7 @@ export class ClusterRetained {
   private ticks = 0
   private unsettledAtTick = 0
   /** The dropped writes that are not logged yet, and the last of them. */
-  private drops: { readonly count: number; readonly tenant: string; readonly topic: string } | undefined
+  private drops: { readonly count: number; readonly tenant: string; readonly topic: string; readonly why: string } | undefined
   private warnedAtTick = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -149,6 +151,8 @@ export class ClusterRetained {
   tick(): void {
     this.pages.tick()
     this.readers.tick()
+    // A group that restores its sessions publishes their wills afterwards, however long that takes.
+    if (this.isAnyGroupStarting()) this.order.watch()
     this.order.tick()
     this.ticks++
     this.warnOfDrops()
@@ -193,6 +197,11 @@ export class ClusterRetained {
     writes.forEach((write, index) => {
       this.answered(write, tooLarge?.includes(index) === true ? oversized : error, refused?.includes(index) === true)
     })
+  }
+
+  private isAnyGroupStarting(): boolean {
+    for (const groupId of this.callers.keys()) if (this.peers.group(groupId)?.isAwaited === false) return true
+    return !this.peers.isRestored
   }
 
   private state(isDropping: boolean): State {
@@ -279,15 +288,19 @@ export class ClusterRetained {
 
   private writeHere(write: Write): void {
     const { retained, tenant } = write.tenant.space
-    this.order.admit(tenant, retained, write.message, { groupId: this.groupId, waitedMs: 0 })
+    const waitedMs = write.dueAtMs === undefined ? 0 : uptimeMsOf(this.time) - write.dueAtMs
+    if (!this.order.admit(tenant, retained, write.message, { groupId: this.groupId, waitedMs }))
+      return retained.whenDurable((error) => this.answered(write, error, false))
     write.open++
     const isStored = retained.replace(write.message, (error) => this.answered(write, error, false))
     this.answered(write, undefined, !isStored)
   }
 
   private answered(write: Write, error: StorageError | undefined, isRefused: boolean): void {
-    write.error ??= error
-    write.isRefused ||= isRefused
+    // A client of MQTT 3.1.1 is not told of a refusal, and must not take a removal for stored.
+    const isFailedRemoval = isRefused && write.message.payloadEnd === write.message.payloadStart
+    write.error ??= isFailedRemoval ? tooManyRemovals : error
+    write.isRefused ||= isRefused && !isFailedRemoval
     if (--write.open > 0 || !this.writes.delete(write)) return
     const removal = this.openRemovals.size === 0 ? undefined : this.openRemovals.get(keyOf(write))
     if (removal?.last === write.operation) this.openRemovals.delete(keyOf(write))
@@ -300,15 +313,17 @@ export class ClusterRetained {
     write.tenant.retainedWriteCount--
     this.peers.barrier.end(write.operation)
     if (write.done !== undefined) return write.done(write.error, write.isRefused)
-    if (write.error !== noRoom) return
+    const { error, message, tenant } = write
+    if (error !== noRoom && error !== tooManyRemovals) return
     // The publisher of a QoS 0 message cannot be told.
     this.peers.counters.dropped++
-    this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: write.tenant.space.tenant, topic: write.message.topic }
+    this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: tenant.space.tenant, topic: message.topic, why: error.message }
   }
 
   private warnOfDrops(): void {
     if (this.drops === undefined || this.ticks < this.warnedAtTick + warnTicks) return
-    this.warn(`retained QoS 0 messages were not stored: ${noRoom.message}`, this.drops)
+    const { why, ...fields } = this.drops
+    this.warn(`retained QoS 0 messages were not stored: ${why}`, fields)
     this.drops = undefined
     this.warnedAtTick = this.ticks
   }
@@ -350,9 +365,11 @@ export class ClusterRetained {
       get isSettled() {
         return cluster.isSettled
       },
-      write: (message, done) => {
+      write: (message, done, waitedMs = 0) => {
         tenant.retainedWriteCount++
-        this.dispatch({ tenant, message, done, operation: peers.barrier.begin(), open: 0, error: undefined, isRefused: false })
+        const dueAtMs = waitedMs > 0 ? uptimeMsOf(time) - waitedMs : undefined
+        const operation = peers.barrier.begin()
+        this.dispatch({ tenant, message, done, dueAtMs, operation, open: 0, error: undefined, isRefused: false })
       },
       noteLive: (message) => {
         liveAtTick = this.ticks

@@ -18,6 +18,8 @@ export type Written = Extract<RetainedHeader, { readonly is: "written" }>
 
 export interface RemoteWrite {
   readonly message: Message
+  /** The uptime at which a late publish was due. */
+  readonly dueAtMs?: number | undefined
 }
 
 export interface CallerEvents<Write> {
@@ -30,7 +32,7 @@ export interface CallerEvents<Write> {
 interface Sent {
   readonly header: Extract<RetainedHeader, { readonly is: "write" | "merge" }>
   readonly batch: Buffer
-  /** The uptime at the end of the tick in which its publishes were made. */
+  /** The uptime at the end of the tick in which its publishes were made, or at which the last of them was due. */
   readonly atMs: number
   readonly answered: (answer: Written) => void
 }
@@ -41,6 +43,8 @@ interface Read {
 }
 
 const batchBytesMax = 256 * 1024
+/** A batch has one time, so late publishes share a batch only if they were due at about the same time. */
+const batchSpanMs = 100
 /** Bounds the pages that are on their way here. */
 const unansweredReadsMax = 512
 const noPage: Page = { messages: [], version: "", hasMore: false }
@@ -89,7 +93,7 @@ export class RetainedCaller<Write extends RemoteWrite> {
 
   /** Calls back only once the batch is durable there. Otherwise the handover stays incomplete, and this group keeps its messages. */
   merge(tenant: string, batch: Buffer, done: () => void): void {
-    this.add("merge", tenant, batch, ({ failure }) => failure === undefined && done())
+    this.add("merge", tenant, batch, uptimeMsOf(this.time), ({ failure }) => failure === undefined && done())
     this.schedule()
   }
 
@@ -124,16 +128,9 @@ export class RetainedCaller<Write extends RemoteWrite> {
   }
 
   private readonly flush = (): void => {
-    const { builder, link } = this
+    const { link } = this
     this.isScheduled = false
-    for (const [tenant, writes] of this.gatheredByTenant) {
-      for (let from = 0, at = 0; at < writes.length; ) {
-        appendMessage(builder, (writes[at++] as Write).message)
-        if (builder.sizeBytes < batchBytesMax && at < writes.length) continue
-        const part = writes.slice(from, (from = at))
-        this.add("write", tenant, builder.finish(), (answer) => this.events.written(part, answer))
-      }
-    }
+    for (const [tenant, writes] of this.gatheredByTenant) this.addWrites(tenant, writes)
     this.gatheredByTenant.clear()
     if (link === undefined) return
     while (this.unsentBatches.length > 0 && !link.saturated) link.send(this.frameOf(this.unsentBatches.shift() as Sent))
@@ -143,9 +140,23 @@ export class RetainedCaller<Write extends RemoteWrite> {
     link.send(encodeFrame({ is: "read", reads, mayPostpone: true }))
   }
 
-  private add(is: "write" | "merge", tenant: string, batch: Buffer, answered: Sent["answered"]): void {
+  private addWrites(tenant: string, writes: ReadonlyArray<Write>): void {
+    const { builder } = this
+    const nowMs = uptimeMsOf(this.time)
+    const timeOf = (at: number) => (writes[at] as Write).dueAtMs ?? nowMs
+    for (let from = 0, at = 0, atMs = Number.NEGATIVE_INFINITY; at < writes.length; ) {
+      atMs = Math.max(atMs, timeOf(at))
+      appendMessage(builder, (writes[at++] as Write).message)
+      if (builder.sizeBytes < batchBytesMax && at < writes.length && Math.abs(timeOf(at) - timeOf(from)) <= batchSpanMs) continue
+      const part = writes.slice(from, (from = at))
+      this.add("write", tenant, builder.finish(), atMs, (answer) => this.events.written(part, answer))
+      atMs = Number.NEGATIVE_INFINITY
+    }
+  }
+
+  private add(is: "write" | "merge", tenant: string, batch: Buffer, atMs: number, answered: Sent["answered"]): void {
     const header = { is, number: ++this.lastNumber, tenant, layout: this.layout }
-    const sent = { header, batch, atMs: uptimeMsOf(this.time), answered }
+    const sent = { header, batch, atMs, answered }
     this.batchesByNumber.set(this.lastNumber, sent)
     this.unsentBatches.push(sent)
     this.waitingBytes += batch.length

@@ -9,7 +9,7 @@
  * - The estimated time of a publish is not earlier than its real time, and not later than its arrival. So a publish is never overtaken by one
  *   that was acknowledged before it was made.
  * - The publishes of one group keep their order.
- * - A publish that is too large for the storage engine overtakes no other, because it is not stored.
+ * - A publish that is too large for the storage engine overtakes no other, because it is not stored. Nor does a refused removal.
  */
 import { LargeMap } from "../../core/LargeMap.js"
 import type { Message } from "../../Message.js"
@@ -42,7 +42,7 @@ export class WriteOrder {
 
   constructor(private readonly time: Time) {}
 
-  /** A link has begun or ended, or this group has started, so publishes that have waited may arrive. */
+  /** A link has begun or ended, or a group is starting, so publishes that have waited may arrive. */
   watch(): void {
     this.lastByTopic ??= new LargeMap<string, LastWrite>()
     this.untilMs = uptimeMsOf(this.time) + watchMs
@@ -61,8 +61,8 @@ export class WriteOrder {
     const last = lastByTopic.get(key)
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
-    if ((last !== undefined || lastByTopic.size < topicsMax + store.count) && !store.isTooLarge(message))
-      lastByTopic.set(key, { groupId, atMs })
+    const hasRoom = last !== undefined || lastByTopic.size < topicsMax + store.count
+    if (hasRoom && !store.isTooLarge(message) && !store.refusesRemoval(message)) lastByTopic.set(key, { groupId, atMs })
     return true
   }
 }

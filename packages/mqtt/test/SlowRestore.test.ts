@@ -1,0 +1,47 @@
+/** A restore of a million sessions takes a minute or more, during which their clients cannot resume them. */
+import { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { MqttWorld } from "./support/MqttWorld.js"
+
+const persistent = (seconds: number) => ({ clean: false, properties: { sessionExpiryInterval: seconds } })
+
+it("the expiry of a session that was connected at a crash begins when its client can return", async () => {
+  const before = await MqttWorld.make()
+  for (const clientId of ["returns", "stays away"]) before.connect(clientId, persistent(30)).subscribe("a", { qos: 1 })
+  before.connect("had left", persistent(30)).cut()
+  before.connect("publisher").publish("a", "acknowledged", { qos: 1, messageId: 1 })
+  const world = await before.crash(0, undefined, 0)
+  const clientIds = () => Array.from(world.tenant.registry.values(), ({ clientId }) => clientId).sort()
+  world.advance(90_000)
+  // [MQTT-4.1.0-2]
+  expect(clientIds()).toEqual(["returns", "stays away"])
+  world.advance(5000)
+  world.serve()
+  world.advance(29_000)
+  expect(clientIds()).toHaveLength(2)
+  expect(world.connect("returns", persistent(30)).take()).toMatchObject([{ payload: Buffer.from("acknowledged") }])
+  world.advance(1000)
+  expect(clientIds()).toEqual(["returns"])
+})
+
+it("a will says how long the restore has delayed it", async () => {
+  const before = await MqttWorld.make()
+  const willOf = (topic: string, willDelayInterval = 0) => ({
+    will: { topic, payload: Buffer.from("offline"), retain: true, properties: { willDelayInterval } }
+  })
+  before.connect("clean", willOf("clean"))
+  before.connect("stored", { ...persistent(1000), ...willOf("stored") })
+  for (const clientId of ["delayed", "moved"]) before.connect(clientId, { ...persistent(1000), ...willOf(clientId, 100) })
+  const waitedMsByTopic: Record<string, number | undefined> = {}
+  const spy = vi.spyOn(TenantSpace.prototype, "publish").mockImplementation(({ retain, topic }, acknowledger) => {
+    if (retain && acknowledger?.isWill === true) waitedMsByTopic[topic] = acknowledger.waitedMs?.()
+    return 0
+  })
+  onTestFinished(() => spy.mockRestore())
+  const world = await before.crash(0, undefined, 60_000)
+  world.serve()
+  world.tenant.registry.leave("moved", true)
+  world.advance(100_000)
+  world.connect("later", willOf("later")).cut()
+  expect(waitedMsByTopic).toEqual({ clean: 60_000, stored: 60_000, moved: 60_000, delayed: 0, later: 0 })
+})
