@@ -20,7 +20,7 @@ import type { SessionContext, SessionOutput, SessionPublisher } from "./core/Ses
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
-import { changeInSteps } from "./internal/changeInSteps.js"
+import { changeEach, changeInSteps } from "./internal/changeInSteps.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
@@ -28,7 +28,7 @@ import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { SessionTable } from "./internal/SessionTable.js"
 import { sessionSet } from "./internal/sessionSet.js"
-import { seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
+import { expiryOf, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
 import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
 
 export type { OpenRequest, SessionSummary }
@@ -215,9 +215,9 @@ export class SessionRegistry {
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
     this.followClock(session)
-    const expiresAtMs = this.restore.expiresAtMs(session, nowMs)
+    const expiresAtMs = expiryOf(session, nowMs)
     const isDue = expiresAtMs <= nowMs
-    if (isDue && expiresAtMs + postponedMs(session.disconnectedAtMs) <= nowMs) {
+    if (isDue && expiresAtMs + postponedMs(session.disconnectedAtMs || nowMs) <= nowMs) {
       this.sessionsExpired++
       this.end(session)
       return
@@ -319,33 +319,35 @@ export class SessionRegistry {
     this.passIncarnation(session.incarnation)
     this.sessionsByClientId.add(session)
     this.persistent++
-    if (session.disconnectedAtMs === 0) {
-      session.disconnectedAtMs = nowMs
-      this.context.journal.headerChanged(session)
-    }
     if (session.will !== undefined) {
-      session.willDueMs = session.disconnectedAtMs + session.will.delaySeconds * 1000
+      session.willDueMs = (session.disconnectedAtMs || nowMs) + session.will.delaySeconds * 1000
       this.tellWill(session)
     }
-    this.arm(session)
+    this.arm(session, nowMs)
   }
 
   /** Timers of restored sessions begin: called when all of them are there, so that their wills find their subscribers. */
   begin(): void {
     this.begunAtMs = this.context.nowMs()
     this.advance(this.begunAtMs)
+    this.restore.whenOver(() => changeEach(this.context, this.values(), (session) => this.beginExpiry(session)))
+  }
+
+  private beginExpiry(session: Session): void {
+    if (session.disconnectedAtMs !== 0 || session.client !== undefined) return
+    const nowMs = this.context.nowMs()
+    this.followClock(session)
+    session.disconnectedAtMs = nowMs
+    this.context.journal.headerChanged(session)
   }
 
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
     this.clockShiftMs += byMs
-    const sessions = this.values()
-    changeInSteps(this.context, () => {
-      const { done, value } = sessions.next()
-      if (done === true) this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
-      else this.followClock(value)
-      return done !== true
-    })
+    const done = () => {
+      this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
+    }
+    changeEach(this.context, this.values(), (session) => this.followClock(session), done)
   }
 
   private followClock(session: Session): void {
@@ -427,9 +429,9 @@ export class SessionRegistry {
     if (!this.sessionsByClientId.has(clientId) && !this.ending.has(clientId)) this.onSession?.(clientId, false)
   }
 
-  private arm(session: Session, nowMs = 0): void {
+  private arm(session: Session, nowMs = this.context.nowMs()): void {
     const willDueMs = session.willDueMs === 0 ? Number.POSITIVE_INFINITY : session.willDueMs
-    const deadlineMs = Math.min(willDueMs, this.restore.expiresAtMs(session, nowMs))
+    const deadlineMs = Math.min(willDueMs, expiryOf(session, nowMs))
     if (deadlineMs === Number.POSITIVE_INFINITY) this.timers.clear(session)
     else this.timers.set(session, deadlineMs)
   }

@@ -144,7 +144,7 @@ export class TenantTable {
 
   /** To be called before the stored tenants are opened. The result is called when their clients can connect. */
   beginRestore(): () => void {
-    this.restore.begin(this.clock.nowMs())
+    this.restore.begin()
     return () => this.restore.end(this.clock.nowMs())
   }
 

@@ -24,6 +24,23 @@ it("the expiry of a session that was connected at a crash begins when its client
   expect(clientIds()).toEqual(["returns"])
 })
 
+it.each(["during", "after"])("such a session keeps its interval through another crash %s the restore", async (when) => {
+  const first = await MqttWorld.make()
+  first.connect("device", { ...persistent(60), will: { topic: "gone", payload: Buffer.from("gone") } }).subscribe("a", { qos: 1 })
+  first.connect("publisher").publish("a", "acknowledged", { qos: 1, messageId: 1 })
+  const second = await first.crash(0, undefined, 0)
+  second.advance(90_000)
+  if (when === "after") second.serve()
+  second.advance(5000)
+  second.settle()
+  const world = await second.crash()
+  // The crash takes a second.
+  world.advance(when === "after" ? 53_000 : 59_000)
+  expect([world.tenant.registry.size, world.tenant.registry.queuedCount]).toEqual([1, 1])
+  world.advance(1000)
+  expect(world.tenant.registry.size).toBe(0)
+})
+
 it("a will says how long the restore has delayed it", async () => {
   const before = await MqttWorld.make()
   const willOf = (topic: string, willDelayInterval = 0) => ({

@@ -3,37 +3,36 @@
  * another group.
  *
  * A session whose disconnect was stored expires by that time [MQTT-4.1.0-2]. The others were connected when the previous activation failed,
- * and their expiry interval begins at the end of this period.
+ * and their expiry interval begins at the end of this period. Until then their `disconnectedAtMs` stays 0, in memory and in their headers, so
+ * the next activation treats them in the same way if this one fails.
  */
-import { neverExpires, type Session } from "../core/Session.js"
+import type { Session } from "../core/Session.js"
 
 export class RestorePeriod {
-  private fromMs = Number.POSITIVE_INFINITY
   /** undefined while the period lasts. */
   private untilMs: number | undefined
   private fromUptimeMs: number | undefined
+  private readonly waiting: Array<() => void> = []
 
   constructor(private readonly uptimeMs: () => number = () => 0) {}
 
-  begin(nowMs: number): void {
-    this.fromMs = nowMs
+  begin(): void {
     this.fromUptimeMs = this.uptimeMs()
   }
 
   end(nowMs: number): void {
     this.untilMs = nowMs
+    for (const task of this.waiting.splice(0)) task()
+  }
+
+  /** Runs the task at once unless the period lasts. */
+  whenOver(task: () => void): void {
+    if (this.fromUptimeMs !== undefined && this.untilMs === undefined) this.waiting.push(task)
+    else task()
   }
 
   clockSet(byMs: number): void {
-    this.fromMs += byMs
     if (this.untilMs !== undefined) this.untilMs += byMs
-  }
-
-  /** While the period lasts, this is the earliest time at which the session can expire. */
-  expiresAtMs({ disconnectedAtMs, expirySeconds }: Session, nowMs: number): number {
-    if (expirySeconds === neverExpires) return Number.POSITIVE_INFINITY
-    const startMs = disconnectedAtMs < this.fromMs ? disconnectedAtMs : Math.max(disconnectedAtMs, this.untilMs ?? nowMs)
-    return startMs + expirySeconds * 1000
   }
 
   /** Whether the session is a restored one whose will became due before the group could publish it. */

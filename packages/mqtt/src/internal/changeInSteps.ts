@@ -21,3 +21,17 @@ export const changeInSteps = ({ journal, slices }: SessionContext<Session>, step
   }
   slices.run(work)
 }
+
+/** Changes one of the sessions in each step, and then calls `done`. */
+export const changeEach = (
+  context: SessionContext<Session>,
+  sessions: Iterator<Session>,
+  change: (session: Session) => void,
+  done?: () => void
+): void =>
+  changeInSteps(context, () => {
+    const next = sessions.next()
+    if (next.done === true) done?.()
+    else change(next.value)
+    return next.done !== true
+  })
