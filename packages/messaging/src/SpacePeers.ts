@@ -26,8 +26,12 @@ export type RetainedWritten = (error: StorageError | undefined, isRefused: boole
 export interface RetainedOwners {
   /** Whether every online group has handed over its messages in the current layout. */
   readonly isSettled?: boolean
+  /** An offline group has no copy of a message that was removed before this time. */
+  readonly removalsNeededSinceMs?: number
   /** `waitedMs`: how long ago the message should have been published. */
   write(message: Message, done: RetainedWritten | undefined, waitedMs?: number): void
+  /** Counts and logs a failed write whose publisher cannot be told. */
+  noteDropped?(message: Message, error: StorageError): void
   /** A retained message is going to this group's subscribers. */
   noteLive(message: Message): void
   /** `position` is that of an earlier cursor, to go on from. */

@@ -266,3 +266,44 @@ it.each(["storeBytesMax", "bytesMax"] as const)("cannot be removed beyond %s unt
   await on.stop(1)
   expect(budget.sizeBytes).toBe(0)
 })
+
+it("can be removed after a restart in an outage, which replays the removals from before it", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2))
+  const hourMs = 3_600_000
+  for (const name of names(20)) await on.send(1, `before/${name}`, "", { retain: true, atMs: Date.now() - 2 * hourMs })
+  on.say(2, Date.now() - hourMs)
+  await on.stop(2)
+  await on.send(1, "during", "", { retain: true, atMs: Date.now() - hourMs / 2 })
+  await on.stop(1)
+  await on.start(1)
+  // The group returns too briefly for a handover, so its new fence does not count.
+  on.say(2, undefined)
+  on.say(2, Date.now())
+  const { retained } = on.space(1)
+  peersOf(on, 1).router.removals.storeBytesMax = 1000
+  expect(retained.removals?.isFull).toBe(false)
+  retained.sweep()
+  await on.send(1, "after", "", { retain: true })
+  expect(Array.from(retained.contents(), ([topic]) => topic)).toEqual(["during", "after"])
+})
+
+it("count the refused removals of wills and delayed messages, and can be removed once the failed node is", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2, 3))
+  await retainAll(on, 1)
+  on.say(3, Date.now())
+  await on.stop(3)
+  for (const nodeId of [1, 2]) peersOf(on, nodeId).router.removals.storeBytesMax = 0
+  const topic = "devices/0000/state"
+  const removal = new Message(topic, Buffer.alloc(0), 0, 0, 1, true, undefined, Date.now(), 0, "device", undefined)
+  const acknowledged = vi.fn()
+  const space = on.space(1)
+  space.publish(removal, { isWill: true, acknowledged })
+  space.delayed.schedule(removal, Date.now(), undefined, 0)
+  await eventually(() => expect([peersOf(on, 1).counters.dropped, space.delayed.count]).toEqual([2, 0]))
+  expect(acknowledged.mock.calls.map(([, error]) => error)).toEqual([undefined])
+  expect(await on.retained(2, topic)).toHaveLength(1)
+  on.unregister(3)
+  await eventually(() => expect([1, 2].map((nodeId) => on.space(nodeId).retained.removals?.isFull)).toEqual([false, false]))
+  await on.send(1, topic, "", { retain: true })
+  expect(await on.retained(2, topic)).toEqual([])
+})

@@ -7,7 +7,8 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { encodeFrame } from "../src/internal/retained/RetainedFrames.js"
+import { RemovalBudget } from "../src/internal/Removals.js"
+import { decodeFrame, encodeFrame } from "../src/internal/retained/RetainedFrames.js"
 import { RetainedHost } from "../src/internal/retained/RetainedHost.js"
 import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
 import { WriteOrder } from "../src/internal/retained/WriteOrder.js"
@@ -15,8 +16,8 @@ import { Message } from "../src/Message.js"
 import { appendMessage } from "../src/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
 
-const messageOf = (topic: string, text: string) =>
-  new Message(topic, Buffer.from(text), 0, text.length, 1, true, undefined, 1, 0, "device", undefined)
+const messageOf = (topic: string, text: string, qos: 0 | 1 = 1) =>
+  new Message(topic, Buffer.from(text), 0, text.length, qos, true, undefined, 1, 0, "device", undefined)
 
 it("a will does not replace the later state of its device after the owner has needed three minutes to open", () => {
   const time = new ManualTime()
@@ -50,3 +51,35 @@ it("remembers as many topics as the tenant has stored", () => {
   for (let index = 0; index < store.count; index++) admit(index, 2, 0)
   expect(admit(store.count - 1, 3, 500)).toBe(false)
 })
+
+it.each([
+  [true, 1, { refused: [1] }],
+  [false, 0, { refused: [1] }],
+  [false, 1, { failure: { reason: "full" } }]
+] as const)(
+  "a caller must not acknowledge a refused removal (reads refusals: %s, QoS %s)",
+  (readsRefusedRemovals, qos, answer) => {
+    const time = new ManualTime()
+    const shard = new ManualShard()
+    const retained = Effect.runSync(Retained.open(shard, time, { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true))
+    retained.removals?.share(Object.assign(new RemovalBudget(), { storeBytesMax: 0 }), () => "outage")
+    const withStore = (_: string, use: (store: Retained) => void) => use(retained)
+    const parts = { time, pages: new RetainedPages("start", time), order: new WriteOrder(time), layoutId: "", withStore }
+    const answers: Array<unknown> = []
+    const stream = { send: (frame: Buffer) => answers.push(decodeFrame(frame).header), hold: () => () => {} }
+    const builder = new RecordBatchBuilder()
+    appendMessage(builder, messageOf("state", "online"))
+    appendMessage(builder, messageOf("state", "", qos))
+    const header = {
+      is: "write",
+      number: 1,
+      tenant: "default",
+      layout: "",
+      ...(readsRefusedRemovals && { readsRefusedRemovals })
+    } as const
+    new RetainedHost(stream as unknown as NodeStream, parts, new Set()).onFrame(encodeFrame(header, builder.finish()))
+    time.endTick()
+    shard.commit()
+    expect(answers).toMatchObject([answer])
+  }
+)

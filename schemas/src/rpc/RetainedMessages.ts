@@ -27,7 +27,9 @@ export const RetainedHeader = orLaterKinds(
       groupId: Schema.optional(Int),
       waitedMs: Schema.optional(Int),
       /** The caller understands `tooLarge` in the answer. */
-      readsTooLarge: Schema.optional(Schema.Boolean)
+      readsTooLarge: Schema.optional(Schema.Boolean),
+      /** The caller fails a removal that is listed in `refused`. */
+      readsRefusedRemovals: Schema.optional(Schema.Boolean)
     }),
     /** Messages and removals that another group stored. The newer one of a topic stays. */
     kind("merge", { number: Int, tenant: Text, layout: Text }),

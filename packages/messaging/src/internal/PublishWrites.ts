@@ -56,6 +56,10 @@ const retryKeyOf = ({ origin, payload, topic }: Message): string =>
 /** Whether a retry comes with the same origin, and must skip the places that have stored the message. */
 const keepsPlaces = ({ isWill, message }: PendingPublish): boolean => message.qos === 2 || (isWill && message.qos === 1)
 
+/** Wills and delayed messages have no publisher who could be told of a failure. */
+const isRetriedByTimer = ({ isWill, message }: PendingPublish): boolean =>
+  isWill || message.origin?.startsWith(delayedPrefix) === true
+
 export class PublishWrites {
   private readonly sequences = new PublishSequences()
   private readonly heldCopies = new HeldCopies((publisher, store) => this.streams.noteCongested(publisher, store))
@@ -149,7 +153,7 @@ export class PublishWrites {
     const places = this.placesOf(publish)
     publish.waiting++
     // The inbox keeps the order of messages from other groups. Wills and delayed messages are retried by timers, in no order.
-    const isRetriedByClient = !route.isReceived && !publish.isWill && message.origin?.startsWith(delayedPrefix) !== true
+    const isRetriedByClient = !route.isReceived && !isRetriedByTimer(publish)
     const earlierError = isRetriedByClient ? this.sequences.enter(publish) : undefined
     if (earlierError !== undefined) return publish.done(earlierError)
     const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
@@ -202,8 +206,10 @@ export class PublishWrites {
     if (owners !== undefined) {
       const written: RetainedWritten = (error, isRefused) => {
         if (isRefused) publish.refused("a limit of retained messages is reached", true)
-        // A will that fails would be delivered again every second, until the outage ends.
-        publish.done(error === tooManyRemovals && publish.isWill ? undefined : error)
+        if (error !== tooManyRemovals || !isRetriedByTimer(publish)) return publish.done(error)
+        // After a failure, the message would be delivered again every second until the outage ends.
+        owners.noteDropped?.(message, error)
+        publish.done(undefined)
       }
       return owners.write(message, written, publish.waitedMs)
     }

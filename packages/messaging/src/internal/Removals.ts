@@ -27,6 +27,8 @@ export class RemovalBudget {
 
 /** A restart hands over all removals that are on disk. They are forgotten soon, and should not cause refusals. */
 const handoverFactor = 2
+/** During an outage, a store that is above this share of a limit forgets the removals from before the outage. */
+const outageTrimFactor = 0.75
 /** Of a store's removals that are not needed. A replay is cut to this size, which is above the limit of an outage. */
 const unneededBytesMax = 128 * mebibyte
 /** Unneeded removals are trimmed to these sizes, for a store and for the process. */
@@ -42,16 +44,22 @@ export class Removals {
   private sizeBytes = 0
   private budget = new RemovalBudget()
   private need: () => RemovalNeed = () => "none"
+  private neededSinceMs: () => number = () => 0
+  /** No removal is older than this. */
+  private atMsMin = Number.POSITIVE_INFINITY
 
-  /** Counts the removals against the budget of the process, until the result is called. */
-  share(budget: RemovalBudget, need: () => RemovalNeed): () => void {
+  /** Counts the removals against the budget of the process, until the result is called. An outage needs none from before `neededSinceMs`. */
+  share(budget: RemovalBudget, need: () => RemovalNeed, neededSinceMs = () => 0): () => void {
     this.moveTo(budget)
     this.need = need
+    this.neededSinceMs = neededSinceMs
     return () => this.moveTo(new RemovalBudget())
   }
 
   get isFull(): boolean {
-    return this.isOverLimit(1) && (this.need() === "outage" || (this.need() === "handover" && this.isOverLimit(handoverFactor)))
+    if (!this.isOverLimit(1) || this.need() === "none") return false
+    const isTemporary = this.need() === "handover" || this.mayHaveOutdated()
+    return !isTemporary || this.isOverLimit(handoverFactor)
   }
 
   atMs(topic: string): number | undefined {
@@ -66,12 +74,14 @@ export class Removals {
     const newestMs = Math.max(atMs, this.atMs(topic) ?? atMs)
     this.forget(topic)
     this.atMsByTopic.set(topic, newestMs)
+    this.atMsMin = Math.min(this.atMsMin, newestMs)
     this.count(entryBytes + topic.length)
     if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
   /** Takes one step towards the usual size, unless the removals are still needed. */
   trim(): void {
+    if (this.isOverLimit(outageTrimFactor) && this.need() === "outage" && this.mayHaveOutdated()) this.forgetOutdated()
     const wantedBytes = this.budget.sizeBytes > usualBudgetBytesMax ? this.budget.storeBytesMin : usualBytesMax
     if (this.sizeBytes > wantedBytes && this.need() === "none") this.shrinkTo(Math.max(wantedBytes, this.sizeBytes - stepBytes))
   }
@@ -84,6 +94,24 @@ export class Removals {
     const { budget, sizeBytes } = this
     if (sizeBytes >= factor * budget.storeBytesMax) return true
     return sizeBytes >= budget.storeBytesMin && budget.sizeBytes >= factor * budget.bytesMax
+  }
+
+  /** A replay or a handover also brings the removals from before the outage. */
+  private mayHaveOutdated(): boolean {
+    return this.atMsMin < this.neededSinceMs()
+  }
+
+  /** Takes one step. The map is not in the order of time, because a handover adds old removals behind new ones. */
+  private forgetOutdated(): void {
+    const sinceMs = this.neededSinceMs()
+    const wantedBytes = this.sizeBytes - stepBytes
+    let atMsMin = Number.POSITIVE_INFINITY
+    for (const [topic, atMs] of this.atMsByTopic) {
+      if (this.sizeBytes <= wantedBytes) return
+      if (atMs < sinceMs) this.forget(topic)
+      else atMsMin = Math.min(atMsMin, atMs)
+    }
+    this.atMsMin = atMsMin
   }
 
   private shrinkTo(sizeBytes: number): void {

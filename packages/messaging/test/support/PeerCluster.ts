@@ -94,6 +94,13 @@ export class PeerCluster {
     for (const listener of this.listeners) listener({ ...deltaOf(before, this.image), events })
   }
 
+  /** The operator removes the node from the cluster. */
+  unregister(nodeId: number): void {
+    const before = this.image
+    this.image = { ...before, version: before.version + 1, nodesById: before.nodesById.delete(String(nodeId)) }
+    for (const listener of this.listeners) listener(deltaOf(before, this.image))
+  }
+
   /** Whether it hears of no leader. */
   setStale(nodeId: number, isStale: boolean): void {
     if (isStale) this.staleNodes.add(nodeId)

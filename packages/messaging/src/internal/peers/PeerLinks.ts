@@ -2,7 +2,7 @@
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
 import { type Ownership, untilConfirmed } from "@effectmq/cluster/Ownership"
-import { groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
+import { generalGroupsOf, groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
@@ -58,6 +58,17 @@ const failingTogether = (own: ReadonlyArray<number>, other: ReadonlyArray<number
 /** An offline group can return only if one of its fenced replicas does, which changes the time of that node's fence. */
 const outageOf = ({ nodesById }: Image, replicas: ReadonlyArray<number>): string =>
   replicas.map((nodeId) => `${nodeId}@${nodesById.get(String(nodeId))?.fencedAtMs ?? ""}`).join(" ")
+
+/** The earliest fence of a replica of an offline group, or 0 if that is not known. undefined if no such group holds retained messages. */
+const outageSinceMsOf = (image: Image): number | undefined => {
+  const offline = groupPeersOf(image, generalGroupsOf(image)).filter(({ isLost }) => isLost)
+  const fences = offline.flatMap((peer) => {
+    const replicas = groupOf(image, groupIdOf(peer))?.replicas ?? []
+    const fencedAtMs = replicas.flatMap((nodeId) => image.nodesById.get(String(nodeId))?.fencedAtMs ?? [])
+    return fencedAtMs.length === 0 ? [0] : fencedAtMs
+  })
+  return fences.length === 0 ? undefined : Math.min(...fences)
+}
 
 /** No tenant is opened before `connect` has run. */
 export const make = (
@@ -127,6 +138,7 @@ export const make = (
         })
         const isMixed = !isEveryNodeAtLeast(image, scaleOutSince)
         const isOffline = all.some((peer) => peer.isLost && groupIdOf(peer) === groupId)
+        retained.followOutage(outageSinceMsOf(image))
         retained.follow(isMixed ? undefined : retainedLayoutOf(image, groupId), wasOffline)
         if (wasOffline) peers.follow(known, true, isMixed)
         peers.follow(known, isOffline, isMixed)

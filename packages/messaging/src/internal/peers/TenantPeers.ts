@@ -95,7 +95,8 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.offline = new OfflineFilters(space, store, table, peers.barrier)
     space.routes.watcher = this.own
     space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
-    this.releaseRemovals = space.retained.removals?.share(peers.router.removals, () => this.removalNeed())
+    const neededSinceMs = () => this.retained?.removalsNeededSinceMs ?? 0
+    this.releaseRemovals = space.retained.removals?.share(peers.router.removals, () => this.removalNeed(), neededSinceMs)
     table.listeners.add(this)
   }
 

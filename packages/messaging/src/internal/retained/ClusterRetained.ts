@@ -49,6 +49,8 @@ const settleTicks = 10
 const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
+/** Covers differences between clocks, and a handover that was incomplete before this group started. */
+const outageMarginMs = 5 * 60_000
 
 const noRoom = definiteError({ reason: "full", message: "too many retained messages are waiting for another node" })
 const oversized = definiteError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
@@ -75,6 +77,9 @@ export class ClusterRetained {
   private plan = 0
   private ticks = 0
   private unsettledAtTick = 0
+  private hasOutage = false
+  /** Since when some group has been offline or has not handed over. A group that returns only briefly does not change this time. */
+  private incompleteSinceMs = Number.POSITIVE_INFINITY
   /** The dropped writes that are not logged yet, and the last of them. */
   private drops: { readonly count: number; readonly tenant: string; readonly topic: string; readonly why: string } | undefined
   private warnedAtTick = Number.NEGATIVE_INFINITY
@@ -133,6 +138,12 @@ export class ClusterRetained {
     this.replan()
   }
 
+  /** `sinceMs` is undefined if every group is online. */
+  followOutage(sinceMs: number | undefined): void {
+    this.hasOutage = sinceMs !== undefined
+    if (sinceMs !== undefined) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, sinceMs)
+  }
+
   calls(groupId: number): boolean {
     return this.callers.has(groupId)
   }
@@ -155,6 +166,8 @@ export class ClusterRetained {
     if (this.isAnyGroupStarting()) this.order.watch()
     this.order.tick()
     this.ticks++
+    if (!this.isSettled) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, this.time.nowMs())
+    else if (!this.hasOutage) this.incompleteSinceMs = Number.POSITIVE_INFINITY
     this.warnOfDrops()
     if (!this.isSettled && this.ticks === this.unsettledAtTick + settleTicks) this.readers.wakeAll()
   }
@@ -314,8 +327,11 @@ export class ClusterRetained {
     this.peers.barrier.end(write.operation)
     if (write.done !== undefined) return write.done(write.error, write.isRefused)
     const { error, message, tenant } = write
-    if (error !== noRoom && error !== tooManyRemovals) return
     // The publisher of a QoS 0 message cannot be told.
+    if (error === noRoom || error === tooManyRemovals) this.noteDropped(tenant, message, error)
+  }
+
+  private noteDropped(tenant: TenantPeers, message: Message, error: StorageError): void {
     this.peers.counters.dropped++
     this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: tenant.space.tenant, topic: message.topic, why: error.message }
   }
@@ -323,7 +339,7 @@ export class ClusterRetained {
   private warnOfDrops(): void {
     if (this.drops === undefined || this.ticks < this.warnedAtTick + warnTicks) return
     const { why, ...fields } = this.drops
-    this.warn(`retained QoS 0 messages were not stored: ${why}`, fields)
+    this.warn(`retained messages were not stored: ${why}`, fields)
     this.drops = undefined
     this.warnedAtTick = this.ticks
   }
@@ -365,12 +381,16 @@ export class ClusterRetained {
       get isSettled() {
         return cluster.isSettled
       },
+      get removalsNeededSinceMs() {
+        return cluster.hasOutage ? cluster.incompleteSinceMs - outageMarginMs : 0
+      },
       write: (message, done, waitedMs = 0) => {
         tenant.retainedWriteCount++
         const dueAtMs = waitedMs > 0 ? uptimeMsOf(time) - waitedMs : undefined
         const operation = peers.barrier.begin()
         this.dispatch({ tenant, message, done, dueAtMs, operation, open: 0, error: undefined, isRefused: false })
       },
+      noteDropped: (message, error) => this.noteDropped(tenant, message, error),
       noteLive: (message) => {
         liveAtTick = this.ticks
         readers.noteLive(name, message)

@@ -165,7 +165,10 @@ export class RetainedCaller<Write extends RemoteWrite> {
   private frameOf({ atMs, batch, header }: Sent): Buffer {
     if (header.is === "merge") return encodeFrame(header, batch)
     const waitedMs = Math.floor(uptimeMsOf(this.time) - atMs)
-    return encodeFrame({ ...header, groupId: this.events.groupId, waitedMs, readsTooLarge: true }, batch)
+    return encodeFrame(
+      { ...header, groupId: this.events.groupId, waitedMs, readsTooLarge: true, readsRefusedRemovals: true },
+      batch
+    )
   }
 
   private receive(frame: Uint8Array): void {

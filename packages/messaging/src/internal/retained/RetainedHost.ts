@@ -10,6 +10,7 @@ import { Fifo } from "@effectmq/queues/core/Fifo"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
+import { tooManyRemovals } from "../Removals.js"
 import type { Written } from "./RetainedCaller.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
@@ -87,15 +88,17 @@ export class RetainedHost implements NodeLinkHandler {
     batch: Buffer,
     heldMs: number
   ): void {
-    const { groupId = -1, number, readsTooLarge = false, tenant, waitedMs = 0 } = header
+    const { groupId = -1, number, readsRefusedRemovals = false, readsTooLarge = false, tenant, waitedMs = 0 } = header
     const origin = { groupId, waitedMs: waitedMs + heldMs }
     const refused: Array<number> = []
     const tooLarge: Array<number> = []
     let open = 1
     let failure: StorageError | undefined
+    let refusal: StorageError | undefined
     const done = (error: StorageError | undefined) => {
       failure ??= error
-      if (--open === 0) this.written(number, failure, { refused: unlessEmpty(refused), tooLarge: unlessEmpty(tooLarge) })
+      if (--open === 0)
+        this.written(number, failure ?? refusal, { refused: unlessEmpty(refused), tooLarge: unlessEmpty(tooLarge) })
     }
     readMessages(batch, undefined, (message, index) => {
       open++
@@ -107,7 +110,10 @@ export class RetainedHost implements NodeLinkHandler {
         tooLarge.push(index)
         done(undefined)
       }
-      if (!retained.replace(message, stored)) refused.push(index)
+      if (retained.replace(message, stored)) return
+      refused.push(index)
+      // An older caller would acknowledge a refused removal to a client of MQTT 3.1.1, so its whole batch fails.
+      if (!readsRefusedRemovals && message.qos > 0 && message.payloadEnd === message.payloadStart) refusal = tooManyRemovals
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
