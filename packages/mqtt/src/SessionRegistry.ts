@@ -20,15 +20,16 @@ import type { SessionContext, SessionOutput, SessionPublisher } from "./core/Ses
 import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
 import { isExclusive } from "./core/SubscribeTarget.js"
 import { TimerHeap } from "./core/TimerHeap.js"
-import { changeInSteps } from "./internal/changeInSteps.js"
+import { changeEach, changeInSteps } from "./internal/changeInSteps.js"
 import { EndingSessions } from "./internal/EndingSessions.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
+import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { SessionTable } from "./internal/SessionTable.js"
 import { sessionSet } from "./internal/sessionSet.js"
-import { expiresAtMs, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
-import { ownedBy, willMessage, WillPublication } from "./WillPublication.js"
+import { expiryOf, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
+import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
 
 export type { OpenRequest, SessionSummary }
 
@@ -60,7 +61,10 @@ export class SessionRegistry {
   onSession: ((clientId: string, exists: boolean) => void) | undefined = undefined
   readonly ending: EndingSessions
 
-  constructor(private readonly context: SessionContext<Session>) {
+  constructor(
+    private readonly context: SessionContext<Session>,
+    private readonly restore = new RestorePeriod()
+  ) {
     this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
     context.space.log.holdSessions(() => this.values())
   }
@@ -202,7 +206,8 @@ export class SessionRegistry {
     else if (startsNew || session.expirySeconds === 0) this.takeOver(session, startsNew)
     if (session.ended) return 0
     if (!startsNew) return seenAtMs(session)
-    this.end(session)
+    // The client of a restored session may have been in the other group for as long as the restore has taken.
+    this.end(session, session.connectedAtMs === 0)
     return 0
   }
 
@@ -210,15 +215,16 @@ export class SessionRegistry {
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
     this.followClock(session)
-    const isDue = expiresAtMs(session) <= nowMs
-    if (isDue && expiresAtMs(session) + postponedMs(session.disconnectedAtMs) <= nowMs) {
+    const expiresAtMs = expiryOf(session, nowMs)
+    const isDue = expiresAtMs <= nowMs
+    if (isDue && expiresAtMs + postponedMs(session.disconnectedAtMs || nowMs) <= nowMs) {
       this.sessionsExpired++
       this.end(session)
       return
     }
     if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
     if (isDue) this.timers.set(session, nowMs + recheckPostponedMs)
-    else this.arm(session)
+    else this.arm(session, nowMs)
   }
 
   /** Lets deadlines come that have, in steps if they are many. Called a few times a second. */
@@ -313,33 +319,35 @@ export class SessionRegistry {
     this.passIncarnation(session.incarnation)
     this.sessionsByClientId.add(session)
     this.persistent++
-    if (session.disconnectedAtMs === 0) {
-      session.disconnectedAtMs = nowMs
-      this.context.journal.headerChanged(session)
-    }
     if (session.will !== undefined) {
-      session.willDueMs = session.disconnectedAtMs + session.will.delaySeconds * 1000
+      session.willDueMs = (session.disconnectedAtMs || nowMs) + session.will.delaySeconds * 1000
       this.tellWill(session)
     }
-    this.arm(session)
+    this.arm(session, nowMs)
   }
 
   /** Timers of restored sessions begin: called when all of them are there, so that their wills find their subscribers. */
   begin(): void {
     this.begunAtMs = this.context.nowMs()
     this.advance(this.begunAtMs)
+    this.restore.whenOver(() => changeEach(this.context, this.values(), (session) => this.beginExpiry(session)))
+  }
+
+  private beginExpiry(session: Session): void {
+    if (session.disconnectedAtMs !== 0 || session.client !== undefined) return
+    const nowMs = this.context.nowMs()
+    this.followClock(session)
+    session.disconnectedAtMs = nowMs
+    this.context.journal.headerChanged(session)
   }
 
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
     this.clockShiftMs += byMs
-    const sessions = this.values()
-    changeInSteps(this.context, () => {
-      const { done, value } = sessions.next()
-      if (done === true) this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
-      else this.followClock(value)
-      return done !== true
-    })
+    const done = () => {
+      this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
+    }
+    changeEach(this.context, this.values(), (session) => this.followClock(session), done)
   }
 
   private followClock(session: Session): void {
@@ -365,16 +373,7 @@ export class SessionRegistry {
   /** Follows every change of a will. Another node publishes it should this one be lost. */
   private tellWill(session: Session): void {
     this.track(session)
-    const { clientId, expirySeconds, external, user, will } = session
-    const { peers } = this.context.space
-    if (peers === undefined) return
-    const kept = will && {
-      message: willMessage(clientId, will, session.connection, undefined),
-      delaySeconds: Math.min(will.delaySeconds, expirySeconds),
-      user,
-      external
-    }
-    peers.setWill(clientId, kept)
+    this.context.space.peers?.setWill(session.clientId, keptWillOf(session))
   }
 
   /** The will of a session that ends with its connection has a record from the beginning: a crash of the broker is such an end. */
@@ -407,7 +406,7 @@ export class SessionRegistry {
     client.end(ReasonCode.sessionTakenOver, "another connection has taken over the session")
   }
 
-  private end(session: Session): void {
+  private end(session: Session, isWillOverdue?: boolean): void {
     const { client } = session
     if (client !== undefined) {
       session.client = undefined
@@ -422,7 +421,7 @@ export class SessionRegistry {
     session.end()
     if (session.durable) this.ending.add(session)
     else this.reportEnd(session.clientId)
-    if (session.will !== undefined) this.publishWill(session)
+    if (session.will !== undefined) this.publishWill(session, isWillOverdue)
   }
 
   /** The owner of the client id must keep asking this group for as long as a crash could restore a session. */
@@ -430,15 +429,15 @@ export class SessionRegistry {
     if (!this.sessionsByClientId.has(clientId) && !this.ending.has(clientId)) this.onSession?.(clientId, false)
   }
 
-  private arm(session: Session): void {
+  private arm(session: Session, nowMs = this.context.nowMs()): void {
     const willDueMs = session.willDueMs === 0 ? Number.POSITIVE_INFINITY : session.willDueMs
-    const deadlineMs = Math.min(willDueMs, expiresAtMs(session))
+    const deadlineMs = Math.min(willDueMs, expiryOf(session, nowMs))
     if (deadlineMs === Number.POSITIVE_INFINITY) this.timers.clear(session)
     else this.timers.set(session, deadlineMs)
   }
 
   /** A will is no longer the session's, but its own: it outlives the session, and a restart. */
-  private publishWill(session: Session): void {
+  private publishWill(session: Session, isOverdue = this.restore.isOverdue(session)): void {
     const { will, willOrigin, clientId } = session
     session.willDueMs = 0
     if (will === undefined) return
@@ -455,12 +454,13 @@ export class SessionRegistry {
     if (session.durable) this.context.journal.headerChanged(session)
     if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
     const { address, connection, external, user } = session
-    this.publish({ clientId, user, external, address }, will, origin, connection)
+    this.publish({ clientId, user, external, address }, will, origin, isOverdue, connection)
   }
 
-  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, connection: number | undefined): void {
+  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
     this.publishingCount++
-    new WillPublication(this.context, owner, will, origin, () => this.published(), connection).publish()
+    const waitedMs = this.restore.waitOf(isOverdue)
+    new WillPublication(this.context, owner, will, origin, () => this.published(), connection, waitedMs).publish()
   }
 
   private published(): void {
@@ -490,7 +490,8 @@ export class SessionRegistry {
       if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
         this.context.journal.willChanged(clientId, origin, undefined)
       } else {
-        this.publish({ clientId, user: owner?.user, external: owner?.external, address: "" }, will, origin, found?.connection)
+        const publisher = { clientId, user: owner?.user, external: owner?.external, address: "" }
+        this.publish(publisher, will, origin, true, found?.connection)
       }
     }
   }

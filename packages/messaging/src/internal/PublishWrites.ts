@@ -19,15 +19,17 @@ import type { Message } from "../Message.js"
 import { type Acknowledger, PendingPublish } from "../Publish.js"
 import type { Retained } from "../retained/Retained.js"
 import type { Streams } from "../bound/Streams.js"
-import type { SpacePeers } from "../SpacePeers.js"
+import type { RetainedWritten, SpacePeers } from "../SpacePeers.js"
 import { WaitingOrder } from "../WaitingOrder.js"
 import { HeldCopies } from "./HeldCopies.js"
 import { PublishSequences } from "./PublishSequences.js"
+import { tooManyRemovals } from "./Removals.js"
 
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
 const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
   const acknowledger: Acknowledger = {
     isWill: whole.isWill,
+    waitedMs: () => whole.waitedMs,
     acknowledged: (_, error) => done(error),
     refused: (_, reason, isOverLimit) => whole.refused(reason, isOverLimit)
   }
@@ -53,6 +55,10 @@ const retryKeyOf = ({ origin, payload, topic }: Message): string =>
 
 /** Whether a retry comes with the same origin, and must skip the places that have stored the message. */
 const keepsPlaces = ({ isWill, message }: PendingPublish): boolean => message.qos === 2 || (isWill && message.qos === 1)
+
+/** Wills and delayed messages have no publisher who could be told of a failure. */
+const isRetriedByTimer = ({ isWill, message }: PendingPublish): boolean =>
+  isWill || message.origin?.startsWith(delayedPrefix) === true
 
 export class PublishWrites {
   private readonly sequences = new PublishSequences()
@@ -147,7 +153,7 @@ export class PublishWrites {
     const places = this.placesOf(publish)
     publish.waiting++
     // The inbox keeps the order of messages from other groups. Wills and delayed messages are retried by timers, in no order.
-    const isRetriedByClient = !route.isReceived && !publish.isWill && message.origin?.startsWith(delayedPrefix) !== true
+    const isRetriedByClient = !route.isReceived && !isRetriedByTimer(publish)
     const earlierError = isRetriedByClient ? this.sequences.enter(publish) : undefined
     if (earlierError !== undefined) return publish.done(earlierError)
     const finishLog = isLogged && !places.has("log") ? this.reserveLog(publish) : undefined
@@ -194,14 +200,18 @@ export class PublishWrites {
     if (message.qos === 0 && this.lacksRoomToRetain(message)) return
     const owners = isNodeFigure(message.topic) ? undefined : this.space.peers?.retained
     if (route.isReceived && (owners !== undefined || this.retained.hasNewer(message))) return
-    if (owners !== undefined && message.qos === 0) return owners.write(message, undefined)
+    if (owners !== undefined && message.qos === 0) return owners.write(message, undefined, publish.waitedMs)
     if (message.qos === 0) return void this.retained.publish(message, undefined)
     publish.waiting++
     if (owners !== undefined) {
-      return owners.write(message, (error, isRefused) => {
+      const written: RetainedWritten = (error, isRefused) => {
         if (isRefused) publish.refused("a limit of retained messages is reached", true)
-        publish.done(error)
-      })
+        if (error !== tooManyRemovals || !isRetriedByTimer(publish)) return publish.done(error)
+        // After a failure, the message would be delivered again every second until the outage ends.
+        owners.noteDropped?.(message, error)
+        publish.done(undefined)
+      }
+      return owners.write(message, written, publish.waitedMs)
     }
     if (!this.retained.publish(message, (error) => publish.done(error))) publish.done(undefined)
   }

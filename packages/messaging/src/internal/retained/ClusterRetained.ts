@@ -17,6 +17,7 @@ import type { Time } from "../../Time.js"
 import type { PeerGroups } from "../peers/PeerGroups.js"
 import type { PeerGroupsParts } from "../peers/PeerGroupsParts.js"
 import type { TenantPeers } from "../peers/TenantPeers.js"
+import { tooManyRemovals } from "../Removals.js"
 import { type CursorHost, MergedCursor } from "./MergedCursor.js"
 import { RetainedCaller, type State, type Written } from "./RetainedCaller.js"
 import { RetainedHandover } from "./RetainedHandover.js"
@@ -24,12 +25,13 @@ import { RetainedHost } from "./RetainedHost.js"
 import type { RetainedLayout } from "./RetainedLayout.js"
 import { RetainedPages } from "./RetainedPages.js"
 import { RetainedReaders } from "./RetainedReaders.js"
-import { WriteOrder } from "./WriteOrder.js"
+import { uptimeMsOf, WriteOrder } from "./WriteOrder.js"
 
 interface Write {
   readonly tenant: TenantPeers
   readonly message: Message
   readonly done: RetainedWritten | undefined
+  readonly dueAtMs: number | undefined
   /** Its number in the group's barrier. */
   readonly operation: number
   /** How many holders have not answered. */
@@ -47,6 +49,8 @@ const settleTicks = 10
 const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
+/** Covers differences between clocks, and a handover that was incomplete before this group started. */
+const outageMarginMs = 5 * 60_000
 
 const noRoom = definiteError({ reason: "full", message: "too many retained messages are waiting for another node" })
 const oversized = definiteError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
@@ -73,8 +77,11 @@ export class ClusterRetained {
   private plan = 0
   private ticks = 0
   private unsettledAtTick = 0
+  private hasOutage = false
+  /** Since when some group has been offline or has not handed over. A group that returns only briefly does not change this time. */
+  private incompleteSinceMs = Number.POSITIVE_INFINITY
   /** The dropped writes that are not logged yet, and the last of them. */
-  private drops: { readonly count: number; readonly tenant: string; readonly topic: string } | undefined
+  private drops: { readonly count: number; readonly tenant: string; readonly topic: string; readonly why: string } | undefined
   private warnedAtTick = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -131,6 +138,12 @@ export class ClusterRetained {
     this.replan()
   }
 
+  /** `sinceMs` is undefined if every group is online. */
+  followOutage(sinceMs: number | undefined): void {
+    this.hasOutage = sinceMs !== undefined
+    if (sinceMs !== undefined) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, sinceMs)
+  }
+
   calls(groupId: number): boolean {
     return this.callers.has(groupId)
   }
@@ -149,8 +162,12 @@ export class ClusterRetained {
   tick(): void {
     this.pages.tick()
     this.readers.tick()
+    // A group that restores its sessions publishes their wills afterwards, however long that takes.
+    if (this.isAnyGroupStarting()) this.order.watch()
     this.order.tick()
     this.ticks++
+    if (!this.isSettled) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, this.time.nowMs())
+    else if (!this.hasOutage) this.incompleteSinceMs = Number.POSITIVE_INFINITY
     this.warnOfDrops()
     if (!this.isSettled && this.ticks === this.unsettledAtTick + settleTicks) this.readers.wakeAll()
   }
@@ -193,6 +210,11 @@ export class ClusterRetained {
     writes.forEach((write, index) => {
       this.answered(write, tooLarge?.includes(index) === true ? oversized : error, refused?.includes(index) === true)
     })
+  }
+
+  private isAnyGroupStarting(): boolean {
+    for (const groupId of this.callers.keys()) if (this.peers.group(groupId)?.isAwaited === false) return true
+    return !this.peers.isRestored
   }
 
   private state(isDropping: boolean): State {
@@ -279,15 +301,19 @@ export class ClusterRetained {
 
   private writeHere(write: Write): void {
     const { retained, tenant } = write.tenant.space
-    this.order.admit(tenant, retained, write.message, { groupId: this.groupId, waitedMs: 0 })
+    const waitedMs = write.dueAtMs === undefined ? 0 : uptimeMsOf(this.time) - write.dueAtMs
+    if (!this.order.admit(tenant, retained, write.message, { groupId: this.groupId, waitedMs }))
+      return retained.whenDurable((error) => this.answered(write, error, false))
     write.open++
     const isStored = retained.replace(write.message, (error) => this.answered(write, error, false))
     this.answered(write, undefined, !isStored)
   }
 
   private answered(write: Write, error: StorageError | undefined, isRefused: boolean): void {
-    write.error ??= error
-    write.isRefused ||= isRefused
+    // A client of MQTT 3.1.1 is not told of a refusal, and must not take a removal for stored.
+    const isFailedRemoval = isRefused && write.message.payloadEnd === write.message.payloadStart
+    write.error ??= isFailedRemoval ? tooManyRemovals : error
+    write.isRefused ||= isRefused && !isFailedRemoval
     if (--write.open > 0 || !this.writes.delete(write)) return
     const removal = this.openRemovals.size === 0 ? undefined : this.openRemovals.get(keyOf(write))
     if (removal?.last === write.operation) this.openRemovals.delete(keyOf(write))
@@ -300,15 +326,20 @@ export class ClusterRetained {
     write.tenant.retainedWriteCount--
     this.peers.barrier.end(write.operation)
     if (write.done !== undefined) return write.done(write.error, write.isRefused)
-    if (write.error !== noRoom) return
+    const { error, message, tenant } = write
     // The publisher of a QoS 0 message cannot be told.
+    if (error === noRoom || error === tooManyRemovals) this.noteDropped(tenant, message, error)
+  }
+
+  private noteDropped(tenant: TenantPeers, message: Message, error: StorageError): void {
     this.peers.counters.dropped++
-    this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: write.tenant.space.tenant, topic: write.message.topic }
+    this.drops = { count: (this.drops?.count ?? 0) + 1, tenant: tenant.space.tenant, topic: message.topic, why: error.message }
   }
 
   private warnOfDrops(): void {
     if (this.drops === undefined || this.ticks < this.warnedAtTick + warnTicks) return
-    this.warn(`retained QoS 0 messages were not stored: ${noRoom.message}`, this.drops)
+    const { why, ...fields } = this.drops
+    this.warn(`retained messages were not stored: ${why}`, fields)
     this.drops = undefined
     this.warnedAtTick = this.ticks
   }
@@ -350,10 +381,16 @@ export class ClusterRetained {
       get isSettled() {
         return cluster.isSettled
       },
-      write: (message, done) => {
-        tenant.retainedWriteCount++
-        this.dispatch({ tenant, message, done, operation: peers.barrier.begin(), open: 0, error: undefined, isRefused: false })
+      get removalsNeededSinceMs() {
+        return cluster.hasOutage ? cluster.incompleteSinceMs - outageMarginMs : 0
       },
+      write: (message, done, waitedMs = 0) => {
+        tenant.retainedWriteCount++
+        const dueAtMs = waitedMs > 0 ? uptimeMsOf(time) - waitedMs : undefined
+        const operation = peers.barrier.begin()
+        this.dispatch({ tenant, message, done, dueAtMs, operation, open: 0, error: undefined, isRefused: false })
+      },
+      noteDropped: (message, error) => this.noteDropped(tenant, message, error),
       noteLive: (message) => {
         liveAtTick = this.ticks
         readers.noteLive(name, message)
