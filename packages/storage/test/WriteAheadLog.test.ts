@@ -34,12 +34,12 @@ it("writes a backlog of small batches in several turns, in order", async () => {
 const records = [{ key: "k", value: "v" }]
 
 /** The next write of the log finds no space. */
-const almostFull = async () => {
+const almostFull = async (hasSegment = true) => {
   const disk = new SimulatedDisk(seeded(1))
   const { close, fileLog, open } = await startBare(disk)
   const shard = await open("a")
   await append(shard, records)
-  await fileLog.checkpoint()
+  if (hasSegment) await fileLog.checkpoint()
   const writev = disk.writev.bind(disk)
   disk.writev = () => {
     disk.writev = writev
@@ -62,16 +62,19 @@ it.each(["succeeds", "fails"])("stays fenced if it is fenced while it takes back
   await close()
 })
 
-it("saves its last catalog before it closes while it is full, and then leaves the disk alone", async () => {
-  const { close, disk, fileLog, shard } = await almostFull()
-  await expect(append(shard, records)).rejects.toMatchObject({ reason: "full" })
-  void fileLog.remove(idOf("a"))
-  await close()
-  const { calls } = disk
-  await fileLog.tick()
-  await fileLog.checkpoint()
-  expect([disk.calls, disk.openFiles, fileLog.wal.error?.reason]).toEqual([calls, 0, "closed"])
-  const restarted = await startBare(disk.restarted("lost"))
-  expect(restarted.fileLog.shardsByName.size).toBe(0)
-  await restarted.close()
-})
+it.each([true, false])(
+  "saves a removal before it closes while full, and then leaves the disk alone (segment: %s)",
+  async (hasSegment) => {
+    const { close, disk, fileLog, shard } = await almostFull(hasSegment)
+    await expect(append(shard, records)).rejects.toMatchObject({ reason: "full" })
+    void fileLog.remove(idOf("a"))
+    await close()
+    const { calls } = disk
+    await fileLog.tick()
+    await fileLog.checkpoint()
+    expect([disk.calls, disk.openFiles, fileLog.wal.error?.reason]).toEqual([calls, 0, "closed"])
+    const restarted = await startBare(disk.restarted("lost"))
+    expect(restarted.fileLog.shardsByName.size).toBe(0)
+    await restarted.close()
+  }
+)

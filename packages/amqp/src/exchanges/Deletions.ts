@@ -6,7 +6,7 @@
  * - A deletion names the id of its object, and a binding names the ids of both ends. A write that arrives late therefore changes no successor.
  * - A deletion includes the bindings that are still being stored or that wait for their queue to open, so that a successor inherits none.
  * - The store checks again that an exchange is unused, because another node can store a binding directly, as an import does.
- * - Such a binding can also overtake any other deletion. None can follow a deletion, so those that overtook it are removed before the name is free.
+ * - Such a binding can also overtake any other deletion. None can follow that of an object with an id, so those that overtook it are removed before the name is free.
  * - Very many bindings to an object are read from the topology between the writes. A queue that leaves earlier must use `storeEnded`.
  */
 import { groupBy } from "effect/Array"
@@ -56,6 +56,9 @@ const withoutId = (object: Definition): Definition => {
   if (object.kind === "exchange") return { ...object, exchange: { ...object.exchange, id: undefined } }
   return object.kind === "queue" ? { ...object, queue: { ...object.queue, id: undefined, placement: undefined } } : object
 }
+
+const hasId = (object: Definition): boolean =>
+  object.kind === "exchange" ? object.exchange.id !== undefined : object.kind === "queue" && object.queue.id !== undefined
 
 const keyOf = (kind: Kind, name: string): string => `${kind}/${name}`
 
@@ -196,6 +199,8 @@ export class Deletions {
 
   /** Returns the removal of the bindings that a stored deletion has left behind, if there are any. */
   private remainderOf({ late, object, waiting }: Deletion): Deletion | undefined {
+    // While a node of 0.7.0 is registered, a successor has no id either, and the store would not protect its bindings.
+    if (!hasId(object)) return undefined
     const unread = object.kind === "exchange" ? this.storedFrom?.(object.exchange.name) : undefined
     const first = unread?.next()
     const early = first === undefined || first.done === true ? late : [...late, first.value]

@@ -479,8 +479,9 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   /** Writes what is gathered, waits for what runs, and closes all files. */
   async close(): Promise<void> {
+    await this.wal.drain()
     // A full log has acknowledged trims and removals that only a catalog can store.
-    if (this.#saveWanted && this.wal.error?.reason === "full") await this.#durably(() => this.#save())
+    if (this.#isRecovered && this.wal.error?.reason === "full") await this.#durably(() => this.#save())
     await this.wal.close()
     await this.#cleaning
     await this.#checkpoint

@@ -417,8 +417,8 @@ export class WriteAheadLog<E extends WalEntry> {
     this.#pump()
   }
 
-  /** Writes and syncs what is gathered, then takes no more. */
-  async close(): Promise<void> {
+  /** Writes and syncs what is gathered. Only the owner that closes the log may call it. */
+  async drain(): Promise<void> {
     clearTimeout(this.#timer)
     this.#syncDue = true
     if (this.error === undefined) {
@@ -426,6 +426,11 @@ export class WriteAheadLog<E extends WalEntry> {
       this.#pump()
       await idle
     }
+  }
+
+  /** Writes and syncs what is gathered, then takes no more. */
+  async close(): Promise<void> {
+    if (this.error === undefined) await this.drain()
     this.error = this.#finalError ?? definiteError({ reason: "closed", message: "the storage engine was closed" })
     await this.#resuming
     await this.files.close()
