@@ -6,14 +6,17 @@
  */
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
-import { dirname, join, relative } from "node:path"
+import { basename, dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
-import { loadInSteps } from "./loadInSteps.mjs"
+import { cutEntries, cutModules, loadInSteps } from "./loadInSteps.mjs"
 import { machineCode } from "./machineCode.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
+
+/** The large modules that a broker imports as it starts. The entry `testing` is not one of them, because `require` refuses top-level await. */
+const steppedEntries = ["services/cli/dist/main.js", "services/server/dist/Main.js"]
 
 /** What storage, `ws`, `msgpackr` and `pg` use only where it is there. */
 const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
@@ -25,15 +28,6 @@ const forCommonJs = [
   'const bundleFolder = require("node:url").fileURLToPath(new globalThis.URL(".", import.meta.url));'
 ].join(" ")
 
-/** Without a `require` of its own, what this file loads on demand goes into the bundle. */
-const patternLibraries = {
-  name: "pattern-libraries",
-  setup: (build) =>
-    build.onLoad({ filter: /patternLibraries\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replace(/^const require = .*$/m, "")
-    }))
-}
-
 /** The package does not install better-sqlite3, so the SQLite driver gets a module that can also use a prebuilt library. */
 const driverOverAnyLibrary = {
   name: "sqlite-library",
@@ -43,16 +37,29 @@ const driverOverAnyLibrary = {
     )
 }
 
-/** The schema libraries are large, and loaded synchronously on first use: they go into a CommonJS file of their own. */
-const schemaLibraries = "packages/registry/dist/internal/schemaLibraries.js"
+/** These modules load large libraries synchronously on first use. The libraries of each module go into a CommonJS file of their own. */
+const libraryLoaders = [
+  "packages/registry/dist/internal/schemaLibraries.js",
+  "packages/security/dist/internal/patternLibraries.js"
+]
+const libraryFileOf = (loader) => `${basename(loader, ".js")}.cjs`
 const loadsFromOwnFile = {
-  name: "schema-libraries",
+  name: "libraries-on-first-use",
   setup: (build) =>
-    build.onLoad({ filter: /schemaLibraries\.js$/ }, ({ path }) => ({
+    build.onLoad({ filter: /(schema|pattern)Libraries\.js$/ }, ({ path }) => ({
       contents: readFileSync(path, "utf8").replace(
         /^const load = .*$/m,
-        'const load = (name) => createRequire(import.meta.url)("./schemaLibraries.cjs")[name]()'
+        `const load = (name) => createRequire(import.meta.url)("./${libraryFileOf(path)}")[name]()`
       )
+    }))
+}
+
+/** The broker uses only the registry of prom-client. The package's index would also load all its collectors, and OpenTelemetry. */
+const onlyPrometheusRegistry = {
+  name: "only-prometheus-registry",
+  setup: (build) =>
+    build.onLoad({ filter: /prom-client[\\/]index\.js$/ }, () => ({
+      contents: 'export { default as Registry } from "./lib/registry.js"'
     }))
 }
 
@@ -81,12 +88,12 @@ const ownEffectGlobals = {
     }))
 }
 
-const bundleSchemaLibraries = (build) => {
-  const names = Array.from(readFileSync(join(root, schemaLibraries), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
+const bundleLibrariesOf = (build, loader) => {
+  const names = Array.from(readFileSync(join(root, loader), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
   return build({
-    stdin: { contents, resolveDir: join(root, "packages", "registry") },
-    outfile: join(folder, "schemaLibraries.cjs"),
+    stdin: { contents, resolveDir: dirname(join(root, loader)) },
+    outfile: join(folder, libraryFileOf(loader)),
     bundle: true,
     platform: "node",
     target: "node20",
@@ -144,7 +151,7 @@ export const commonOptions = () => ({
   external: [...Object.keys(machineCode()), ...optional],
   // This entry has its WebAssembly inline, and not in a file beside it.
   alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
-  plugins: [loadsFromOwnFile, patternLibraries, driverOverAnyLibrary],
+  plugins: [loadsFromOwnFile, driverOverAnyLibrary],
   define: { __dirname: "bundleFolder" }
 })
 
@@ -158,26 +165,28 @@ export const bundle = async () => {
   const options = commonOptions()
   const { metafile } = await build({
     ...options,
-    plugins: [...options.plugins, withoutOptionParsers, ownEffectGlobals],
+    plugins: [...options.plugins, withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, cutModules],
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },
       { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
       { in: "packages/raft/dist/internal/store/pageCheckThread.js", out: "pageCheckThread" },
       { in: "packages/registry/dist/internal/inspectorThread.js", out: "inspectorThread" },
-      { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" }
+      { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" },
+      ...cutEntries
     ],
+    logOverride: { "ignored-bare-import": "silent" },
     outdir: folder,
     sourcemap: true,
     banner: { js: forCommonJs }
   })
   importedOnDemandOnlyModules(metafile)
   linkBinaries(metafile)
-  const made = new Set(Object.keys(metafile.outputs).map((path) => join(root, path)))
-  for (const name of readdirSync(folder)) if (!made.has(join(folder, name))) rmSync(join(folder, name))
-  for (const entry of ["services/cli/dist/main.js", "services/server/dist/Main.js"]) loadInSteps(root, metafile, entry)
-  const schemas = await bundleSchemaLibraries(build)
-  const inputs = Object.keys({ ...metafile.inputs, ...schemas.metafile.inputs })
+  const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
+  for (const name of readdirSync(folder)) if (!made.has(name) || name.startsWith("cut-")) rmSync(join(folder, name))
+  for (const entry of steppedEntries) loadInSteps(root, metafile, entry)
+  const libraries = await Promise.all(libraryLoaders.map((loader) => bundleLibrariesOf(build, loader)))
+  const inputs = Object.keys(Object.assign({}, metafile.inputs, ...libraries.map((one) => one.metafile.inputs)))
   writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)

@@ -1,9 +1,44 @@
 /**
  * Node compiles and runs all static imports of a module in a few turns of its event loop, and for the broker these take hundreds of
  * milliseconds. This step replaces an entry of the bundle by a module that imports the entry's chunks one after the other.
+ * A chunk takes one turn, so the large chunks are also cut into smaller ones.
  */
-import { renameSync, writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { basename, join } from "node:path"
+
+/**
+ * esbuild puts the modules that the same entries reach into one chunk. An extra entry for each of these modules therefore separates the
+ * module and its imports from the rest of its chunk. services/cli/test/bundle.test.ts fails when a chunk needs another cut.
+ */
+const cuts = [
+  "node_modules/effect/dist/esm/Clock.js",
+  "node_modules/effect/dist/esm/Scope.js",
+  "node_modules/effect/dist/esm/ParseResult.js",
+  "packages/admin/dist/AdminApi.js",
+  "packages/amqp/dist/VirtualHosts.js",
+  "packages/amqp/dist/connection/AmqpConnection.js",
+  "packages/kafka/dist/KafkaServer.js",
+  "packages/kafka/dist/Sasl.js",
+  "packages/messaging/dist/TenantSpace.js",
+  "packages/mqtt/dist/TenantTable.js",
+  "schemas/dist/metadata/MetadataCodec.js",
+  "services/server/dist/Server.js"
+]
+
+/** Nothing imports the files of these entries, so they can be deleted. */
+export const cutEntries = cuts.map((path, at) => ({ in: `cut:${path}`, out: `cut-${at}` }))
+
+/** An entry imports its module without using it. The module itself as an entry would keep all its exports in the bundle. */
+export const cutModules = {
+  name: "cut-modules",
+  setup: (build) => {
+    build.onResolve({ filter: /^cut:/ }, ({ path }) => ({ path: path.slice("cut:".length), namespace: "cut" }))
+    build.onLoad({ filter: /./, namespace: "cut" }, ({ path }) => ({
+      contents: `import "./${path}"`,
+      resolveDir: build.initialOptions.absWorkingDir
+    }))
+  }
+}
 
 /** Returns the chunks in the order in which Node would run them. The chunks of esbuild form no circles. */
 const chunksOf = (outputs, path, found = new Set()) => {
@@ -19,7 +54,8 @@ export const loadInSteps = (root, { outputs }, entryPoint) => {
   const path = Object.keys(outputs).find((one) => outputs[one].entryPoint === entryPoint)
   const body = path.replace(/\.js$/, ".body.js")
   const specifierOf = (one) => `./${basename(one)}`
-  renameSync(join(root, path), join(root, body))
+  // These chunks have run by then, and Node would resolve each of them again. The empty lines keep the source map right.
+  writeFileSync(join(root, body), readFileSync(join(root, path), "utf8").replace(/^import "\.\/chunk-\w+\.js";$/gm, ""))
   const lines = [
     `for (const chunk of ${JSON.stringify(Array.from(chunksOf(outputs, path), specifierOf))}) {`,
     "  await import(chunk)",

@@ -7,6 +7,7 @@ import { anyTransportKindOf } from "@effectmq/network/Connection"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
 import { defaultMemoryBytesMax } from "@effectmq/network/MemoryBudget"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { makePause } from "@effectmq/schemas/Ticks"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -56,8 +57,14 @@ const startAll = <E, R>(protocols: ReadonlyArray<Protocol<never, E, R>>) =>
       return yield* Effect.dieMessage("two protocols have the same name")
     }
     const startedByName = new Map<string, Started<never>>()
+    // A protocol without stored data starts without waiting for I/O.
+    const pause = makePause()
     const startOne = (protocol: Protocol<never, E, R>) =>
-      Effect.map(start(protocol), (started) => void startedByName.set(protocol.name, started))
+      Effect.gen(function* () {
+        yield* pause
+        startedByName.set(protocol.name, yield* start(protocol))
+        yield* pause
+      })
     // A fixed shard group is active already, while the protocols have yet to restore their subscriptions.
     if (protocols.length > 0) (yield* Messaging).expectJoin?.()
     const restored = Effect.forEach(having("restores"), startOne, { discard: true })

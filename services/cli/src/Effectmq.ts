@@ -1,7 +1,6 @@
 /**
  * The command `effectmq` with all its subcommands.
  */
-import * as Command from "@effect/cli/Command"
 import { acl } from "./commands/Acl.js"
 import { connection } from "./commands/Connection.js"
 import { binding, definitions, exchange, policy, queue } from "./commands/Amqp.js"
@@ -35,6 +34,7 @@ import { tenant } from "./commands/Tenant.js"
 import { topic } from "./commands/Topic.js"
 import { trace } from "./commands/Trace.js"
 import { user } from "./commands/User.js"
+import { rootCommand } from "./internal/rootCommand.js"
 
 /** In the order of the help: the commands that a new user needs come first. */
 export const commands = [
@@ -79,7 +79,4 @@ export const commands = [
   config
 ] as const
 
-export const effectmq = Command.make("effectmq").pipe(
-  Command.withDescription("run and administer the EffectMQ message broker"),
-  Command.withSubcommands(commands)
-)
+export const effectmq = rootCommand(commands)

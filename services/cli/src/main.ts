@@ -4,20 +4,25 @@
 import process from "node:process"
 import { version } from "@effectmq/server/Version"
 import * as Command from "@effect/cli/Command"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as NodePath from "@effect/platform-node/NodePath"
+import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as Completion from "./Completion.js"
+import * as Layer from "effect/Layer"
 import { usage } from "./CliFailure.js"
 import { commandTree, findCommand } from "./CommandTree.js"
-import { effectmq } from "./Effectmq.js"
+import { start } from "./commands/Start.js"
 import * as Help from "./Help.js"
+import { rootCommand } from "./internal/rootCommand.js"
 import { runProcess } from "./internal/runProcess.js"
 import { fromMosquittoOptions, takesText } from "./MosquittoOptions.js"
 import { line } from "./Output.js"
 import { unknownCommand, usageError } from "./UsageErrors.js"
 
 const given = process.argv.slice(2)
+// A broker needs none of the other commands, and starts sooner without them.
+const effectmq = rootCommand(given[0] === "start" ? ([start] as const) : (await import("./Effectmq.js")).commands)
 const tree = commandTree(effectmq)
 const found = findCommand(tree, given)
 const [commandName] = found.path
@@ -30,13 +35,15 @@ const helpWanted =
   beforeOperands.some((word, at) => (word === "--help" || word === "-h") && !takesText(words[at - 1])) ||
   (words.length === found.path.length && found.subcommands.length > 0)
 
+const completion = Effect.promise(() => import("./Completion.js"))
+
 const command = Effect.gen(function* () {
   if (words[0] === "__complete") {
-    const found = yield* Completion.candidates(tree, words.slice(words[1] === "--" ? 2 : 1))
+    const found = yield* (yield* completion).candidates(tree, words.slice(words[1] === "--" ? 2 : 1))
     return found.length === 0 ? undefined : yield* line(found.join("\n"))
   }
   if (words[0] === "--completions") {
-    const script = Completion.script(words[1] ?? "")
+    const script = (yield* completion).script(words[1] ?? "")
     return yield* script === undefined ? Effect.fail(usage("--completions: expected bash, zsh or fish")) : line(script)
   }
   if (helpWanted) return yield* line(Help.page(found))
@@ -51,7 +58,9 @@ const command = Effect.gen(function* () {
   )
 })
 
-// Loading the commands and parsing the arguments would otherwise make one long turn of the event loop.
-const afterTimers = Effect.provide(command, NodeContext.layer).pipe(Effect.delay("1 millis"))
+const platform = Layer.mergeAll(NodeFileSystem.layer, NodePath.layer, NodeTerminal.layer)
+
+// Loading the commands, building the platform's services and parsing the arguments would otherwise make one long turn of the event loop.
+const afterTimers = command.pipe(Effect.delay("1 millis"), Effect.provide(platform), Effect.delay("1 millis"))
 
 runProcess(afterTimers, { isBroker: commandName === "start" && !helpWanted })

@@ -38,6 +38,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { times, timesAmongOthers } from "./ClusterTimes.js"
 import * as Encryption from "./Encryption.js"
+import { afterTurn } from "./internal/afterTurn.js"
 import { shareTicketSeed } from "./internal/shareTicketSeed.js"
 import * as Machine from "./Machine.js"
 import { damagedRaftFolder, witnessPath } from "./Storage.js"
@@ -243,20 +244,22 @@ const memberParts = (
     shareTicketSeed(settings)
   ).pipe(
     Layer.provideMerge(
-      MetadataMember.layer({
-        node: { ...nodeOf(settings), rpcAddress: address },
-        initialMembers,
-        contacts,
-        keepsShards,
-        raft: raftOptions(settings),
-        waits,
-        ...timesAmongOthers(settings)
-      })
+      afterTurn(
+        MetadataMember.layer({
+          node: { ...nodeOf(settings), rpcAddress: address },
+          initialMembers,
+          contacts,
+          keepsShards,
+          raft: raftOptions(settings),
+          waits,
+          ...timesAmongOthers(settings)
+        })
+      )
     ),
-    Layer.provideMerge(links),
+    Layer.provideMerge(afterTurn(links)),
     Layer.provide(waitsTold(waits)),
     Layer.provide(LocalPeer.layer({ nodeId: settings["node.id"] })),
-    Layer.provideMerge(transport(settings, belonging, known, guard)),
+    Layer.provideMerge(afterTurn(transport(settings, belonging, known, guard))),
     // Before anybody is heard.
     Layer.provide(belonging.layerFirst(initialMembers))
   )

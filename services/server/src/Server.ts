@@ -173,18 +173,18 @@ const roles = (
     ),
     Layer.provideMerge(afterTurn(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer)))),
     Layer.provideMerge(Layer.provide(afterTurn(Protocols.layer(protocols)), [Machine.network, SchemaValidation.deadLetters])),
-    Layer.provideMerge(Layer.provideMerge(Rules.layer, NodePublisher.layer)),
+    Layer.provideMerge(afterTurn(Layer.provideMerge(Rules.layer, NodePublisher.layer))),
     Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
     Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer))),
-    Layer.provideMerge(ShardLifecycle.layer(settings["node.id"])),
+    Layer.provideMerge(afterTurn(ShardLifecycle.layer(settings["node.id"]))),
     Layer.provideMerge(
       Layer.provideMerge(Layer.merge(shared.following, shared.finishingDeletions), Groups.layer(settings, shared, live))
     ),
     Layer.provideMerge(
-      Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced)
+      afterTurn(Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced))
     ),
     Layer.provideMerge(afterTurn(Security.layer(live))),
-    Layer.provideMerge(Layer.mergeAll(shared.layer, NameReuse.layer, Encryption.rotation(live))),
+    Layer.provideMerge(afterTurn(Layer.mergeAll(shared.layer, NameReuse.layer, Encryption.rotation(live)))),
     // From here upward the settings are those of the cluster.
     Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
     Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings))),

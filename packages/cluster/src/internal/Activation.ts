@@ -1,7 +1,7 @@
 /**
  * The controllers of one group while this node owns it, with the services that they see.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -118,7 +118,9 @@ export class Activation implements ActiveGroup, LinkOwner {
       this.provideMetadata()
       const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
       for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId, gate), own)
+      const pause = makePause()
       for (const one of host.registrations) {
+        yield* pause
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
       }
       if (!this.isLeaving) host.active.push(this)

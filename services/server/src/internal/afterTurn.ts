@@ -1,12 +1,13 @@
 /**
  * Layers are built without a turn of the event loop until one of them waits for I/O. These pauses keep the turns of a start short.
  */
-import { untilShortTurn } from "@effectmq/schemas/Ticks"
+import { nextTurn, untilShortTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Machine } from "../Machine.js"
 
-const pause = Effect.promise(untilShortTurn)
+/** After an I/O callback or a timer, the first immediate still runs in the same turn. */
+const pause = Effect.zipRight(nextTurn, Effect.promise(untilShortTurn))
 
 /** Builds the layer in a later turn with little other work. A simulated machine has no long turns, so it does not wait. */
 export const afterTurn = <A, E, R>(layer: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
