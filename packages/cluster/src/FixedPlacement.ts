@@ -33,8 +33,9 @@ export const whenShared = (metadata: MetadataService): Effect.Effect<void> =>
 
 export const start = (nodeId: number): Effect.Effect<void, never, Scope> =>
   Effect.gen(function* () {
-    const { serviceOption } = Effect
-    const parts = Option.all(yield* Effect.all([serviceOption(Metadata), serviceOption(Controller), serviceOption(ShardEngines)]))
+    const parts = Option.all(
+      yield* Effect.all([Effect.serviceOption(Metadata), Effect.serviceOption(Controller), Effect.serviceOption(ShardEngines)])
+    )
     if (Option.isNone(parts) || (yield* areMoving)) return
     const [metadata, controller, engines] = parts.value
     yield* Effect.gen(function* () {

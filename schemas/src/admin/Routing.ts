@@ -5,7 +5,7 @@
 import * as Schema from "effect/Schema"
 import { contentFields } from "./Records.js"
 
-const { optional } = Schema
+const optional = Schema.optional
 const name = Schema.String.pipe(Schema.maxLength(1024))
 
 /** As in `POST /acl/try`. */

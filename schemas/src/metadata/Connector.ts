@@ -5,7 +5,7 @@ import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { filled, headerTemplates, jobFields, runFields, storedTopicName, text } from "./Rule.js"
 
-const { optional } = Schema
+const optional = Schema.optional
 const between = (least: number, most: number) => Schema.Int.pipe(Schema.between(least, most))
 /** Without a refinement, whose error would repeat the value. */
 const secret = Schema.String

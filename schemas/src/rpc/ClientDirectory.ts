@@ -7,7 +7,10 @@ import * as Schema from "effect/Schema"
 
 export const directoryChannel = "clients/3"
 
-const { Literal, Number: Int, String: Text, Tuple } = Schema
+const Literal = Schema.Literal
+const Int = Schema.Number
+const Text = Schema.String
+const Tuple = Schema.Tuple
 
 export const DirectoryRequest = Schema.Union(
   /** Request number, key, whether the client wants a clean start, and the version of the caller's metadata. */

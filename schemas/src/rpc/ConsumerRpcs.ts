@@ -10,7 +10,8 @@ import type { Topic } from "../metadata/Topic.js"
 import { RecordOwner } from "../state/DelayedState.js"
 import { Fetch } from "./PartitionRpcs.js"
 
-const { Int, String: Text } = Schema
+const Int = Schema.Int
+const Text = Schema.String
 
 /** `elsewhere`: nothing was done, and the call may be repeated. `unavailable`: it may have been done. */
 export class ConsumerRefused extends Schema.TaggedError<ConsumerRefused>()("ConsumerRefused", {

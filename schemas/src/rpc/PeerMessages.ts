@@ -16,7 +16,9 @@ export const brokerStreamChannel = "broker/2"
 /** To and from release 0.5: the same messages, each as a plain frame. */
 export const brokerChannel = "broker/1"
 
-const { Number: Int, String: Text, optional } = Schema
+const Int = Schema.Number
+const Text = Schema.String
+const optional = Schema.optional
 const Flag = optional(Schema.Boolean)
 const Offsets = Schema.Array(Int)
 

@@ -9,7 +9,8 @@ import { kind, orLaterKinds } from "../CheckedJson.js"
 
 export const retainedChannel = "retained/1"
 
-const { Number: Int, String: Text } = Schema
+const Int = Schema.Number
+const Text = Schema.String
 
 /** Request number, tenant, filter, the lowest order key that is wanted, and the `version` of the previous page or "". */
 export const RetainedRead = Schema.Tuple(Int, Text, Text, Int, Text)

@@ -7,7 +7,8 @@ import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
-const { Int, String: Text } = Schema
+const Int = Schema.Int
+const Text = Schema.String
 
 const call = <Tag extends string, Fields extends Schema.Struct.Fields, Success extends Schema.Schema.Any>(
   tag: Tag,

@@ -4,7 +4,9 @@
 import * as Schema from "effect/Schema"
 import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 
-const { Number: Int, String: Text, optional } = Schema
+const Int = Schema.Number
+const Text = Schema.String
+const optional = Schema.optional
 
 export const RecordOwner = Schema.Struct({ user: Text, clientId: Text, external: optional(ExternalIdentity) })
 export type RecordOwner = typeof RecordOwner.Type

@@ -1,7 +1,7 @@
 /**
  * A broker loads each chunk of the bundle in one turn of its event loop, so no chunk of its start may be large.
  */
-import { readdirSync, readFileSync, statSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs"
 import { expect, it } from "vitest"
 
 const chunkBytesMax = 400_000
@@ -28,4 +28,9 @@ it("a start loads neither the other commands nor the libraries for patterns", ()
   const modules = filesOfStart().flatMap((name) => textOf(name).match(/^\/\/ \S+\.c?js$/gm) ?? [])
   expect(modules).toContain("// services/cli/dist/commands/Start.js")
   expect(modules.filter((line) => /commands\/(?!Start)|re2js|regexpp|opentelemetry/.test(line))).toEqual([])
+})
+
+it("the bundle has only the used exports of Effect's modules; `const { Int } = Schema` would keep them all", () => {
+  const names = filesOfStart().flatMap((name) => textOf(name).match(/(?<=^var )\w+(?=_exports\d* = \{\})/gm) ?? [])
+  expect(names.filter((name) => existsSync(new URL(`../../../node_modules/effect/src/${name}.ts`, import.meta.url)))).toEqual([])
 })

@@ -256,7 +256,7 @@ const memberParts = (
         })
       )
     ),
-    Layer.provideMerge(afterTurn(links)),
+    Layer.provideMerge(links),
     Layer.provide(waitsTold(waits)),
     Layer.provide(LocalPeer.layer({ nodeId: settings["node.id"] })),
     Layer.provideMerge(afterTurn(transport(settings, belonging, known, guard))),

@@ -29,7 +29,7 @@ import { nameOptions, namesQuery } from "../NameOptions.js"
 import { done, json, line, list, record } from "../Output.js"
 import { textOf } from "../TextFile.js"
 
-const { getOrUndefined: given } = Option
+const given = Option.getOrUndefined
 
 const subject = Flags.argument("subject", "name of the subject; Kafka's serializers use TOPIC-value")
 

@@ -15,7 +15,7 @@ import * as Flags from "../internal/Flags.js"
 import { done } from "../Output.js"
 import { quantityOption, time } from "../UnitOptions.js"
 
-const { getOrUndefined: given } = Option
+const given = Option.getOrUndefined
 
 const formatByExtension: Readonly<Record<string, ExportFormat>> = {
   ".parquet": "parquet",

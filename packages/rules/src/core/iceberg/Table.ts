@@ -4,7 +4,8 @@
 import * as Schema from "effect/Schema"
 import { fail } from "../Values.js"
 
-const { Int, optional } = Schema
+const Int = Schema.Int
+const optional = Schema.optional
 
 export type FieldType =
   | string
