@@ -8,7 +8,7 @@ import { existsSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, u
 import { createRequire } from "node:module"
 import { basename, dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
-import { cutEntries, cutModules, loadInSteps } from "./loadInSteps.mjs"
+import { cutEntries, cutModules, lateModules, loadInSteps } from "./loadInSteps.mjs"
 import { machineCode } from "./machineCode.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -165,7 +165,7 @@ export const bundle = async () => {
   const options = commonOptions()
   const { metafile } = await build({
     ...options,
-    plugins: [...options.plugins, withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, cutModules],
+    plugins: [...options.plugins, withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, cutModules, lateModules],
     entryPoints: [
       { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Testing.js", out: "testing" },

@@ -4,7 +4,7 @@
  * A chunk takes one turn, so the large chunks are also cut into smaller ones.
  */
 import { readFileSync, writeFileSync } from "node:fs"
-import { basename, join } from "node:path"
+import { basename, join, relative, sep } from "node:path"
 
 /**
  * esbuild puts the modules that the same entries reach into one chunk. An extra entry for each of these modules therefore separates the
@@ -13,14 +13,20 @@ import { basename, join } from "node:path"
 const cuts = [
   "node_modules/effect/dist/esm/Clock.js",
   "node_modules/effect/dist/esm/Scope.js",
-  "node_modules/effect/dist/esm/ParseResult.js",
   "packages/admin/dist/AdminApi.js",
+  "packages/amqp/dist/AmqpServer.js",
+  "packages/amqp/dist/Queues.js",
   "packages/amqp/dist/VirtualHosts.js",
-  "packages/amqp/dist/connection/AmqpConnection.js",
+  "packages/amqp/dist/internal/NodeHosts.js",
+  "packages/amqp/dist/queue/Deaths.js",
   "packages/kafka/dist/KafkaServer.js",
-  "packages/kafka/dist/Sasl.js",
+  "packages/kafka/dist/apis/DescribeConfigs.js",
+  "packages/kafka/dist/apis/Produce.js",
+  "packages/kafka/dist/internal/groups/core/ModernGroup.js",
   "packages/messaging/dist/TenantSpace.js",
-  "packages/mqtt/dist/TenantTable.js",
+  "packages/messaging/dist/bound/Streams.js",
+  "packages/mqtt/dist/codec/PacketParser.js",
+  "packages/storage/dist/MemoryEngine.js",
   "schemas/dist/metadata/MetadataCodec.js",
   "services/server/dist/Server.js"
 ]
@@ -36,6 +42,26 @@ export const cutModules = {
     build.onLoad({ filter: /./, namespace: "cut" }, ({ path }) => ({
       contents: `import "./${path}"`,
       resolveDir: build.initialOptions.absWorkingDir
+    }))
+  }
+}
+
+/**
+ * Each module that is imported on demand is an entry too, and would separate its imports into hundreds of tiny chunks, which load slowly.
+ * Outside the command line, the broker is loaded before such a module. So its entry can import the whole broker, and then separates nothing.
+ */
+export const lateModules = {
+  name: "late-modules",
+  setup: (build) => {
+    const resolveDir = build.initialOptions.absWorkingDir
+    build.onResolve({ filter: /^(\.|@effectmq\/)/ }, async ({ importer, kind, path, resolveDir: from }) => {
+      if (kind !== "dynamic-import" || /^(services.cli|node_modules)\b/.test(relative(resolveDir, importer))) return undefined
+      const { errors, path: found } = await build.resolve(path, { kind: "import-statement", resolveDir: from })
+      return errors.length > 0 ? { errors } : { path: relative(resolveDir, found).replaceAll(sep, "/"), namespace: "late" }
+    })
+    build.onLoad({ filter: /./, namespace: "late" }, ({ path }) => ({
+      contents: `import "./services/server/dist/Server.js"; export * from "./${path}"`,
+      resolveDir
     }))
   }
 }
