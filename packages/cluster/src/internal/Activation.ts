@@ -118,9 +118,11 @@ export class Activation implements ActiveGroup, LinkOwner {
       this.provideMetadata()
       const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
       for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId, gate), own)
-      // The finalizers of all controllers would make a long turn, so the event loop may turn between two controllers.
-      const pauseAtClose = Scope.addFinalizer(yield* Effect.scope, makePause())
+      // The event loop may turn between two controllers, both when they start and when their finalizers run.
+      const pause = makePause()
+      const pauseAtClose = Scope.addFinalizer(yield* Effect.scope, pause)
       for (const one of host.registrations) {
+        yield* pause
         this.values.set(one, yield* Effect.provide(one.controller(this), Context.merge(one.context, this.services)))
         yield* pauseAtClose
       }
