@@ -33,6 +33,7 @@ import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberId from "effect/FiberId"
@@ -118,6 +119,8 @@ const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) =>
 
 const make = (listening: ReadonlyArray<KafkaListener>) =>
   Effect.gen(function* () {
+    // The layers below were built without a turn of the event loop.
+    yield* nextTurn
     const network = yield* Network
     const meters = yield* Meters
     const { options } = yield* Broker.Broker
