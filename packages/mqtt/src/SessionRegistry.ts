@@ -28,7 +28,7 @@ import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { SessionTable } from "./internal/SessionTable.js"
 import { sessionSet } from "./internal/sessionSet.js"
-import { expiryOf, seenAtMs, shiftTimes } from "./internal/sessionTimes.js"
+import { expiryOf, seenAtMs, shiftTimes, willDueMsOf } from "./internal/sessionTimes.js"
 import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
 
 export type { OpenRequest, SessionSummary }
@@ -319,10 +319,8 @@ export class SessionRegistry {
     this.passIncarnation(session.incarnation)
     this.sessionsByClientId.add(session)
     this.persistent++
-    if (session.will !== undefined) {
-      session.willDueMs = (session.disconnectedAtMs || nowMs) + session.will.delaySeconds * 1000
-      this.tellWill(session)
-    }
+    session.willDueMs = willDueMsOf(session, nowMs)
+    if (session.will !== undefined) this.tellWill(session)
     this.arm(session, nowMs)
   }
 
@@ -330,15 +328,16 @@ export class SessionRegistry {
   begin(): void {
     this.begunAtMs = this.context.nowMs()
     this.advance(this.begunAtMs)
-    this.restore.whenOver(() => changeEach(this.context, this.values(), (session) => this.beginExpiry(session)))
+    if (this.size > 0) this.restore.visitWhenOver(this.context, this, (session, atMs) => this.beginExpiry(session, atMs))
   }
 
-  private beginExpiry(session: Session): void {
+  private beginExpiry(session: Session, atMs: number): void {
     if (session.disconnectedAtMs !== 0 || session.client !== undefined) return
-    const nowMs = this.context.nowMs()
     this.followClock(session)
-    session.disconnectedAtMs = nowMs
+    session.disconnectedAtMs = atMs
+    session.willDueMs ||= willDueMsOf(session, atMs)
     this.context.journal.headerChanged(session)
+    this.arm(session)
   }
 
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */

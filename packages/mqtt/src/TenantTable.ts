@@ -198,6 +198,7 @@ export class TenantTable {
    */
   close(): void {
     this.isClosed = true
+    this.restore.stop()
     this.allDisconnected.unsafeClose()
     runInSteps(this.disconnectAll())
   }

@@ -1,6 +1,10 @@
 /** A restore of a million sessions takes a minute or more, during which their clients cannot resume them. */
+import { makeSlices } from "@effectmq/messaging/makeSlices"
 import { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { expect, it, onTestFinished, vi } from "vitest"
+import type { Session } from "../src/core/Session.js"
+import type { SessionContext } from "../src/core/SessionPorts.js"
+import { RestorePeriod } from "../src/internal/RestorePeriod.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = (seconds: number) => ({ clean: false, properties: { sessionExpiryInterval: seconds } })
@@ -39,6 +43,39 @@ it.each(["during", "after"])("such a session keeps its interval through another 
   expect([world.tenant.registry.size, world.tenant.registry.queuedCount]).toEqual([1, 1])
   world.advance(1000)
   expect(world.tenant.registry.size).toBe(0)
+})
+
+it.each([false, true])("the delay of its will begins at the same time (another crash: %s)", async (crashesAgain) => {
+  const first = await MqttWorld.make()
+  const will = { topic: "gone", payload: Buffer.from("gone"), properties: { willDelayInterval: 60 } }
+  first.connect("device", { ...persistent(1000), will })
+  let world = await first.crash(0, undefined, 0)
+  world.advance(90_000)
+  world.serve()
+  world.settle()
+  // The crash takes a second.
+  if (crashesAgain) world = await world.crash()
+  world.advance(crashesAgain ? 58_000 : 59_000)
+  expect(world.tenant.registry.willsPublished).toBe(0)
+  world.advance(1000)
+  expect(world.tenant.registry.willsPublished).toBe(1)
+})
+
+it("the sessions of different tenants are visited in different turns, with the time at which the restore ended", () => {
+  const turns: Array<() => void> = []
+  const time = { afterTick: (task: () => void) => void turns.push(task) }
+  const restore = new RestorePeriod()
+  const visits: Array<number> = []
+  restore.begin()
+  for (let tenant = 0; tenant < 3; tenant++) {
+    const context = { journal: {}, nowMs: () => 200, slices: makeSlices(time), space: { time } }
+    restore.visitWhenOver(context as unknown as SessionContext<Session>, [{} as Session], (_, atMs) => visits.push(atMs))
+  }
+  restore.end(100)
+  for (const expected of [[100], [100, 100], [100, 100, 100]]) {
+    expect(visits).toEqual(expected)
+    for (const task of turns.splice(0)) task()
+  }
 })
 
 it("a will says how long the restore has delayed it", async () => {

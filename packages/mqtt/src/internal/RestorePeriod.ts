@@ -3,15 +3,18 @@
  * another group.
  *
  * A session whose disconnect was stored expires by that time [MQTT-4.1.0-2]. The others were connected when the previous activation failed,
- * and their expiry interval begins at the end of this period. Until then their `disconnectedAtMs` stays 0, in memory and in their headers, so
- * the next activation treats them in the same way if this one fails.
+ * and their expiry interval and will delay begin at the end of this period. Until then their `disconnectedAtMs` stays 0, in memory and in
+ * their headers, so the next activation treats them in the same way if this one fails.
  */
 import type { Session } from "../core/Session.js"
+import type { SessionContext } from "../core/SessionPorts.js"
+import { changeEach } from "./changeInSteps.js"
 
 export class RestorePeriod {
   /** undefined while the period lasts. */
   private untilMs: number | undefined
   private fromUptimeMs: number | undefined
+  /** One walk over the sessions of each tenant. */
   private readonly waiting: Array<() => void> = []
 
   constructor(private readonly uptimeMs: () => number = () => 0) {}
@@ -22,13 +25,36 @@ export class RestorePeriod {
 
   end(nowMs: number): void {
     this.untilMs = nowMs
-    for (const task of this.waiting.splice(0)) task()
+    this.walkNext()
   }
 
-  /** Runs the task at once unless the period lasts. */
-  whenOver(task: () => void): void {
-    if (this.fromUptimeMs !== undefined && this.untilMs === undefined) this.waiting.push(task)
-    else task()
+  /** Drops the walks that have not begun. */
+  stop(): void {
+    this.waiting.length = 0
+  }
+
+  /**
+   * Visits a tenant's sessions with the time at which the period ended, or at once and with the current time if it does not last.
+   * Tenants that have waited go one after another, because each walk begins with many steps and no pause.
+   */
+  visitWhenOver(
+    context: SessionContext<Session>,
+    sessions: { values(): Iterator<Session> },
+    visit: (session: Session, atMs: number) => void
+  ): void {
+    const waits = this.fromUptimeMs !== undefined && this.untilMs === undefined
+    const step = (session: Session) => {
+      // Reading the clock notices a correction, which also shifts `untilMs`.
+      const nowMs = context.nowMs()
+      visit(session, waits ? (this.untilMs ?? nowMs) : nowMs)
+    }
+    if (!waits) return changeEach(context, sessions.values(), step)
+    const done = () => context.space.time.afterTick(() => this.walkNext())
+    this.waiting.push(() => changeEach(context, sessions.values(), step, done))
+  }
+
+  private walkNext(): void {
+    this.waiting.shift()?.()
   }
 
   clockSet(byMs: number): void {
@@ -37,7 +63,7 @@ export class RestorePeriod {
 
   /** Whether the session is a restored one whose will became due before the group could publish it. */
   isOverdue({ connectedAtMs, willDueMs }: Session): boolean {
-    return connectedAtMs === 0 && willDueMs <= (this.untilMs ?? willDueMs)
+    return connectedAtMs === 0 && (this.untilMs === undefined || (willDueMs !== 0 && willDueMs <= this.untilMs))
   }
 
   /** Measures how long a will has waited: from now on, or from the activation if it `isOverdue`. */

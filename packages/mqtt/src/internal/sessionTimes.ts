@@ -10,6 +10,13 @@ export const seenAtMs = ({ connectedAtMs, createdAtMs }: Session): number => Mat
 export const expiryOf = ({ disconnectedAtMs, expirySeconds }: Session, nowMs: number): number =>
   expirySeconds === neverExpires ? Number.POSITIVE_INFINITY : (disconnectedAtMs || nowMs) + expirySeconds * 1000
 
+/** For a restored session. 0 if it has no will, or if the will's delay has not begun (see `RestorePeriod`). */
+export const willDueMsOf = ({ disconnectedAtMs, will }: Session, nowMs: number): number => {
+  if (will === undefined) return 0
+  if (disconnectedAtMs !== 0) return disconnectedAtMs + will.delaySeconds * 1000
+  return will.delaySeconds === 0 ? nowMs : 0
+}
+
 /** The clock was set by `byMs`. A session without a client, and its will, keep as much time as they had left. */
 export const shiftTimes = (
   session: Session,
