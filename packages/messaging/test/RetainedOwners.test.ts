@@ -274,17 +274,20 @@ it("can be removed after a restart in an outage, which replays the removals from
   on.say(2, Date.now() - hourMs)
   await on.stop(2)
   await on.send(1, "during", "", { retain: true, atMs: Date.now() - hourMs / 2 })
-  await on.stop(1)
-  await on.start(1)
   // The group returns too briefly for a handover, so its new fence does not count.
   on.say(2, undefined)
   on.say(2, Date.now())
+  await on.stop(1)
+  await on.start(1)
   const { retained } = on.space(1)
   peersOf(on, 1).router.removals.storeBytesMax = 1000
   expect(retained.removals?.isFull).toBe(false)
   retained.sweep()
   await on.send(1, "after", "", { retain: true })
   expect(Array.from(retained.contents(), ([topic]) => topic)).toEqual(["during", "after"])
+  on.say(2, undefined)
+  await on.start(2)
+  await eventually(() => expect((on.space(1).peers as TenantPeers).store.incompleteSinceMs).toBeUndefined())
 })
 
 it("count the refused removals of wills and delayed messages, and can be removed once the failed node is", async () => {

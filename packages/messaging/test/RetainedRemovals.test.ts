@@ -80,3 +80,28 @@ it("the stores of a process share one limit, and forget removals only when no ol
   for (let round = 0; round < 20; round++) for (const store of stores) store.trim()
   expect(budget.sizeBytes).toBeLessThan(64 * 1024 * 1024)
 })
+
+it("a removal that cannot be refused displaces the oldest ones beyond 128 MiB", () => {
+  const retained = open()
+  const removals = retained.removals as Removals
+  removals.share(new RemovalBudget(), () => "outage")
+  removals.add("oldest", 1)
+  for (let at = 0; at < 128; at++) removals.add({ length: 1024 * 1024 } as string, 1)
+  expect([retained.replace(message("", 20), () => {}), removals.atMs("oldest")]).toEqual([false, 1])
+  expect(retained.replace(message("", 20), () => {}, false)).toBe(true)
+  expect([removals.atMs("oldest"), removals.atMs("t")]).toEqual([undefined, 20])
+})
+
+it("the deletion of an old message is remembered through an outage, and removes no newer message", () => {
+  const retained = open()
+  const budget = Object.assign(new RemovalBudget(), { storeBytesMax: 0 })
+  const outageSinceMs = () => 15
+  retained.removals?.share(budget, () => "outage", outageSinceMs)
+  retained.publish(message("old", 10), undefined)
+  retained.delete("t")
+  retained.sweep()
+  retained.merge(changes(message("old", 10)), true)
+  expect(valueOf(retained)).toBeUndefined()
+  retained.merge(changes(message("of a new tenant", 20)), true)
+  expect(valueOf(retained)).toBe("of a new tenant")
+})

@@ -16,8 +16,8 @@ import { Message } from "../src/Message.js"
 import { appendMessage } from "../src/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
 
-const messageOf = (topic: string, text: string, qos: 0 | 1 = 1) =>
-  new Message(topic, Buffer.from(text), 0, text.length, qos, true, undefined, 1, 0, "device", undefined)
+const messageOf = (topic: string, text: string) =>
+  new Message(topic, Buffer.from(text), 0, text.length, 1, true, undefined, 1, 0, "device", undefined)
 
 it("a will does not replace the later state of its device after the owner has needed three minutes to open", () => {
   const time = new ManualTime()
@@ -53,33 +53,30 @@ it("remembers as many topics as the tenant has stored", () => {
 })
 
 it.each([
-  [true, 1, { refused: [1] }],
-  [false, 0, { refused: [1] }],
-  [false, 1, { failure: { reason: "full" } }]
-] as const)(
-  "a caller must not acknowledge a refused removal (reads refusals: %s, QoS %s)",
-  (readsRefusedRemovals, qos, answer) => {
-    const time = new ManualTime()
-    const shard = new ManualShard()
-    const retained = Effect.runSync(Retained.open(shard, time, { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true))
-    retained.removals?.share(Object.assign(new RemovalBudget(), { storeBytesMax: 0 }), () => "outage")
-    const withStore = (_: string, use: (store: Retained) => void) => use(retained)
-    const parts = { time, pages: new RetainedPages("start", time), order: new WriteOrder(time), layoutId: "", withStore }
-    const answers: Array<unknown> = []
-    const stream = { send: (frame: Buffer) => answers.push(decodeFrame(frame).header), hold: () => () => {} }
-    const builder = new RecordBatchBuilder()
-    appendMessage(builder, messageOf("state", "online"))
-    appendMessage(builder, messageOf("state", "", qos))
-    const header = {
-      is: "write",
-      number: 1,
-      tenant: "default",
-      layout: "",
-      ...(readsRefusedRemovals && { readsRefusedRemovals })
-    } as const
-    new RetainedHost(stream as unknown as NodeStream, parts, new Set()).onFrame(encodeFrame(header, builder.finish()))
-    time.endTick()
-    shard.commit()
-    expect(answers).toMatchObject([answer])
-  }
-)
+  [true, { refused: [1] }, "online"],
+  [false, {}, undefined]
+] as const)("a removal is refused only if its caller reads refusals (%s)", (readsRefusedRemovals, answer, state) => {
+  const time = new ManualTime()
+  const shard = new ManualShard()
+  const retained = Effect.runSync(Retained.open(shard, time, { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true))
+  retained.removals?.share(Object.assign(new RemovalBudget(), { storeBytesMax: 0 }), () => "outage")
+  const withStore = (_: string, use: (store: Retained) => void) => use(retained)
+  const parts = { time, pages: new RetainedPages("start", time), order: new WriteOrder(time), layoutId: "", withStore }
+  const answers: Array<unknown> = []
+  const stream = { send: (frame: Buffer) => answers.push(decodeFrame(frame).header), hold: () => () => {} }
+  const builder = new RecordBatchBuilder()
+  appendMessage(builder, messageOf("state", "online"))
+  appendMessage(builder, messageOf("state", ""))
+  const header = {
+    is: "write",
+    number: 1,
+    tenant: "default",
+    layout: "",
+    ...(readsRefusedRemovals && { readsRefusedRemovals })
+  } as const
+  new RetainedHost(stream as unknown as NodeStream, parts, new Set()).onFrame(encodeFrame(header, builder.finish()))
+  time.endTick()
+  shard.commit()
+  expect(answers).toEqual([{ is: "written", number: 1, ...answer }])
+  expect(retained.get("state")?.message.payload.toString()).toBe(state)
+})

@@ -8,6 +8,7 @@
  * | `history` | the history of the shard group when that name was given |
  * | `filter/<node>/<filter>` | the end offsets of the log when that node reported the subscription |
  * | `outage/<node>` | identifies the outage of that node during which its filters were stored |
+ * | `incomplete` | the time since when some node has been offline or has not handed over its retained messages |
  * | `position/<node>` | the next offsets that the node wants |
  * | `copied/<node>` | `Copied` |
  * | `heard` | offsets in this node's log: messages that have arrived from other nodes since `heard/<node>` was written are stored from here on |
@@ -40,6 +41,6 @@ export const peerStateSchema = (key: string): Schema.Schema<unknown> => {
   if (key === "log" || key === "history" || key.startsWith("outage/")) return Schema.String as Schema.Schema<unknown>
   if (key.startsWith("copied/")) return Copied as Schema.Schema<unknown>
   if (key.startsWith("heard/")) return Heard as Schema.Schema<unknown>
-  if (key.startsWith("will/")) return Schema.Number as Schema.Schema<unknown>
+  if (key === "incomplete" || key.startsWith("will/")) return Schema.Number as Schema.Schema<unknown>
   return /^(heard$|filter\/|position\/)/.test(key) ? (Offsets as Schema.Schema<unknown>) : Schema.Unknown
 }

@@ -2,6 +2,7 @@
  * When retained messages were removed. Without it, an older copy that a returning shard group sends would bring one back.
  *
  * Invariant: no removal is forgotten while an older copy may arrive. At a limit, clients' further removals are refused instead.
+ * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused. See `makeRoom`.
  */
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 
@@ -47,6 +48,7 @@ export class Removals {
   private neededSinceMs: () => number = () => 0
   /** No removal is older than this. */
   private atMsMin = Number.POSITIVE_INFINITY
+  private lastBackdatedAtMs = Number.NEGATIVE_INFINITY
 
   /** Counts the removals against the budget of the process, until the result is called. An outage needs none from before `neededSinceMs`. */
   share(budget: RemovalBudget, need: () => RemovalNeed, neededSinceMs = () => 0): () => void {
@@ -76,7 +78,17 @@ export class Removals {
     this.atMsByTopic.set(topic, newestMs)
     this.atMsMin = Math.min(this.atMsMin, newestMs)
     this.count(entryBytes + topic.length)
-    if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.shrinkTo(this.sizeBytes - stepBytes)
+    if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.makeRoom()
+  }
+
+  /** Forgets the oldest removals of a store that has more than `unneededBytesMax`, even if they are needed. */
+  makeRoom(): void {
+    if (this.sizeBytes > unneededBytesMax) this.shrinkTo(this.sizeBytes - stepBytes)
+  }
+
+  /** A removal that was made at `nowMs` has an earlier time. If an outage needs it, times no longer tell which removals are outdated. */
+  noteBackdated(nowMs: number): void {
+    this.lastBackdatedAtMs = nowMs
   }
 
   /** Takes one step towards the usual size, unless the removals are still needed. */
@@ -98,7 +110,7 @@ export class Removals {
 
   /** A replay or a handover also brings the removals from before the outage. */
   private mayHaveOutdated(): boolean {
-    return this.atMsMin < this.neededSinceMs()
+    return Math.max(this.atMsMin, this.lastBackdatedAtMs) < this.neededSinceMs()
   }
 
   /** Takes one step. The map is not in the order of time, because a handover adds old removals behind new ones. */

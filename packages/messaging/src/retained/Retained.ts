@@ -203,18 +203,24 @@ export class Retained {
 
   /** Removes a topic's message by hand; answers whether there was one. */
   delete(topic: string): boolean {
-    if (!this.remove(topic, this.entries.get(topic)?.publishedAtMs)) return false
-    if (!isNodeFigure(topic)) this.table.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
+    if (!this.removeCurrent(topic)) return false
+    if (!isNodeFigure(topic)) this.removals?.noteBackdated(this.time.nowMs())
     return true
   }
 
   // --- in a cluster
 
-  /** Stores a publish as the owner of its topic, whatever the publisher's clock says. `done` is always called. False if a limit refuses it. */
-  replace(message: Message, done: (error: StorageError | undefined) => void): boolean {
+  /**
+   * Stores a publish as the owner of its topic, whatever the publisher's clock says. `done` is always called. False if a limit refuses it.
+   * If `mayRefuse` is false, a removal is always stored.
+   */
+  replace(message: Message, done: (error: StorageError | undefined) => void, mayRefuse = true): boolean {
     if (this.refusesRemoval(message)) {
-      done(undefined)
-      return false
+      if (mayRefuse) {
+        done(undefined)
+        return false
+      }
+      this.removals?.makeRoom()
     }
     const { refusedCount } = this
     if (!this.publish(this.asOwnersNewest(message), done)) done(undefined)
@@ -371,7 +377,7 @@ export class Retained {
       const entry = this.swept.next(1)
       if (entry === undefined) continue
       if (!entry.isExpired(nowMs)) this.noteExpiry(entry)
-      else if (this.delete(entry.topic)) removed++
+      else if (this.removeCurrent(entry.topic)) removed++
     }
     return removed
   }
@@ -454,6 +460,13 @@ export class Retained {
 
   private noteExpiry({ expiresAtMs }: KeptMessage): void {
     if (expiresAtMs !== 0 && expiresAtMs < this.expiresAtMsMin) this.expiresAtMsMin = expiresAtMs
+  }
+
+  /** The removal gets the time of the message, because another group may have a newer one that must stay. */
+  private removeCurrent(topic: string): boolean {
+    if (!this.remove(topic, this.entries.get(topic)?.publishedAtMs)) return false
+    if (!isNodeFigure(topic)) this.table.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
+    return true
   }
 
   /** `atMs`: copies that are no newer stay out from now on. */

@@ -240,6 +240,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
     space.peers = tenant
     this.tenantsByName.set(space.tenant, tenant)
+    this.retained?.opened(tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
     if (announced === undefined) for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant)
     else if (announced.log !== store.log) for (const link of this.outbound) link.close("a log has a new name")

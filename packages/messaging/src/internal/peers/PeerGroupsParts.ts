@@ -31,6 +31,7 @@ export interface OutgoingLink {
 export interface GroupRetained {
   /** Every online group has handed over its retained messages. */
   readonly isSettled: boolean
+  opened(tenant: TenantPeers): void
   of(tenant: TenantPeers): RetainedOwners | undefined
   forget(tenant: TenantPeers): void
   tick(): void

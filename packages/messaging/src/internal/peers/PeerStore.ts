@@ -102,6 +102,15 @@ export class PeerStore {
     this.replace(outageKey(groupId), outage)
   }
 
+  /** Since when some group has been offline or has not handed over its retained messages. */
+  get incompleteSinceMs(): number | undefined {
+    return this.found.get("incomplete") as number | undefined
+  }
+
+  set incompleteSinceMs(sinceMs: number | undefined) {
+    this.replace("incomplete", sinceMs)
+  }
+
   copied(groupId: number): Copied | undefined {
     return this.found.get(copiedKey(groupId)) as Copied | undefined
   }

@@ -79,7 +79,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     readonly index: number,
     private readonly peers: TenantHost,
     private readonly table: PeerTable,
-    private readonly store: PeerStore,
+    readonly store: PeerStore,
     /** Messages of other groups' logs that this group's log has after the position that `PeerStore.heard` names. */
     private readonly found: ReadonlyArray<PeerOrigin>
   ) {

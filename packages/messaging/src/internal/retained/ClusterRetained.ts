@@ -78,7 +78,10 @@ export class ClusterRetained {
   private ticks = 0
   private unsettledAtTick = 0
   private hasOutage = false
-  /** Since when some group has been offline or has not handed over. A group that returns only briefly does not change this time. */
+  /**
+   * Since when some group has been offline or has not handed over. A group that returns only briefly does not change this time.
+   * The metadata forget the earlier fence of such a group, so every open tenant stores the time during an outage.
+   */
   private incompleteSinceMs = Number.POSITIVE_INFINITY
   /** The dropped writes that are not logged yet, and the last of them. */
   private drops: { readonly count: number; readonly tenant: string; readonly topic: string; readonly why: string } | undefined
@@ -107,6 +110,11 @@ export class ClusterRetained {
     let owners = this.ownersByTenant.get(tenant)
     if (owners === undefined) this.ownersByTenant.set(tenant, (owners = this.ownersOf(tenant)))
     return owners
+  }
+
+  opened({ store }: TenantPeers): void {
+    this.incompleteSinceMs = Math.min(this.incompleteSinceMs, store.incompleteSinceMs ?? Number.POSITIVE_INFINITY)
+    if (this.hasOutage) store.incompleteSinceMs = this.incompleteSinceMs
   }
 
   /** The tenant is retired, and has no retained messages here. */
@@ -141,7 +149,7 @@ export class ClusterRetained {
   /** `sinceMs` is undefined if every group is online. */
   followOutage(sinceMs: number | undefined): void {
     this.hasOutage = sinceMs !== undefined
-    if (sinceMs !== undefined) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, sinceMs)
+    if (sinceMs !== undefined) this.storeIncompleteSince(Math.min(this.incompleteSinceMs, sinceMs))
   }
 
   calls(groupId: number): boolean {
@@ -167,7 +175,7 @@ export class ClusterRetained {
     this.order.tick()
     this.ticks++
     if (!this.isSettled) this.incompleteSinceMs = Math.min(this.incompleteSinceMs, this.time.nowMs())
-    else if (!this.hasOutage) this.incompleteSinceMs = Number.POSITIVE_INFINITY
+    else if (!this.hasOutage && Number.isFinite(this.incompleteSinceMs)) this.storeIncompleteSince(undefined)
     this.warnOfDrops()
     if (!this.isSettled && this.ticks === this.unsettledAtTick + settleTicks) this.readers.wakeAll()
   }
@@ -210,6 +218,11 @@ export class ClusterRetained {
     writes.forEach((write, index) => {
       this.answered(write, tooLarge?.includes(index) === true ? oversized : error, refused?.includes(index) === true)
     })
+  }
+
+  private storeIncompleteSince(sinceMs: number | undefined): void {
+    this.incompleteSinceMs = sinceMs ?? Number.POSITIVE_INFINITY
+    for (const { store } of this.peers.tenants()) store.incompleteSinceMs = sinceMs
   }
 
   private isAnyGroupStarting(): boolean {

@@ -10,7 +10,6 @@ import { Fifo } from "@effectmq/queues/core/Fifo"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
-import { tooManyRemovals } from "../Removals.js"
 import type { Written } from "./RetainedCaller.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
 import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
@@ -90,30 +89,27 @@ export class RetainedHost implements NodeLinkHandler {
   ): void {
     const { groupId = -1, number, readsRefusedRemovals = false, readsTooLarge = false, tenant, waitedMs = 0 } = header
     const origin = { groupId, waitedMs: waitedMs + heldMs }
+    // An older caller would acknowledge a refused removal to a client of MQTT 3.1.1.
+    const mayRefuse = readsRefusedRemovals
     const refused: Array<number> = []
     const tooLarge: Array<number> = []
     let open = 1
     let failure: StorageError | undefined
-    let refusal: StorageError | undefined
     const done = (error: StorageError | undefined) => {
       failure ??= error
-      if (--open === 0)
-        this.written(number, failure ?? refusal, { refused: unlessEmpty(refused), tooLarge: unlessEmpty(tooLarge) })
+      if (--open === 0) this.written(number, failure, { refused: unlessEmpty(refused), tooLarge: unlessEmpty(tooLarge) })
     }
     readMessages(batch, undefined, (message, index) => {
       open++
       // An overtaken publish is answered once the later one is durable.
-      if (!this.parts.order.admit(tenant, retained, message, origin)) return retained.whenDurable(done)
+      if (!this.parts.order.admit(tenant, retained, message, origin, mayRefuse)) return retained.whenDurable(done)
       const stored = (error: StorageError | undefined) => {
         // An older caller would ignore the list and acknowledge the message, so its whole batch fails.
         if (error?.reason !== "too-large" || !readsTooLarge) return done(error)
         tooLarge.push(index)
         done(undefined)
       }
-      if (retained.replace(message, stored)) return
-      refused.push(index)
-      // An older caller would acknowledge a refused removal to a client of MQTT 3.1.1, so its whole batch fails.
-      if (!readsRefusedRemovals && message.qos > 0 && message.payloadEnd === message.payloadStart) refusal = tooManyRemovals
+      if (!retained.replace(message, stored, mayRefuse)) refused.push(index)
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
