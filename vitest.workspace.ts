@@ -81,6 +81,18 @@ const isInTier = (path: string): boolean => {
   return isExtendedRun ? isExtendedSuite(path) : isFull || isNamed || isQuickSuite(path)
 }
 
+/**
+ * Most brokers and commands that tests start live for seconds, and V8 would spend a quarter of their processor time on optimising code that
+ * hardly runs again. With these flags it optimises later, inlines less and collects less often. They slow the main thread down, so the
+ * suites that run alone do without them, and so does every run at full size.
+ */
+const shortLivedFlags = [
+  "--interrupt-budget=400000",
+  "--max-inlined-bytecode-size-cumulative=100",
+  "--min-semi-space-size=16",
+  "--initial-old-space-size=128"
+]
+
 const project = ({ name, folders, testMs, alone = false }: Group) => ({
   plugins: isCompiled ? [compiledFiles] : [],
   resolve: { conditions },
@@ -90,7 +102,8 @@ const project = ({ name, folders, testMs, alone = false }: Group) => ({
     root,
     include: folders.map((folder) => `${folder}/**/*.test.ts`),
     exclude: ["**/node_modules/**", "**/dist/**", ...folders.flatMap(suitesBelow).filter((path) => !isInTier(path))],
-    setupFiles: ["test/support/measureFile.ts", "test/support/seedProperties.ts"],
+    setupFiles: ["test/support/measureFile.ts", "test/support/patientWaits.ts", "test/support/seedProperties.ts"],
+    env: isFull || alone ? {} : { TEST_NODE_FLAGS: shortLivedFlags.join(" ") },
     environment: "node" as const,
     pool: "forks" as const,
     poolOptions: { forks: { singleFork: alone, isolate: false } },

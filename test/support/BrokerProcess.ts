@@ -17,6 +17,8 @@ import { until } from "./Until.js"
 const bin = fileURLToPath(new URL("../../services/cli/bin/effectmq.js", import.meta.url))
 const built = fileURLToPath(new URL("../../services/cli/dist/main.js", import.meta.url))
 const isMosquitto = process.env.EFFECTMQ_TEST_BROKER === "mosquitto"
+/** vitest.workspace.ts sets these flags. */
+const nodeFlags = process.env.TEST_NODE_FLAGS?.split(" ") ?? []
 
 export type Settings = Readonly<Record<string, string | number | boolean>>
 
@@ -103,6 +105,8 @@ const accepts = (port: number): Promise<boolean> =>
 
 const outputMax = 200_000
 
+export const startMsMax = 60_000
+
 export class BrokerProcess {
   /** What the process said so far, both streams, the newest part. */
   output = ""
@@ -188,7 +192,7 @@ export class BrokerProcess {
       child.on("close", (code, signal) => done(code ?? signal ?? "unknown"))
     })
     const ready = () => (isMosquitto ? accepts(this.port) : answersReady(this.host, this.adminPort))
-    await until(async () => this.hasExited || (await ready()), "the broker is ready", 60_000)
+    await until(async () => this.hasExited || (await ready()), "the broker is ready", startMsMax)
     if (this.hasExited) throw new Error(`the broker ended instead of starting:\n${this.output}`)
   }
 
@@ -229,7 +233,10 @@ export class BrokerProcess {
 
   /** Runs the `effectmq` command against this broker. */
   command(...args: ReadonlyArray<string>): Promise<CommandResult> {
-    const child = spawn(process.execPath, [bin, ...args], { stdio: ["ignore", "pipe", "pipe"], env: this.environment() })
+    const child = spawn(process.execPath, [...nodeFlags, bin, ...args], {
+      stdio: ["ignore", "pipe", "pipe"],
+      env: this.environment()
+    })
     let stdout = ""
     let stderr = ""
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
@@ -298,7 +305,10 @@ export class BrokerProcess {
   }
 
   private effectmq(more: Settings): [string, Array<string>] {
-    return [process.execPath, [this.bin ?? bin, "start", ...(this.options.startArguments ?? []), ...this.settingsFlags(more)]]
+    return [
+      process.execPath,
+      [...nodeFlags, this.bin ?? bin, "start", ...(this.options.startArguments ?? []), ...this.settingsFlags(more)]
+    ]
   }
 
   private mosquitto(): [string, Array<string>] {

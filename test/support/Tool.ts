@@ -78,10 +78,11 @@ export class Tool {
   }
 
   /** Waits until the output matches. */
-  async says(pattern: RegExp): Promise<void> {
+  async says(pattern: RegExp, limitMs?: number): Promise<void> {
     await until(
       () => pattern.test(this.stdout) || pattern.test(this.stderr) || this.code !== undefined,
-      () => `output ${pattern}; there is: ${this.stdout}${this.stderr}`
+      () => `output ${pattern}; there is: ${this.stdout}${this.stderr}`,
+      limitMs
     )
     if (!pattern.test(this.stdout) && !pattern.test(this.stderr)) {
       throw new Error(`ended with ${this.code} before saying ${pattern}: ${this.stderr}${this.stdout}`)

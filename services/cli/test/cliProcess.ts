@@ -10,6 +10,9 @@ import { fileURLToPath } from "node:url"
 
 export const bin = fileURLToPath(new URL("../bin/effectmq.js", import.meta.url))
 
+/** vitest.workspace.ts sets these flags. */
+const nodeFlags = process.env.TEST_NODE_FLAGS?.split(" ") ?? []
+
 /** What the process inherits: nothing of ours, and no extra root certificates, which slow every start of Node 20. */
 const cleanEnvironment = (): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(EFFECTMQ_|VITEST|NODE_EXTRA_CA_CERTS$)/.test(name)))
@@ -26,7 +29,7 @@ export interface RunOptions {
 }
 
 export const launch = (parameters: ReadonlyArray<string>, environment: Readonly<Record<string, string>> = {}): ChildProcess =>
-  spawn(process.execPath, [bin, ...parameters], {
+  spawn(process.execPath, [...nodeFlags, bin, ...parameters], {
     env: { ...cleanEnvironment(), NO_COLOR: "1", ...environment },
     stdio: ["pipe", "pipe", "pipe"]
   })
