@@ -189,7 +189,8 @@ it("refuses invalid requests, releases the nodes of a failed backup, and outlast
   download.abort()
   await until(
     async () => (await first.command("backup", target, ...nodeFlags(nodes))).code === 0,
-    "all nodes accept another backup"
+    "all nodes accept another backup",
+    waitMsMax
   )
   // No coordinator calls node 2, and its client hangs up.
   await until(async () => (await cluster.call(2, "GET", "backup?backupId=a", undefined, 500)).status === 0, "node 2 waits")

@@ -19,7 +19,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import { Kafka, logLevel } from "kafkajs"
-import { expect, it, onTestFinished } from "vitest"
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { adminOf, producerAt, reaches, webhookServer } from "../support/Pipelines.js"
 import { startInProcess } from "./broker.js"
@@ -34,8 +34,7 @@ const emptyDirectory = () => {
 }
 
 /** A data directory whose metadata say that a node of that release ran it last. */
-const directoryOf = async (version: string) => {
-  const folder = emptyDirectory()
+const directoryOf = async (version: string, folder = emptyDirectory()) => {
   const store = Layer.merge(SqliteRaftStore.layer({ filename: join(folder, "raft.sqlite") }), PrometheusMeters.layerMemory)
   const metadata = MetadataStore.layer({ node: { nodeId: 1, name: "old", version, addresses: [], roles: ["meta", "broker"] } })
   const removeLevel = Definitions.change(defaultTenant, [Definitions.remove(compatibilityLevel, compatibilityLevelName)])
@@ -247,23 +246,31 @@ it("the JSON columns of an export keep their form until level 6", async () => {
   expect(await exported()).toEqual({ a: "1970-01-04" })
 })
 
-it("the processes of a 0.6.0 node serve Kafka only after the command has raised the level and the node has restarted", async () => {
-  const settings = { "cluster.rpc.port": await freePort(), "node.warmUp": false }
-  const dataDir = await directoryOf("0.6.0")
-  const broker = await BrokerProcess.start({ dataDir, settings, hasAllProtocols: true, startArguments: ["--processes", "2"] })
-  onTestFinished(() => broker.remove())
-  await expect.poll(() => broker.output).toContain("only the first process serves Kafka")
-  const { stdout } = await broker.command("doctor")
-  expect(stdout).toMatch(/^ok +compatibility +The compatibility level is 1 of /m)
-  expect(stdout.replace(/\s+/g, " ")).toContain("kafka.processPortStep changes from 0 to 100 at the next start")
-  expect((await broker.command("cluster", "compatibility", "raise")).stdout).toContain(`from 1 to ${newestLevel}`)
-  await broker.stop()
-  await broker.start()
-  const shown = await broker.command("cluster", "compatibility", "show", "--json")
-  expect(JSON.parse(shown.stdout)).toEqual({ level: newestLevel, newestLevel, pending: [] })
-  const admin = new Kafka({ brokers: [`127.0.0.1:${broker.kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
-  onTestFinished(() => admin.disconnect())
-  await expect.poll(async () => (await admin.describeCluster()).brokers.length).toBe(2)
+describe("the processes of a 0.6.0 node", () => {
+  let broker: BrokerProcess
+
+  beforeAll(async () => {
+    const settings = { "cluster.rpc.port": await freePort(), "node.warmUp": false }
+    broker = await BrokerProcess.prepare({ settings, hasAllProtocols: true, startArguments: ["--processes", "2"] })
+    await directoryOf("0.6.0", broker.dataDir)
+    await broker.start()
+  })
+  afterAll(() => broker.remove())
+
+  it("serve Kafka only after the command has raised the level and the node has restarted", async () => {
+    await expect.poll(() => broker.output).toContain("only the first process serves Kafka")
+    const { stdout } = await broker.command("doctor")
+    expect(stdout).toMatch(/^ok +compatibility +The compatibility level is 1 of /m)
+    expect(stdout.replace(/\s+/g, " ")).toContain("kafka.processPortStep changes from 0 to 100 at the next start")
+    expect((await broker.command("cluster", "compatibility", "raise")).stdout).toContain(`from 1 to ${newestLevel}`)
+    await broker.stop()
+    await broker.start()
+    const shown = await broker.command("cluster", "compatibility", "show", "--json")
+    expect(JSON.parse(shown.stdout)).toEqual({ level: newestLevel, newestLevel, pending: [] })
+    const admin = new Kafka({ brokers: [`127.0.0.1:${broker.kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
+    onTestFinished(() => admin.disconnect())
+    await expect.poll(async () => (await admin.describeCluster()).brokers.length).toBe(2)
+  })
 })
 
 it("a composition on disk keeps the defaults of its directory", async () => {

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { fileURLToPath } from "node:url"
-import { freePort } from "../support/BrokerProcess.js"
+import { freePort, startMsMax } from "../support/BrokerProcess.js"
 import { Tool } from "../support/Tool.js"
 
 export const root = fileURLToPath(new URL("../../", import.meta.url))
@@ -67,18 +67,18 @@ export class Project {
   }
 
   /** Starts a broker on the project's data directory, by the command line that was installed. */
-  start(mqttPort = 0): Tool {
+  start(mqttPort = 0, { warmsUp = false } = {}): Tool {
     const others = ["mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.enabled=false`)
-    const settings = [...others, `mqtt.tcp.port=${mqttPort}`, "admin.http.port=0"]
+    const settings = [...others, `mqtt.tcp.port=${mqttPort}`, "admin.http.port=0", `node.warmUp=${warmsUp}`]
     return this.effectmq("start", "--data-dir", join(this.folder, "data"), ...settings.flatMap((setting) => ["--set", setting]))
   }
 
   /** Starts a broker, and has it deliver a message. It uses the prebuilt SQLite library, because the project has no compiler. */
   async serves(): Promise<string> {
     const port = await freePort()
-    const broker = this.start(port)
+    const broker = this.start(port, { warmsUp: true })
     try {
-      await broker.says(/ serves /)
+      await broker.says(/ serves /, startMsMax)
       await broker.says(/http:\/\/127\.0\.0\.1:\d+/)
       await broker.says(/@photostructure\/sqlite/)
       const [admin = ""] = /http:\/\/127\.0\.0\.1:\d+/.exec(broker.stdout) ?? []

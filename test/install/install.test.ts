@@ -45,14 +45,26 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   const tarball = (name: string) =>
     join(tarballs, readdirSync(tarballs).find((file) => new RegExp(`^${name}-\\d`).test(file)) ?? name)
 
-  it("one tarball gives a broker that delivers, runs the code of the manual, and has every promised path and licence", async () => {
-    await project.install(tarball("effectmq"), ...toolsOfManual)
-    expect(await project.serves()).toBe("hello")
-    expect(project.mcpTools()).toContain("doctor")
-    await checkLauncher(project)
-    await checkManual(project)
-    await checkPromisedPaths(project)
-    checkNotices(project)
+  describe("one tarball", () => {
+    let installed: Project
+    beforeAll(async () => {
+      installed = new Project()
+      await installed.install(tarball("effectmq"), ...toolsOfManual)
+    })
+    afterAll(() => installed.remove())
+
+    it("gives a broker that delivers", async () => {
+      expect(await installed.serves()).toBe("hello")
+      expect(installed.mcpTools()).toContain("doctor")
+      await checkLauncher(installed)
+    })
+
+    it("runs the code of the manual", () => checkManual(installed))
+
+    it("has every promised path and licence", async () => {
+      await checkPromisedPaths(installed)
+      checkNotices(installed)
+    })
   })
 
   it.runIf(isFull)("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {

@@ -62,4 +62,4 @@ it("a node with damaged shards rebuilds its lost Raft store, although a group ma
   await start(3)
   expect(readdirSync(dataDir)).toContain("raft.sqlite")
   expect(readdirSync(join(dataDir, "shards", "damaged"))).toContain("catalog")
-}, 20_000)
+})

@@ -40,7 +40,10 @@ describe.skipIf(isStandIn || isGuest)("admission", () => {
     await scene.admin("PUT", "/users/witness", { password })
     await scene.admin("PUT", "/roles/staff", {})
     await scene.admin("POST", "/acl/rules", { effect: "allow", action: "all", filter: "#", who: { role: "staff" }, position: 10 })
-    for (const tenant of ["acme", "other"]) await scene.admin("PUT", `/tenants/${tenant}`, {})
+    for (const tenant of ["acme", "other"]) {
+      await scene.admin("PUT", `/tenants/${tenant}`, {})
+      await scene.admin("PUT", `/password-policy?tenant=${tenant}`, { hashCost: 4 })
+    }
   })
   afterAll(() => scene?.stop())
 

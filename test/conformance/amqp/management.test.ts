@@ -33,6 +33,8 @@ describe("the management API", () => {
     broker = await BrokerProcess.start({ hasAllProtocols: true, settings: { "admin.token": token } })
     port = await managementPort(broker, token)
     admin = managementClient(port, `anybody:${token}`)
+    const cheapHashes = { method: "PUT", headers: { authorization: `Bearer ${token}` }, body: JSON.stringify({ hashCost: 4 }) }
+    expect((await fetch(`${broker.adminUrl}/api/v1/password-policy`, cheapHashes)).status).toBe(200)
   })
   afterAll(() => broker?.remove())
 

@@ -81,6 +81,7 @@ beforeAll(async () => {
   port = await freePort()
   broker = await BrokerProcess.start({ settings: { "kafka.tcp.port": port, "auth.defaultAcl": "deny", "log.level": "info" } })
   await admin("PUT", "/tenants/other", {})
+  for (const tenant of ["default", "other"]) await admin("PUT", `/password-policy?tenant=${tenant}`, { hashCost: 4 })
   await admin("PUT", "/users/root", { password: "secret", superuser: true })
   await admin("PUT", "/users/root?tenant=other", { password: "secret", superuser: true })
   await admin("PUT", "/users/rotated", { password: "secret" })

@@ -246,63 +246,79 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     await target.shows("e", /"skipped":[1-9]/)
   })
 
-  it("stops a topic that was created again, or restored, whether it is shorter now or has grown since", async () => {
+  describe("whose source has a backup", () => {
     const names = ["f-again", "f-grown", "f-short", "f-untouched"]
-    for (const name of names) await source.createTopic(name)
-    for (const name of names) await source.produce(name, 0, keys(5))
-    const { dataDir } = source.process
-    await source.process.stop()
-    cpSync(dataDir, `${dataDir}.copy`, { recursive: true })
-    await source.process.start()
-    for (const name of ["f-grown", "f-short"]) await source.produce(name, 0, keys(5, "lost"))
-    await mirror("f", { lagAlarmSeconds: 1 })
-    for (const name of names) await caughtUp(source, target, name)
-    const before: Array<Log> = []
-    for (const name of names.slice(0, 3)) before.push(await target.read(name, 0))
 
-    await source.process.kill9()
-    const alarms = async () => JSON.stringify((await target.admin("GET", "alarms")).active)
-    await until(async () => (await alarms()).includes("mirror-lagging"), "the lag alarm is raised")
-    target.process.pause()
-    rmSync(dataDir, { recursive: true })
-    cpSync(`${dataDir}.copy`, dataDir, { recursive: true })
-    rmSync(`${dataDir}.copy`, { recursive: true })
-    await source.process.start()
-    await source.admin("DELETE", "topics/f-again")
-    await source.createTopic("f-again")
-    for (const name of ["f-again", "f-grown", "f-untouched"])
-      for (const _ of [1, 2, 3]) await source.produce(name, 0, keys(5, "new"))
-    target.process.resume()
+    beforeAll(async () => {
+      for (const name of names) await source.createTopic(name)
+      for (const name of names) await source.produce(name, 0, keys(5))
+      const { dataDir } = source.process
+      await source.process.stop()
+      cpSync(dataDir, `${dataDir}.copy`, { recursive: true })
+      await source.process.start()
+      for (const name of ["f-grown", "f-short"]) await source.produce(name, 0, keys(5, "lost"))
+    })
 
-    const { topics } = await target.shows("f", /("state":"stopped".*){3}/)
-    expect(topics.slice(0, 3).map(({ problem }) => problem)).toEqual([
-      "the source's topic was deleted and created again",
-      expect.stringContaining("other records at offset 5"),
-      expect.stringContaining("ends at offset 10 here and at 5 in the source")
-    ])
-    await expectEqualLogs(source, target, "f-untouched")
-    for (const [index, log] of before.entries()) expect(await target.read(names[index], 0)).toEqual(log)
-    await until(async () => (await alarms()).includes("mirror-stopped"), "the alarm is raised")
-    expect(await (await fetch(`${target.process.adminUrl}/metrics`)).text()).toMatch(
-      /^effectmq_mirror_stopped_topics\{.*name="f".*\} 3$/m
-    )
-    expect(await refusalOfPromotion("f")).toContain("is stopped")
+    it("stops a topic that was created again, or restored, whether it is shorter now or has grown since", async () => {
+      const { dataDir } = source.process
+      await mirror("f", { lagAlarmSeconds: 1 })
+      for (const name of names) await caughtUp(source, target, name)
+      const before: Array<Log> = []
+      for (const name of names.slice(0, 3)) before.push(await target.read(name, 0))
+
+      await source.process.kill9()
+      const alarms = async () => JSON.stringify((await target.admin("GET", "alarms")).active)
+      await until(async () => (await alarms()).includes("mirror-lagging"), "the lag alarm is raised")
+      target.process.pause()
+      rmSync(dataDir, { recursive: true })
+      cpSync(`${dataDir}.copy`, dataDir, { recursive: true })
+      rmSync(`${dataDir}.copy`, { recursive: true })
+      await source.process.start()
+      await source.admin("DELETE", "topics/f-again")
+      await source.createTopic("f-again")
+      for (const name of ["f-again", "f-grown", "f-untouched"])
+        for (const _ of [1, 2, 3]) await source.produce(name, 0, keys(5, "new"))
+      target.process.resume()
+
+      const { topics } = await target.shows("f", /("state":"stopped".*){3}/)
+      expect(topics.slice(0, 3).map(({ problem }) => problem)).toEqual([
+        "the source's topic was deleted and created again",
+        expect.stringContaining("other records at offset 5"),
+        expect.stringContaining("ends at offset 10 here and at 5 in the source")
+      ])
+      await expectEqualLogs(source, target, "f-untouched")
+      for (const [index, log] of before.entries()) expect(await target.read(names[index], 0)).toEqual(log)
+      await until(async () => (await alarms()).includes("mirror-stopped"), "the alarm is raised")
+      expect(await (await fetch(`${target.process.adminUrl}/metrics`)).text()).toMatch(
+        /^effectmq_mirror_stopped_topics\{.*name="f".*\} 3$/m
+      )
+      expect(await refusalOfPromotion("f")).toContain("is stopped")
+    })
   })
+})
 
-  it("follows the manual: a second site, a planned switch, a failover and the return of the lost site", async () => {
-    const [a, b] = await Promise.all([Broker.start(), Broker.start()])
-    onTestFinished(async () => void (await Promise.all([a.remove(), b.remove()])))
+/** Each test continues with the sites as the test before it has left them. */
+describe("two sites that follow the manual", () => {
+  const returnPage = "docs/how-to/restore-site.md"
+  let a: Broker
+  let b: Broker
+  let [follow, switchSites, failOver, comeBack, report, copyAgain]: ReturnType<typeof stepsOf> = []
+
+  beforeAll(async () => {
+    ;[a, b] = await Promise.all([Broker.start(), Broker.start()])
     const replacements = {
       "site-a.example.com:9092": a.address,
       "site-b.example.com:9092": b.address,
       "/mnt/backups": a.process.dataDir
     }
-    const returnPage = "docs/how-to/restore-site.md"
     const pages = ["docs/how-to/second-site.md", "docs/how-to/switch-sites.md", "docs/how-to/fail-over.md", returnPage]
-    const [follow, switchSites, failOver, comeBack, report, copyAgain, ...others] = pages.flatMap((page) =>
-      stepsOf(page, undefined, { "site A": a, "site B": b }, replacements)
-    )
-    expect(others).toEqual([])
+    const steps = pages.flatMap((page) => stepsOf(page, undefined, { "site A": a, "site B": b }, replacements))
+    expect(steps).toHaveLength(6)
+    ;[follow, switchSites, failOver, comeBack, report, copyAgain] = steps
+  })
+  afterAll(() => Promise.all([a.remove(), b.remove()]))
+
+  it("set up the second site, and switch to it as planned", async () => {
     for (const topic of ["orders", "payments"]) await a.createTopic(topic)
     await follow()
     for (const topic of ["orders", "payments"]) await a.produce(topic, 0, keys(60))
@@ -315,7 +331,9 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
     await expectEqualLogs(b, a, "orders")
     expect((await a.admin("GET", "topics/orders")).topicId).toBe(topicId)
     expect((await a.send("orders", 0, buildBatch(one("k")))).errorCode).toBe(policyViolation)
+  })
 
+  it("fail over when that site is lost", async () => {
     await a.process.kill9()
     await b.produce("orders", 0, keys(5, "only-b-"))
     await b.process.kill9()
@@ -324,7 +342,9 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
       "orders, partition 0: the source's end is not known, so offsets from 100 on may be missing"
     )
     for (const topic of ["orders", "payments"]) await a.produce(topic, 0, keys(10, "new"))
+  })
 
+  it("bring the lost site back", async () => {
     await b.process.start()
     await comeBack()
     await b.shows("from-a", /"state":"stopped"/)

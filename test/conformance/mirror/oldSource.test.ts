@@ -4,14 +4,20 @@
  */
 import { setBaseOffset, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
-import { expect, it, onTestFinished } from "vitest"
+import { afterEach, beforeEach, expect, it } from "vitest"
 import { Broker } from "../../support/MirrorSites.js"
 import { batchAt, first, startSource } from "../../support/ScriptedSource.js"
 import { until } from "../../support/Until.js"
 
+let target: Broker
+
+beforeEach(async () => {
+  target = await Broker.start()
+})
+afterEach(() => target.remove())
+
 it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and ends a transaction whose marker is lost", async () => {
-  const [{ log, port }, target] = await Promise.all([startSource(), Broker.start()])
-  onTestFinished(() => target.remove())
+  const { log, port } = await startSource()
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
   const reaches = (offset: number) =>
     until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === offset, `offset ${offset}`)
@@ -69,10 +75,9 @@ it.each([
       batches.splice(1, 1, batchAt(first + 7, { records: [4, 5, 6].map((index) => [`key ${first + index}`, 10, Date.now()]) })),
     /"isResumable":true/
   ]
-])("stops after an outage beyond delete.retention.ms if %s", { timeout: 30_000 }, async (_, compact, status) => {
+])("stops after an outage beyond delete.retention.ms if %s", async (_, compact, status) => {
   const retentionMs = 1000
-  const [{ log, port }, target] = await Promise.all([startSource({ "delete.retention.ms": `${retentionMs}` }), Broker.start()])
-  onTestFinished(() => target.remove())
+  const { log, port } = await startSource({ "delete.retention.ms": `${retentionMs}` })
   log.batches.push(batchAt(first + 4))
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
   await until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === first + 7, "the gap is copied")
@@ -86,11 +91,8 @@ it.each([
   await until(async () => JSON.stringify(await target.admin("GET", "alarms")).includes("mirror-stopped"), "the alarm is raised")
 })
 
-it("records when it was last complete, refuses impossible answers, and can fail over afterwards", {
-  timeout: 30_000
-}, async () => {
-  const [{ log, port }, target] = await Promise.all([startSource({ "delete.retention.ms": "1000" }), Broker.start()])
-  onTestFinished(() => target.remove())
+it("records when it was last complete, refuses impossible answers, and can fail over afterwards", async () => {
+  const { log, port } = await startSource({ "delete.retention.ms": "1000" })
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
   await until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === first + 3, "the batch is copied")
   const copiedAtMs = Date.now()
