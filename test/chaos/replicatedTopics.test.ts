@@ -43,7 +43,11 @@ const start = async (options: LoadedClusterOptions) => {
   const produce = async (name: string, keys: ReadonlyArray<string>, value = "x") => {
     for (const key of keys) await producer.send({ topic: name, messages: [{ partition: 0, key, value }] })
   }
-  return { ...world, admin, topic, partitionsOf, untilReplicas, untilKeys, produce }
+  const localStartOf = async (nodeId: number, name: string) => {
+    const { body } = await cluster.call(nodeId, "GET", `topics/${name}/partitions`)
+    return (body as ReadonlyArray<{ localStartOffset?: number }> | undefined)?.[0]?.localStartOffset
+  }
+  return { ...world, admin, localStartOf, topic, partitionsOf, untilReplicas, untilKeys, produce }
 }
 
 it("a topic has the replicas that it asks for, and moves to those that Kafka's tools name", async () => {
@@ -98,7 +102,9 @@ it("a topic has the replicas that it asks for, and moves to those that Kafka's t
   await admin.alterPartitionReassignments({
     topics: [{ topic: "placed", partitionAssignment: [{ partition: 0, replicas: [2, 1, 3] }] }]
   })
-  await until(async () => /replicas:? +3/.test(await topic("show", "placed")), "the topic keeps its new number", 60_000)
+  const replicasOfPlaced = async () => ((await cluster.call(1, "GET", "topics/placed")).body as { replicas?: number })?.replicas
+  await until(async () => (await replicasOfPlaced()) === 3, "the topic keeps its new number", 60_000)
+  expect(await topic("show", "placed")).toMatch(/replicas:? +3/)
   await topic("alter", "placed", "--replicas", "2")
 
   // Sessions and queues do not wait for the groups with one replica.
@@ -123,7 +129,7 @@ it("compaction, the tier and a move between engines reach all replicas, and a da
     "storage.tier.afterSeconds": 1,
     "storage.tier.localSeconds": 0
   }
-  const { admin, cluster, load, partitionsOf, produce, settled, topic, untilKeys, without } = await start({
+  const { admin, cluster, load, localStartOf, partitionsOf, produce, settled, topic, untilKeys, without } = await start({
     nodes: 3,
     settings: { ...s3Settings(doubleAccess(s3), "replicated"), ...tier }
   })
@@ -148,7 +154,8 @@ it("compaction, the tier and a move between engines reach all replicas, and a da
   // Pushes them out of the write-ahead log.
   await load.bulk(150)
   await topic("alter", "moved", "--engine", "rocksdb")
-  await until(async () => /ON DISK FROM/.test(await topic("show", "tiered")), "the tier has the records", 90_000)
+  await until(async () => (await localStartOf(1, "tiered")) !== undefined, "the tier has the records", 90_000)
+  await until(async () => /ON DISK FROM/.test(await topic("show", "tiered")), "the command shows the tier")
   const isInTier = (nodeId: number) =>
     s3.requests.some((request) => new RegExp(`tier/node-${nodeId}/segments/[^/]+/tiered/`).test(request))
   await until(() => cluster.nodeIds.every(isInTier), "all replicas use the tier", 90_000)
@@ -204,7 +211,7 @@ it("encrypted replicas share one copy in the tier, and a rebuilt replica adopts 
     "storage.tier.afterSeconds": 1,
     "storage.tier.localSeconds": 0
   }
-  const { admin, cluster, produce, settled, topic, untilKeys, without } = await start({ nodes: 3, settings })
+  const { admin, cluster, localStartOf, produce, settled, topic, untilKeys, without } = await start({ nodes: 3, settings })
   const configEntries = [{ name: "remote.storage.enable", value: "true" }]
   await admin.createTopics({
     topics: [{ topic: "tiered", replicaAssignment: [{ partition: 0, replicas: [1, 2, 3] }], configEntries }]
@@ -212,8 +219,7 @@ it("encrypted replicas share one copy in the tier, and a rebuilt replica adopts 
   await settled()
   await produce("tiered", ["a", "b", "c"])
   const objects = () => Effect.runSync(s3.store.list("")).objects.flatMap(({ key }) => (key.includes("/tiered/") ? [key] : []))
-  const localStart = async () =>
-    ((await cluster.call(2, "GET", "topics/tiered/partitions")).body as Array<{ localStartOffset?: number }>)[0]?.localStartOffset
+  const localStart = () => localStartOf(2, "tiered")
   await until(async () => (await localStart()) === 3, "only the tier has the records", 60_000)
   await until(() => objects().every((key) => key.includes("tier/shared/segments/")), "no replica has a copy of its own", 60_000)
   const stored = objects()
