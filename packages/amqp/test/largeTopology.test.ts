@@ -3,7 +3,7 @@
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
 import type { FromHome, FromMirror } from "@effectmq/schemas/rpc/HostLink"

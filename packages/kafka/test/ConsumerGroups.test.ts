@@ -1,6 +1,7 @@
 /**
  * Consumer groups of KIP-848 through the server: patterns and rights.
  */
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { decodeEvent, encodeEvent } from "../src/internal/groups/core/eventRecords.js"
@@ -64,12 +65,12 @@ it("the stored assignment of a member is read again, however many partitions it 
   const assigned = Holdings.since(1, target)
   const value = { epoch: 1, previousEpoch: 1, assigned, revoking: noHoldings, target }
   const [key, encoded] = encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0)
-  expect(() => decodeEvent(key, encoded)).not.toThrow()
+  expect(() => finishAtOnce(decodeEvent(key, encoded))).not.toThrow()
 })
 
 it("an assignment that 0.8.2 stored in the order of assigning is read with the epoch of each partition", () => {
   const unsorted = new Holdings([7, 3, 5], [1, 2, 3])
   const value = { epoch: 3, previousEpoch: 2, assigned: unsorted, revoking: noHoldings, target: [3, 5, 7] }
-  const stored = decodeEvent(...encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0))
+  const stored = finishAtOnce(decodeEvent(...encodeEvent("g", { kind: "assignment", memberId: "m", value }, 0)))
   expect(stored?.event.value).toEqual({ ...value, assigned: new Holdings([3, 5, 7], [2, 3, 1]) })
 })

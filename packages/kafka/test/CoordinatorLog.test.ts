@@ -54,12 +54,12 @@ it("encodes and appends a very large record in turns of their own, ahead of late
   const ended: Array<string> = []
   log.write(encode, () => ended.push("large"))
   log.write([record], () => ended.push("small"))
-  const counts = Array.from({ length: 4 }, () => {
+  const counts = Array.from({ length: 5 }, () => {
     const before = [encode.mock.calls.length, append.mock.calls.length]
     time.endTurn()
     return before.join()
   })
   shard.commit()
-  expect(counts).toEqual(["0,0", "1,0", "1,1", "1,2"])
+  expect(counts).toEqual(["0,0", "0,0", "1,0", "1,1", "1,2"])
   expect(ended).toEqual(["large", "small"])
 })

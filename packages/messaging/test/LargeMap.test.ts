@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest"
-import { LargeMap, partSizeMax } from "../src/core/LargeMap.js"
+import { LargeMap, partSizeMax } from "@effectmq/schemas/LargeMap"
 import { LargeSet } from "../src/core/LargeSet.js"
 
 it.each([

@@ -1,7 +1,7 @@
 /**
  * V8 doubles a map's table when its size passes a power of two. The parts of a `LargeMap` must not all do that together.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { expect, it } from "vitest"
 
 it("spreads the growth of its parts over many insertions", () => {

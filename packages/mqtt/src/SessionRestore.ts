@@ -4,7 +4,7 @@
  * The order matters: sessions and their subscriptions first; then the messages that were in flight; then the log's QoS 2
  * origins since the checkpoint; then shared groups and delayed messages go on, and timers begin.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { Message } from "@effectmq/messaging/Message"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import { delayedPrefix } from "@effectmq/messaging/delayed/Delayed"

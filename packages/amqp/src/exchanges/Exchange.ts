@@ -1,7 +1,7 @@
 /**
  * One exchange: what it was declared as, its bindings, and the routes it has found already.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"

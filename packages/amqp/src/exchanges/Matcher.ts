@@ -1,7 +1,7 @@
 /**
  * What makes one type of exchange differ from another: which of its bindings a message takes.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"

@@ -4,7 +4,7 @@
  * Patterns are a tree of words, so that a key is compared with those only that begin as it does. The key is read once, with the set of
  * nodes that its words so far lead to: the time is linear in its length, however many `#` the patterns have.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
 import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"

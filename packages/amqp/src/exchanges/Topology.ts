@@ -5,7 +5,7 @@
  * Invariants: a binding has both its ends, unless the removal of one has left it for later (see `Removals`); `epoch` grows with every change
  * that may lead a message elsewhere.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { queueChanges } from "@effectmq/queues/QueueChanges"
 import type { Queue } from "../queue/Queue.js"
 import { type Binding, bindingKey } from "./Binding.js"

@@ -9,7 +9,7 @@
  *   ended and its bindings are gone. An earlier attempt would have to remove them all in one turn. The steps of that removal can
  *   outlast the virtual host, which then makes no attempt.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "../exchanges/Binding.js"

@@ -1,12 +1,17 @@
 /**
  * Runs on every node and acts on the metadata leader: applies `reconcile`, and gives partitions without a group to one. Its commands end with its term.
  */
-import { msUntilTick, visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause, msUntilTick, visitInSteps } from "@effectmq/schemas/Ticks"
 import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
 import { type GroupTables, groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
 import { identityOf, type Image } from "@effectmq/metadata/core/Image"
 import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
-import { hasUndecidedTopic, internalTopics, topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"
+import {
+  hasUndecidedTopic,
+  internalTopics,
+  partitionCountsByGroup,
+  topicCountsByEngine
+} from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -77,6 +82,12 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
   return asLeader((leader, image) =>
     Effect.gen(function* () {
       if ((["topicsByName", "groupsById", "nodesById"] as const).every((table) => image[table] === settled?.[table])) return
+      // On a new leader, the first use of each summary reads all topics.
+      const pause = makePause()
+      for (const summaryOf of [internalTopics, partitionCountsByGroup, topicCountsByEngine]) {
+        summaryOf(image)
+        yield* pause
+      }
       const mayPlace = haveAllClaimed(leader, image)
       const isAnyOffline = groupsOf(image).some((group) => isOffline(image, group))
       let isWaiting = false

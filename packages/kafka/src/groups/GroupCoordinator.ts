@@ -29,7 +29,7 @@ import { CommitApplier } from "../internal/groups/CommitApplier.js"
 import { DeletedTopicOffsets } from "../internal/groups/DeletedTopicOffsets.js"
 import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
-import { GroupReplay, type ReplayedGroup } from "../internal/groups/GroupReplay.js"
+import { type ReplayedGroup, replayGroups } from "../internal/groups/GroupReplay.js"
 import { limitNames } from "../internal/groups/core/limitNames.js"
 import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
 import { OffsetRemoval } from "../internal/groups/OffsetRemoval.js"
@@ -128,9 +128,7 @@ export class GroupCoordinator {
   ): Effect.Effect<GroupCoordinator, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
       const coordinator = new GroupCoordinator(shard, time, limits, topics)
-      const replay = new GroupReplay()
-      yield* coordinator.log.replay((record) => replay.take(record))
-      const restore = visitInSteps(replay.groupsById, ([groupId, group]) => coordinator.restore(groupId, group))
+      const restore = visitInSteps(yield* replayGroups(shard), ([groupId, group]) => coordinator.restore(groupId, group))
       yield* Effect.onInterrupt(restore, () => Effect.sync(() => coordinator.close()))
       return coordinator
     })

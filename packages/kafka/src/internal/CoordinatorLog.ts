@@ -90,6 +90,8 @@ export class CoordinatorLog {
   }
 
   private *encodeAndWrite(encode: () => ReadonlyArray<KeyedRecord>, done: Written): Generator<void> {
+    // After a socket's callback, the first pause ends in the same turn of the event loop.
+    yield
     yield
     const records = encode()
     yield

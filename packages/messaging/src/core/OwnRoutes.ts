@@ -6,7 +6,7 @@
  */
 import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "./GroupNodes.js"
-import { LargeMap } from "./LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 
 /** Of a filter: 0 nobody wants it, else the sum of these. Of a shared group besides four times its members that are connected. */
 export const liveKind = 1

@@ -22,7 +22,7 @@ import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeCloc
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../core/DueQueue.js"
-import { LargeMap } from "../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { LargeSet } from "../core/LargeSet.js"
 import { delayedCodec } from "../internal/delayedCodec.js"
 import { JobQueue } from "../internal/JobQueue.js"

@@ -3,7 +3,7 @@
  *
  * Invariant: `candidates` has the index of every connected member, and of every member that does not announce its connections.
  */
-import { LargeMap } from "../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Match, QoS, Subscriber } from "../Subscriber.js"
 import { IndexSet } from "./IndexSet.js"
 

@@ -4,7 +4,7 @@
  * Invariant: a message does not overtake a paused one of the same publisher or of the same topic.
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
-import { LargeMap } from "../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Message } from "../Message.js"
 import { addTo } from "./addTo.js"
 

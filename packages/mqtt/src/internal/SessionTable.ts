@@ -4,7 +4,7 @@
  *
  * It may change during an iteration: a session that is there all the time is found once. A small table iterates in the order of insertion.
  */
-import { LargeMap, partSizeMax } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap, partSizeMax } from "@effectmq/schemas/LargeMap"
 
 export class SessionTable<S extends { readonly clientId: string }> {
   private readonly slotsByClientId = new LargeMap<string, number>()

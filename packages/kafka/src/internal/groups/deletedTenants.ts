@@ -4,23 +4,13 @@
  * Invariant: a log with an offset that may still count is never removed, however old this node's metadata is and whatever the clocks say.
  * A tenant has no topics when it is deleted, so its own log has no such offset.
  */
-import { replayState } from "@effectmq/eventsource/replayState"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { isOfDeletedTopic } from "../isOfDeletedTopic.js"
-import { GroupReplay, type ReplayedGroup } from "./GroupReplay.js"
-
-const groupsIn = (shard: Shard) =>
-  Effect.suspend(() => {
-    const replay = new GroupReplay()
-    return Effect.as(
-      replayState(shard, (record) => replay.take(record)),
-      replay.groupsById
-    )
-  })
+import { type ReplayedGroup, replayGroups } from "./GroupReplay.js"
 
 const hasMembers = ({ classic, modern }: ReplayedGroup): boolean =>
   (classic?.members.length ?? 0) + (modern?.subscriptionsById.size ?? 0) > 0
@@ -35,12 +25,12 @@ export const predatesTenant = (shard: Shard, image: Image) =>
     const createdAtMs = image.tenantsById.get(tenant)?.createdAtMs
     if (tenant === defaultTenant || createdAtMs === undefined || shard.endOffset() === 0) return false
     if ((yield* shard.offsetForTimestamp(createdAtMs)) < shard.endOffset()) return false
-    return ![...(yield* groupsIn(shard)).values()].some(hasMembers)
+    return ![...(yield* replayGroups(shard)).values()].some(hasMembers)
   })
 
 export const hasLiveOffsets = (shard: Shard, image: Image) =>
   Effect.gen(function* () {
-    const groupsById = yield* groupsIn(shard)
+    const groupsById = yield* replayGroups(shard)
     return yield* inSteps(function* () {
       for (const { offsets } of groupsById.values()) {
         for (const [topic, partitions] of offsets.topics()) {

@@ -39,8 +39,12 @@ const sortUnits = 1024
 /** With so many topics and partitions, the coordinator's work and the answer each begin a turn. */
 const largeEntriesMin = 5000
 
-const turnBefore = (call: Call, entries: number): Effect.Effect<void> =>
-  entries < largeEntriesMin ? Effect.void : nextTurn(call)
+/** The first use of the tenant's list of topics builds it, so that gets a turn too. */
+const turnBefore = (call: Call, entries: number): Effect.Effect<void> => {
+  if (entries < largeEntriesMin) return Effect.void
+  const listTopics = Effect.sync(() => call.client.topics.list())
+  return Effect.all([nextTurn(call), listTopics, nextTurn(call)], { discard: true })
+}
 
 const entriesOf = ({
   matchedNames,

@@ -1,7 +1,7 @@
 /**
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { makeSlices } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/messaging/Time"
 import { hasChange } from "@effectmq/metadata/core/compatibility"

@@ -4,7 +4,7 @@
  *
  * Invariant: only the holder of a partition's token writes. A load or a reset takes the token away at once, before its own write is durable.
  */
-import { LargeMap } from "@effectmq/messaging/core/LargeMap"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"

@@ -3,7 +3,7 @@
  *
  * Invariant: a will is reported only once it is stored. The returning group publishes all others, so none is lost.
  */
-import { LargeMap } from "../../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 
 /** Keeps handled wills across a restart of the keeper. */
 export interface WillRecorder {

@@ -1,7 +1,7 @@
 /**
  * What the other groups did while this one was offline: its clients without a stored session have missed messages, and some wills were published.
  */
-import { LargeMap } from "../../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { SpacePeers } from "../../SpacePeers.js"
 import type { Time } from "../../Time.js"
 

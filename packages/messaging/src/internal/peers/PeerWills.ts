@@ -9,7 +9,7 @@ import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdenti
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { PeerMessage, WillChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { runInSteps } from "@effectmq/schemas/Ticks"
-import { LargeMap } from "../../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { Message } from "../../Message.js"
 import { appendMessage, readMessages } from "../../MessageRecord.js"
 import { passWill } from "../../pipeline/passWill.js"

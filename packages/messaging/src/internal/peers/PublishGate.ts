@@ -6,7 +6,7 @@
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
 import { Steps } from "@effectmq/schemas/Ticks"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
-import { LargeMap } from "../../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"

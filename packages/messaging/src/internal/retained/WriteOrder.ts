@@ -11,7 +11,7 @@
  * - The publishes of one group keep their order.
  * - A publish that is too large for the storage engine overtakes no other, because it is not stored. Nor does a refused removal.
  */
-import { LargeMap } from "../../core/LargeMap.js"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"

@@ -53,7 +53,7 @@ const inFlightBatchesMax = 5
 /** A horizon beyond the year 10000 is never. */
 const horizonMsMax = 2 ** 48
 /** Work between two turns of the event loop: each record counts its bytes and `recordWork`. Batches and hashed keys count more. */
-const turnWork = 2 * 1024 * 1024
+const turnWork = 1024 * 1024
 const recordWork = 512
 const batchWork = 1024
 const hashWork = 3072

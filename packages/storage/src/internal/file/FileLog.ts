@@ -7,6 +7,7 @@
  * - After a failed write or sync (other than for want of space) nothing is written any more; reads go on.
  */
 import { join } from "node:path"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
@@ -49,7 +50,7 @@ const shardsPerSaveTick = 10_000
 const smallBatchBytesMax = 32 * 1024
 
 export class FileLog implements ShardHost, WalOwner<LogEntry> {
-  readonly shardsByName = new Map<string, FileShard>()
+  readonly shardsByName = new LargeMap<string, FileShard>()
   readonly shardsByNumber = new Map<number, FileShard>()
   readonly snapshots = new Set<ShardsSnapshot>()
   readonly tails = { sizeBytes: 0 }

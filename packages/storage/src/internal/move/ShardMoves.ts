@@ -8,6 +8,7 @@
  */
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { EngineName } from "@effectmq/schemas/Ids"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
@@ -54,7 +55,7 @@ class Place {
 export class ShardMoves {
   private readonly engineByName: ReadonlyMap<EngineName, ShardEngineService>
   /** By engine and name of the shard; one that moves stands under both engines. */
-  private readonly placeByKey = new Map<string, Place>()
+  private readonly placeByKey = new LargeMap<string, Place>()
   private readonly openings = new NamedTurns()
   /** The shards that an engine had when it was first asked, and has got since. A shard is added before it is created. */
   private readonly storedByEngine = new Map<ShardEngineService, { readonly shards: StoredPartitions; isWhole: boolean }>()

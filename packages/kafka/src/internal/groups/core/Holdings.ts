@@ -5,6 +5,9 @@
 import { type PartitionKey, positionAmong } from "./PartitionKey.js"
 
 export class Holdings {
+  /** The lost part of a split remembers the whole, so that a revocation does not merge the two parts again. */
+  #split: { readonly kept: Holdings; readonly whole: Holdings } | undefined
+
   /** `keys` must be sorted and distinct. */
   constructor(
     readonly keys: ReadonlyArray<PartitionKey>,
@@ -62,15 +65,16 @@ export class Holdings {
         keptEpochs[keptCount++] = sinceEpochs[at]
       }
     }
-    return [
-      new Holdings(keptKeys.slice(0, keptCount), keptEpochs.slice(0, keptCount)),
-      new Holdings(lostKeys.slice(0, lostCount), lostEpochs.slice(0, lostCount))
-    ]
+    const kept = new Holdings(keptKeys.slice(0, keptCount), keptEpochs.slice(0, keptCount))
+    const lost = new Holdings(lostKeys.slice(0, lostCount), lostEpochs.slice(0, lostCount))
+    lost.#split = { kept, whole: this }
+    return [kept, lost]
   }
 
   /** The two must have no key in common. */
   union(other: Holdings): Holdings {
     if (other.size === 0) return this
+    if (other.#split?.kept === this) return other.#split.whole
     if (this.size === 0) return other
     const [left, right] = [this.keys, other.keys]
     const [keys, sinceEpochs] = [left.concat(right), this.sinceEpochs.concat(other.sinceEpochs)]

@@ -30,6 +30,13 @@ import { Holdings, noHoldings } from "./Holdings.js"
 /** Reads and writes one flexible struct, behind an int16. */
 export const recordCodec = <F extends Fields>(fields: F) => {
   const struct = new Struct(fields)
+  const readerOf = (encoded: Uint8Array): WireReader => {
+    const reader = new WireReader(encoded).begin(0, true)
+    // The broker wrote this record, and the limits of that time may have been higher.
+    reader.elementsMax = Number.POSITIVE_INFINITY
+    reader.int16()
+    return reader
+  }
   return {
     encode: (value: Sent<F>, prefix = 0): Buffer => {
       const writer = new WireWriter({ sizeBytes: 128 }).begin(0, true)
@@ -37,13 +44,8 @@ export const recordCodec = <F extends Fields>(fields: F) => {
       struct.write(writer, value as Record<string, unknown>)
       return writer.copy()
     },
-    decode: (encoded: Uint8Array): Received<F> => {
-      const reader = new WireReader(encoded).begin(0, true)
-      // The broker wrote this record, and the limits of that time may have been higher.
-      reader.elementsMax = Number.POSITIVE_INFINITY
-      reader.int16()
-      return struct.read(reader) as Received<F>
-    }
+    decode: (encoded: Uint8Array) => struct.read(readerOf(encoded)) as Received<F>,
+    decodeInSteps: (encoded: Uint8Array) => struct.readInSteps(readerOf(encoded)) as Generator<void, Received<F>>
   }
 }
 
@@ -122,8 +124,8 @@ export interface StoredEvent {
   readonly sinceMs?: number
 }
 
-/** undefined for keys of other kinds. */
-export const decodeEvent = (key: Uint8Array, value: Uint8Array | undefined): StoredEvent | undefined => {
+/** Returns undefined for keys of other kinds. It yields where its caller may pause. */
+export function* decodeEvent(key: Uint8Array, value: Uint8Array | undefined): Generator<void, StoredEvent | undefined> {
   const kind = kinds[new WireReader(key).int16() - firstKind]
   if (kind === undefined) return undefined
   const { groupId, memberId } = keys.decode(key)
@@ -132,8 +134,8 @@ export const decodeEvent = (key: Uint8Array, value: Uint8Array | undefined): Sto
     const { isShare, sinceMs, ...rest } = epochs.decode(value)
     return { groupId, sinceMs, event: { kind, value: { ...rest, type: isShare ? "share" : "consumer" } } }
   }
-  if (kind === "assignment") return { groupId, event: { kind, memberId, value: assignments.decode(value) } }
-  const read = subscriptions.decode(value)
+  if (kind === "assignment") return { groupId, event: { kind, memberId, value: yield* assignments.decodeInSteps(value) } }
+  const read = yield* subscriptions.decodeInSteps(value)
   const subscription = {
     ...read,
     instanceId: read.instanceId ?? undefined,
