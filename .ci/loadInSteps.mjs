@@ -48,7 +48,8 @@ export const cutModules = {
 
 /**
  * Each module that is imported on demand is an entry too, and would separate its imports into hundreds of tiny chunks, which load slowly.
- * Outside the command line, the broker is loaded before such a module. So its entry can import the whole broker, and then separates nothing.
+ * The broker is usually loaded before such a module. So its entry can import the whole broker, and then separates nothing.
+ * The few commands that also use one, such as a backup to S3, start more slowly for that.
  */
 export const lateModules = {
   name: "late-modules",

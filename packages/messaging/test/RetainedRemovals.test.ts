@@ -81,12 +81,15 @@ it("the stores of a process share one limit, and forget removals only when no ol
   expect(budget.sizeBytes).toBeLessThan(64 * 1024 * 1024)
 })
 
-it("a removal that cannot be refused displaces the oldest ones beyond 128 MiB", () => {
+it.each([
+  { mebibytes: 128, budget: {} },
+  { mebibytes: 16, budget: { bytesMax: 1024 } }
+])("a removal that cannot be refused displaces the oldest ones beyond $mebibytes MiB", ({ budget, mebibytes }) => {
   const retained = open()
   const removals = retained.removals as Removals
-  removals.share(new RemovalBudget(), () => "outage")
+  removals.share(Object.assign(new RemovalBudget(), budget), () => "outage")
   removals.add("oldest", 1)
-  for (let at = 0; at < 128; at++) removals.add({ length: 1024 * 1024 } as string, 1)
+  for (let at = 0; at < mebibytes; at++) removals.add({ length: 1024 * 1024 } as string, 1)
   expect([retained.replace(message("", 20), () => {}), removals.atMs("oldest")]).toEqual([false, 1])
   expect(retained.replace(message("", 20), () => {}, false)).toBe(true)
   expect([removals.atMs("oldest"), removals.atMs("t")]).toEqual([undefined, 20])

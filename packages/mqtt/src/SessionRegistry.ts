@@ -214,6 +214,9 @@ export class SessionRegistry {
   /** The deadline of a session without a connection: `SessionContext.deadline` leads here. */
   deadline(session: Session, nowMs: number): void {
     if (session.client !== undefined || session.ended) return
+    // The walk over the restored sessions may not have reached this one yet.
+    const { untilMs } = this.restore
+    if (session.connectedAtMs === 0 && untilMs !== undefined) this.beginExpiry(session, Math.max(untilMs, this.begunAtMs))
     this.followClock(session)
     const expiresAtMs = expiryOf(session, nowMs)
     const isDue = expiresAtMs <= nowMs

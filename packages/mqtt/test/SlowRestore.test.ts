@@ -61,6 +61,19 @@ it.each([false, true])("the delay of its will begins at the same time (another c
   expect(world.tenant.registry.willsPublished).toBe(1)
 })
 
+it("a will whose delay has passed is published if its client returns before the walk has reached its session", async () => {
+  const first = await MqttWorld.make()
+  const will = { topic: "gone", payload: Buffer.from("gone"), properties: { willDelayInterval: 2 } }
+  first.connect("device", { ...persistent(1000), will })
+  const walk = vi.spyOn(RestorePeriod.prototype, "visitWhenOver").mockImplementation(() => {})
+  onTestFinished(() => walk.mockRestore())
+  const world = await first.crash(0, undefined, 0)
+  world.serve()
+  world.advance(10_000)
+  world.connect("device", persistent(1000))
+  expect(world.tenant.registry.willsPublished).toBe(1)
+})
+
 it("the sessions of different tenants are visited in different turns, with the time at which the restore ended", () => {
   const turns: Array<() => void> = []
   const time = { afterTick: (task: () => void) => void turns.push(task) }

@@ -191,6 +191,26 @@ describe("on a disk that another program keeps full", () => {
     await close()
   })
 
+  it("a trim that frees no file is stored by a stop while the disk stays full", async () => {
+    const disk = diskOf(64 * mebibyte)
+    const { close, open } = await startOn(disk)
+    const shard = await open("offsets")
+    const end = fillGreedily(() => disk)
+    try {
+      const writeForever = async () => {
+        for (;;) await write(shard, 20_000)
+      }
+      await expect(writeForever()).rejects.toMatchObject({ reason: "full" })
+      await run(shard.trim(1))
+      await close()
+    } finally {
+      end()
+    }
+    const recovered = await startOn(disk.restarted("lost"))
+    expect((await recovered.open("offsets")).startOffset()).toBe(1)
+    await recovered.close()
+  })
+
   it("a segment that found no space leaves no file behind when its shard is removed", async () => {
     const disk = diskOf(64 * mebibyte)
     const { close, engine, open } = await startOn(disk)

@@ -81,9 +81,10 @@ export class Removals {
     if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.makeRoom()
   }
 
-  /** Forgets the oldest removals of a store that has more than `unneededBytesMax`, even if they are needed. */
+  /** Forgets the oldest removals of a store that is too large for itself or for the process, even if they are needed. */
   makeRoom(): void {
-    if (this.sizeBytes > unneededBytesMax) this.shrinkTo(this.sizeBytes - stepBytes)
+    const bytesMax = this.budget.sizeBytes > this.budget.bytesMax ? usualBytesMax : unneededBytesMax
+    if (this.sizeBytes > bytesMax) this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
   /** A removal that was made at `nowMs` has an earlier time. If an outage needs it, times no longer tell which removals are outdated. */

@@ -11,8 +11,8 @@ import type { SessionContext } from "../core/SessionPorts.js"
 import { changeEach } from "./changeInSteps.js"
 
 export class RestorePeriod {
-  /** undefined while the period lasts. */
-  private untilMs: number | undefined
+  /** The time at which the period ended. It is undefined until then. */
+  untilMs: number | undefined
   private fromUptimeMs: number | undefined
   /** One walk over the sessions of each tenant. */
   private readonly waiting: Array<() => void> = []

@@ -371,8 +371,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     })
   }
 
-  /** Swaps in a catalog of what is now, then removes the files that it does not name. One at a time. */
-  #save(): Promise<void> {
+  /** Swaps in a catalog of what is now, then removes the files that it does not name. One at a time. The last one may use the ballast. */
+  #save(isLast = false): Promise<void> {
     const result = this.#saving.then(async () => {
       if (!this.#goOn()) return
       this.#saveWanted = false
@@ -380,7 +380,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
       await withCatalog(this, async (catalog) => {
         const isFreeing = garbage.length > 0 || !this.#areCutsSaved || this.large.hasUnwantedFiles
         try {
-          const disk = (isFreeing && this.reserve?.ballast.drawingDisk()) || this.disk
+          const disk = ((isFreeing || isLast) && this.reserve?.ballast.drawingDisk()) || this.disk
           await saveCatalog(disk, this.options.directory, catalog, async () => {
             await this.#writer.syncDirectory()
             await this.#compactionWriter.syncDirectory()
@@ -482,7 +482,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   async close(): Promise<void> {
     await this.wal.drain()
     // A full log has acknowledged trims and removals that only a catalog can store.
-    if (this.#isRecovered && this.wal.error?.reason === "full") await this.#durably(() => this.#save())
+    if (this.#isRecovered && this.wal.error?.reason === "full") await this.#durably(() => this.#save(true))
     await this.wal.close()
     await this.#cleaning
     await this.#checkpoint
