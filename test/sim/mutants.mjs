@@ -379,7 +379,7 @@ export const mutants = {
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 21
+    seed: 35
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -461,7 +461,7 @@ export const mutants = {
     path: "packages/eventsource/src/DestinationSources.ts",
     find: "return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)",
     replace: "return false",
-    seed: 1
+    seed: 2
   },
   "a restarted owner goes on in its epoch": {
     suite: "journal",

@@ -6,12 +6,7 @@ import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controlle
 import { type GroupTables, groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
 import { identityOf, type Image } from "@effectmq/metadata/core/Image"
 import { isOnLostNode, isStream, isUndecided } from "@effectmq/metadata/core/Placement"
-import {
-  hasUndecidedTopic,
-  internalTopics,
-  partitionCountsByGroup,
-  topicCountsByEngine
-} from "@effectmq/metadata/core/topicSummaries"
+import { hasUndecidedTopic, internalTopics, takeoverSummaries, topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -23,8 +18,25 @@ const lookMs = 250
 /** How long nodes have to claim what they stored before they shared partitions. Those that register a group say when they are done. */
 export const claimMsMax = 30_000
 
-/** Runs the step whenever this node leads. */
-const asLeader = (step: (leader: Leadership, image: Image) => Effect.Effect<void, { readonly message: string }>) =>
+/** Makes a task that keeps the summaries of the topics current. Otherwise a takeover would read all topics several times in one turn. */
+const makeSummarizer = () => {
+  let summarized: Image["topicsByName"] | undefined
+  const summarize = Effect.fnUntraced(function* (image: Image) {
+    summarized = image.topicsByName
+    const pause = makePause()
+    for (const summaryOf of takeoverSummaries) {
+      summaryOf(image)
+      yield* pause
+    }
+  })
+  return (image: Image): Effect.Effect<void> => (image.topicsByName === summarized ? Effect.void : summarize(image))
+}
+
+/** Runs the step whenever this node leads, and `prepare` whenever it does not. */
+const asLeader = (
+  step: (leader: Leadership, image: Image) => Effect.Effect<void, { readonly message: string }>,
+  prepare = (_: Image): Effect.Effect<void> => Effect.void
+) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const controller = yield* Controller
@@ -32,7 +44,7 @@ const asLeader = (step: (leader: Leadership, image: Image) => Effect.Effect<void
     yield* onPlacementChange(metadata, wakeup.wake)
     yield* Effect.suspend(() => {
       const leader = controller.leadership?.()
-      return leader === undefined ? Effect.void : step(leader, metadata.image())
+      return leader === undefined ? prepare(metadata.image()) : step(leader, metadata.image())
     }).pipe(
       Effect.catchAll(({ message }) => Effect.logDebug(`placement waits: ${message}`)),
       Effect.flatMap(() => wakeup.sleep(msUntilTick(lookMs))),
@@ -79,15 +91,11 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
     const isRegistered = (nodeId: number) => image.nodesById.has(String(nodeId))
     return memberIds.every(isRegistered) && !groupsOf(image).some(isImplicit) && reconcile(image).length === 0
   }
-  return asLeader((leader, image) =>
+  const summarize = makeSummarizer()
+  const placeAll = (leader: Leadership, image: Image) =>
     Effect.gen(function* () {
       if ((["topicsByName", "groupsById", "nodesById"] as const).every((table) => image[table] === settled?.[table])) return
-      // On a new leader, the first use of each summary reads all topics.
-      const pause = makePause()
-      for (const summaryOf of [internalTopics, partitionCountsByGroup, topicCountsByEngine]) {
-        summaryOf(image)
-        yield* pause
-      }
+      yield* summarize(image)
       const mayPlace = haveAllClaimed(leader, image)
       const isAnyOffline = groupsOf(image).some((group) => isOffline(image, group))
       let isWaiting = false
@@ -117,5 +125,5 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
       }
       if (!isWaiting) settled = image
     })
-  )
+  return asLeader(placeAll, summarize)
 }

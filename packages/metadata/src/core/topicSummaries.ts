@@ -61,6 +61,17 @@ const topicsWithoutOwners = countsOf<true>(({ owners, partitions }, count) => {
   if ((owners?.length ?? 0) < partitions) count(true)
 })
 
+/** The summaries that a new leader or a new owner of a shard group asks for at once. */
+export const takeoverSummaries: ReadonlyArray<TopicSummary<unknown>> = [
+  internalTopics,
+  topicsWithFilter,
+  topicsWithCopies,
+  topicsWithReplicas,
+  topicCountsByEngine,
+  partitionCountsByGroup,
+  topicsWithoutOwners
+]
+
 /** Whether `isUndecided` holds for any topic. */
 export const hasUndecidedTopic = (image: Image): boolean =>
   sharesPartitions(image) &&
