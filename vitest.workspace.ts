@@ -57,8 +57,7 @@ const load: ReadonlyArray<Group> = [
 const groups: ReadonlyArray<Group> = [
   { name: "behaviour", folders: [...workspaces, "test/tidy", "test/conformance", "test/clients"], testMs: 60_000 },
   ...load,
-  // The longest chaos tests take 150 s on two slow cores. Each of their waits has its own limit, and this one only ends a hang.
-  { name: "chaos", folders: ["test/chaos"], testMs: 600_000, alone: true }
+  { name: "chaos", folders: ["test/chaos"], testMs: 300_000, alone: true }
 ]
 
 /** Needs real systems installed, so it runs only when chosen: `npm run test:peers`. */

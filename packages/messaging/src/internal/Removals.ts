@@ -30,7 +30,7 @@ export class RemovalBudget {
 const handoverFactor = 2
 /** During an outage, a store that is above this share of a limit forgets the removals from before the outage. */
 const outageTrimFactor = 0.75
-/** Of a store's removals that are not needed. A replay is cut to this size, which is above the limit of an outage. */
+/** A store keeps at most this many bytes of removals that are not needed. A replay is cut to this size, which is above the limit of an outage. */
 const unneededBytesMax = 128 * mebibyte
 /** Unneeded removals are trimmed to these sizes, for a store and for the process. */
 const usualBytesMax = 16 * mebibyte

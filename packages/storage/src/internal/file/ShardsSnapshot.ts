@@ -1,6 +1,6 @@
 /**
- * The shards as they were at one moment, for a catalog that is encoded in steps while they go on changing. Taking the snapshot copies only
- * the list of shards. A shard's state is copied just before its first change, and an unchanged shard is read when its turn comes.
+ * Records the state of the shards at one moment, so that a catalog can be encoded in steps while the shards change. A new snapshot copies
+ * only the list of shards. A shard's state is copied just before its first change, and an unchanged shard is read when its turn comes.
  *
  * Invariants
  * - `FileShard.beforeChange` precedes every change of a shard's start, its stored offset, its list of segments or its growing segment.
