@@ -88,8 +88,9 @@ export class Replica {
   constructor(readonly options: ReplicaOptions) {
     this.shards = new ShardSet(options.engines, options.logEngine.name, options.run)
     this.volatile = new ShardSet(options.volatileEngines, "", options.run)
-    const steps = [() => this.writeRound(), () => this.applyRound(), () => this.saveRound(), () => this.trimRound()]
-    this.rounds = new Rounds(steps, () => this.writer?.progressed(), options.warn)
+    const steps = [() => this.writeRound(), () => this.applyRound(), () => this.saveRound()]
+    const upkeep = [() => this.shards.primary.trim(this.applied), () => this.shards.openings.openSome()]
+    this.rounds = new Rounds([...steps, ...upkeep], () => this.writer?.progressed(), options.warn)
   }
 
   get isWhole(): boolean {
@@ -237,7 +238,7 @@ export class Replica {
   /** This node owns the group in `epoch`. A copy that broke off is dropped: one shard may vouch for another, which is cut short. */
   async ownVolatile(epoch: number): Promise<void> {
     // A shard that is not held was removed during the copy.
-    const isCutShort = this.volatileEnds.some(({ end, key }) => (this.volatile.held.get(key)?.shard.endOffset() ?? end) < end)
+    const isCutShort = this.volatileEnds.some(({ end, key }) => (this.volatile.held.get(key)?.shard?.endOffset() ?? end) < end)
     if (this.volatileEpoch < epoch || isCutShort) await this.volatile.clear()
     this.volatileEnds = []
     this.volatileEpoch = epoch + 1
@@ -355,7 +356,7 @@ export class Replica {
   private async removeStore(): Promise<void> {
     await this.shards.store?.remove()
     this.shards.store = undefined
-    this.shards.held.clear()
+    await this.shards.openings.clear()
     this.state = noCopy
     this.resetToCheckpoint()
   }
@@ -390,7 +391,7 @@ export class Replica {
         await this.giveUpWhole()
       }
     }
-    await this.shards.load(catalog)
+    await this.shards.restore(catalog)
   }
 
   private resetToCheckpoint(): void {
@@ -436,10 +437,6 @@ export class Replica {
     if (!this.isCurrent) return "none"
     if (this.compactionHolds.size > 0) return this.followsCleaning ? "none" : "retention"
     return this.followsCleaning ? "following" : "all"
-  }
-
-  private trimRound(): Promise<void> | undefined {
-    return this.shards.primary.trim(this.applied)
   }
 
   private applyRound(): Promise<void> | undefined {

@@ -74,7 +74,7 @@ const repairShard = async (
   others: ReadonlyArray<Source>,
   repair: (copy: SoundCopy) => Promise<void>
 ): Promise<void> => {
-  const held = replica.shards.held.get(key)
+  const held = await replica.shards.openings.open(key)
   if (held === undefined || others.length === 0) throw noCopy("no other replica can be reached")
   const own: Source = { name: "this node", read: (request) => readForRepair(replica, request) }
   for (const [index, other] of others.entries()) {

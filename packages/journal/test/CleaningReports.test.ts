@@ -17,7 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { CleaningReports } from "../src/internal/PrimaryCleaning.js"
-import type { HeldShard } from "../src/internal/ShardSet.js"
+import type { HeldShard } from "../src/internal/ShardOpenings.js"
 
 const cleanIntervalMs = 3_600_000
 

@@ -29,7 +29,7 @@ const withExpired = (test: (replica: Replica, isKept: () => Promise<boolean>) =>
       await vi.waitUntil(() => replica.applied === 1, 30_000)
       await test(replica, async () => {
         await replica.exclusively(undefined, () => run(engine.clean))
-        return replica.shards.held.get(key)?.shard.startOffset() === 0
+        return replica.shards.held.get(key)?.shard?.startOffset() === 0
       })
       await replica.close()
     })
@@ -74,7 +74,7 @@ it.each([
         const builder = new RecordBatchBuilder()
         builder.append(1, "key", Buffer.from("value"))
         const payload = builder.finish()
-        payload.writeBigInt64BE(BigInt(replica.volatile.held.get(key)?.shard.endOffset() ?? 0))
+        payload.writeBigInt64BE(BigInt(replica.volatile.held.get(key)?.shard?.endOffset() ?? 0))
         await store({ kind: "append", key, payload })
       }
       for (const key of removed.map(keyOf)) await store({ kind: "remove", key, payload: Buffer.from("null") })
@@ -122,7 +122,7 @@ it("on a full disk, removes a shard instead of applying the large batches before
       // The last removal is not committed, so the second shard keeps its batch.
       replica.commit(3, 0)
       await vi.waitUntil(() => replica.applied === 3, 30_000)
-      expect([first?.endOffset(), replica.shards.held.get(key)?.shard.endOffset()]).toEqual([0, 1])
+      expect([first?.endOffset(), replica.shards.held.get(key)?.shard?.endOffset()]).toEqual([0, 1])
       await replica.close()
     })
   ).pipe(Effect.provide(MemoryEngine.layer()), run))

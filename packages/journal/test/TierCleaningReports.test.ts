@@ -14,7 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { CleaningReports } from "../src/internal/PrimaryCleaning.js"
-import type { HeldShard } from "../src/internal/ShardSet.js"
+import type { HeldShard } from "../src/internal/ShardOpenings.js"
 
 const limits = { isUsual: true, cleanIntervalMs: 1, afterMs: 0, localMs: 0 }
 const options: ShardOptions = { ...plainOptions, tier: {} }

@@ -118,5 +118,5 @@ it("verifies the batches of an entry that another node has built", async () => {
   replica.append(encodeEntry(1, 1, [open, { kind: "append", key, payload }]))
   replica.commit(1, 0)
   await vi.waitUntil(() => replica.fault !== undefined || replica.applied === 1, patience)
-  expect([replica.fault?.reason, replica.shards.held.get(key)?.shard.endOffset()]).toEqual(["malformed", 0])
+  expect([replica.fault?.reason, replica.shards.held.get(key)?.shard?.endOffset()]).toEqual(["malformed", 0])
 })

@@ -245,6 +245,18 @@ export class Run {
     if (this.cluster.size > 1) this.say(`| other nodes that were fenced | | | | ${fenced.length} |`)
   }
 
+  /** Kills all nodes of a cluster and starts them again, as after a loss of power. The step ends when `check` no longer throws. */
+  async crashAll(check) {
+    if (this.cluster.size === 1) return
+    const { cluster, nodes } = this
+    await this.step("restart of all nodes after kill -9", async () => {
+      await Promise.all(nodes.map((node) => cluster.kill(node)))
+      await Promise.all(nodes.map((node) => cluster.restart(node)))
+      return retried(check)
+    })
+    await this.step("until all replicas are in sync", () => this.#online())
+  }
+
   async stop() {
     for (const close of this.closers) close()
     await this.cluster.stop()

@@ -42,6 +42,7 @@ const partitions = async (run, count) => {
     killedMs = performance.now()
     return `100 partitions answer after ${seconds.toFixed(1)} s, and then all`
   })
+  await run.crashAll(() => check(names[0].slice(0, 10)))
   await run.step("write to each after the restart", () =>
     retried(async () => {
       all = await kafka.partitions()

@@ -105,7 +105,7 @@ export class Tenure {
       // The metrics read the progress often, and do not need this sum over all shards.
       get sizeBytes() {
         let bytes = 0
-        for (const { shard } of replica.shards.held.values()) bytes += shard.sizeBytes()
+        for (const { shard } of replica.shards.held.values()) bytes += shard?.sizeBytes() ?? 0
         return bytes
       },
       problem: owner.problem,

@@ -6,9 +6,9 @@
  * The reports are not entries of the journal, because a replica must be able to free space when its disk takes no entries.
  */
 import type { CleanedShard } from "@effectmq/schemas/journal/JournalMessage"
-import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
+import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { Run } from "./calls.js"
-import type { HeldShard } from "./ShardSet.js"
+import type { HeldShard } from "./ShardOpenings.js"
 
 type Held = ReadonlyMap<string, HeldShard>
 
@@ -25,9 +25,9 @@ const skipsMax = 150
 export class CleaningReports {
   /** The last report was full, so the next one should follow soon. */
   isBehind = false
-  private readonly reported = new WeakMap<HeldShard["shard"], Pick<CleanedShard, "start" | "compacted">>()
+  private readonly reported = new WeakMap<Shard, Pick<CleanedShard, "start" | "compacted">>()
   private pass: Iterator<[string, HeldShard]> | undefined
-  /** The values of the shards' `cleanings` when the latest pass first saw them. It is undefined if a shard has no such counter. */
+  /** The values of the shards' `cleanings` when the latest pass first saw them. It is undefined if a shard has no such counter or is not open. */
   private countsByCounter: Map<{ readonly count: number }, number> | undefined
   private passedShardCount = 0
   private skips = 0
@@ -55,9 +55,10 @@ export class CleaningReports {
         break
       }
       const [key, { born, options, shard }] = next.value
-      const counter = shard.cleanings?.()
+      const counter = shard?.cleanings?.()
       if (counter === undefined) this.countsByCounter = undefined
       else if (this.countsByCounter?.has(counter) === false) this.countsByCounter.set(counter, counter.count)
+      if (shard === undefined) continue
       const start = shard.startOffset()
       const compacted = compacts(options.cleanup) ? (shard.compactedOffset?.() ?? shard.committedOffset()) : 0
       const before = this.reported.get(shard)
@@ -94,6 +95,11 @@ export class PrimaryCleaning {
       this.cleanedByKey.set(cleaned.key, cleaned)
       this.untrimmed.add(cleaned.key)
     }
+  }
+
+  /** A report that came before the shard was open takes effect now. */
+  opened(key: string): void {
+    if (this.cleanedByKey.has(key)) this.untrimmed.add(key)
   }
 
   /** The reports of a former primary no longer count. */

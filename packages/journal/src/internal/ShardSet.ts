@@ -19,16 +19,14 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { noEngine } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { withoutCompaction } from "@effectmq/storage/TopicShard"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { TailEntry } from "../core/EntryTail.js"
 import { keyOf, placeOf, type Run, Writes } from "./calls.js"
 import { type JournalStore, journalTopic } from "./JournalStore.js"
 import { isCleaned, PrimaryCleaning } from "./PrimaryCleaning.js"
+import { type HeldShard, isOpen, type OpenShard, ShardOpenings } from "./ShardOpenings.js"
 import { sharedOptions, textOfOptions } from "./sharedOptions.js"
-
-export interface HeldShard extends Catalogued {
-  readonly shard: Shard
-}
 
 /** Whether it is certain that the entry at `index`, or a later one, removes the shard that the entry `born` has created. */
 export type IsRemovedLater = (key: string, at: { readonly born: number; readonly index: number }) => boolean
@@ -65,6 +63,7 @@ export class ShardSet {
   store: JournalStore | undefined
 
   readonly primary: PrimaryCleaning
+  readonly openings: ShardOpenings
   private cleaning: Cleaning = "none"
   /** The shards whose engines have not been told yet that they may apply retention. */
   private unretained: Iterator<[string, HeldShard]> | undefined
@@ -78,6 +77,13 @@ export class ShardSet {
     private readonly run: Run
   ) {
     this.primary = new PrimaryCleaning(this.held, run)
+    this.openings = new ShardOpenings({
+      held: this.held,
+      run,
+      optionsVersion: () => this.commonOptions,
+      open: (key, { options }) => this.opening(key, options),
+      opened: (key) => this.primary.opened(key)
+    })
   }
 
   /**
@@ -85,13 +91,14 @@ export class ShardSet {
    * entries that were applied at the call. A shard that is created or removed meanwhile may be missing.
    */
   async states(): Promise<ReadonlyArray<ShardState>> {
+    if (this.openings.hasUnopened) await this.openings.openAll()
     const [compacted, others]: [Array<ShardState>, Array<ShardState>] = [[], []]
     const steps = new Steps()
     // The map's own iterator would visit a key again if its shard is removed and created anew.
     for (const key of [...this.held.keys()]) {
       if (steps.isDue()) await steps.pause()
       const held = this.held.get(key)
-      if (held === undefined) continue
+      if (!isOpen(held)) continue
       const { born, options, shard } = held
       const state = { key, born, options, end: shard.committedOffset() }
       const tiered = shard.tieredPrefix?.()
@@ -100,7 +107,21 @@ export class ShardSet {
     return compacted.concat(others)
   }
 
-  async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
+  /** Holds the shards of the catalog. Those of the store's engine are opened later, because that engine cannot lose one without its journal. */
+  async restore(catalog: ReadonlyMap<string, Catalogued>): Promise<void> {
+    await this.openings.clear()
+    const others: Array<readonly [string, Catalogued]> = []
+    const prefix = `${this.storeEngine}/`
+    const steps = new Steps()
+    for (const [key, catalogued] of catalog) {
+      if (key.startsWith(prefix)) this.openings.add(key, catalogued)
+      else others.push([key, catalogued])
+      if (steps.isDue()) await steps.pause()
+    }
+    await this.load(others)
+  }
+
+  private async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
     const hold = ([key, { born, options }]: readonly [string, Catalogued]) =>
       Effect.map(this.opening(key, options), (shard) => this.held.set(key, { born, options, shard }))
     await this.run(forEachInSteps(catalog, hold))
@@ -124,7 +145,7 @@ export class ShardSet {
 
   /** Takes in all that the engines have, as it is. */
   async adopt(): Promise<void> {
-    this.held.clear()
+    await this.openings.clear()
     const adopted: Catalogued = { born: 0, options: keepAll }
     await this.load((await this.storedKeys()).map((key) => [key, adopted]))
     // The shards may have been written without syncs, and the checkpoint that vouches for them syncs only the store's engine.
@@ -150,7 +171,7 @@ export class ShardSet {
 
   /**
    * Returns undefined if it is so already. Entries wait for the result, so it covers only the shards that could otherwise lose records, or that
-   * are compacted. A large group starts its retention later, with `startRetention`.
+   * are compacted. A large group starts its retention later, with `startRetention`. A shard that is not open gets its options when it opens.
    */
   allow(cleaning: Cleaning): Promise<void> | undefined {
     if (cleaning === this.cleaning) return undefined
@@ -161,6 +182,7 @@ export class ShardSet {
     if (changesRetention) this.unretained = startsLater ? this.held.entries() : undefined
     const urgent: Array<readonly [string, HeldShard]> = []
     this.held.forEach((held, key) => {
+      if (!isOpen(held)) return
       if (changesRetention && !startsLater ? isCleaned(held.options) : compacts(held.options.cleanup)) urgent.push([key, held])
     })
     return this.load(urgent)
@@ -175,15 +197,20 @@ export class ShardSet {
       if (next.done === true) this.unretained = undefined
       else step.push(next.value)
     }
-    return this.load(step.filter(([, { options }]) => isCleaned(options))).then(() => this.run(nextTurn))
+    return this.load(step.filter(([, held]) => isOpen(held) && isCleaned(held.options))).then(() => this.run(nextTurn))
   }
 
   async clear(): Promise<void> {
+    await this.openings.openAll()
     await this.removeAll([...new Set([...this.held.keys(), ...(await this.storedKeys())])])
   }
 
   async copyOf(key: string, options: ShardOptions): Promise<{ readonly shard: Shard; readonly options?: ShardOptions }> {
-    return this.held.get(key) ?? { shard: await this.create(key, options) }
+    const known = this.held.get(key)
+    if (known === undefined) return { shard: await this.create(key, options) }
+    const held = isOpen(known) ? known : await this.openings.open(key)
+    if (held === undefined) throw definiteError({ reason: "not-owner", message: `shard ${key} has left this replica` })
+    return held
   }
 
   /** An empty shard. A crash during a removal may have left one of that name. */
@@ -199,11 +226,12 @@ export class ShardSet {
    * tombstones since, continuing would keep deleted keys.
    */
   async prepareCopy(wanted: ReadonlyArray<ShardState>, behindMs: number): Promise<ReadonlyArray<number>> {
+    await this.openings.openAll()
     const kept = new Set<string>()
     const steps = new Steps()
     for (const { born, end, key, options } of wanted) {
       if (steps.isDue()) await steps.pause()
-      const held = this.held.get(key)
+      const held = this.held.get(key) as OpenShard | undefined
       const isOld = compacts(options.cleanup) && behindMs > (options.tombstoneRetentionMs ?? tombstoneRetentionMs) / 2
       if (held?.born === born && !(isOld && held.shard.endOffset() < end)) kept.add(key)
     }
@@ -220,15 +248,16 @@ export class ShardSet {
       throw error
     })
     if (wanted.some(({ tiered }) => tiered !== undefined)) await this.skipTiered(wanted)
-    return wanted.map(({ key }) => (this.held.get(key) as HeldShard).shard.endOffset())
+    return wanted.map(({ key }) => (this.held.get(key) as OpenShard).shard.endOffset())
   }
 
   /** Whether a copy of these shards would begin by removing a shard of some size. */
   async hasRecordsOutside(wanted: ReadonlyArray<ShardState>): Promise<boolean> {
+    await this.openings.openAll()
     const steps = new Steps()
     const outside = new Set<HeldShard>()
     for (const held of this.held.values()) {
-      if (held.shard.sizeBytes() > smallBatchBytes) outside.add(held)
+      if (isOpen(held) && held.shard.sizeBytes() > smallBatchBytes) outside.add(held)
       if (steps.isDue()) await steps.pause()
     }
     for (const { born, key } of outside.size > 0 ? wanted : []) {
@@ -245,7 +274,7 @@ export class ShardSet {
    */
   private async skipTiered(wanted: ReadonlyArray<ShardState>): Promise<void> {
     const behind = wanted.flatMap(({ tiered, ...state }) => {
-      const { shard } = this.held.get(state.key) as HeldShard
+      const { shard } = this.held.get(state.key) as OpenShard
       return tiered !== undefined && shard.endOffset() < tiered.endOffset ? [{ ...state, shard, tiered }] : []
     })
     const adopted = await this.run(
@@ -266,7 +295,7 @@ export class ShardSet {
   }
 
   async markDamaged(key: string): Promise<void> {
-    const held = this.held.get(key)
+    const held = await this.openings.open(key)
     if (held === undefined) return
     const writes = new Writes()
     await this.put(writes, key, neverBorn, held.options)
@@ -295,7 +324,10 @@ export class ShardSet {
             if (writes.hasFailed) return
           }
           const { key, kind, payload } = operation
-          const held = this.held.get(key)
+          const known = this.held.get(key)
+          const held = known === undefined || isOpen(known) ? known : await this.openings.open(key)
+          // A batch may have been refused while the shard was being opened.
+          if (held !== known && writes.hasFailed) return
           // A later entry has created it anew.
           if (held !== undefined && held.born > index) continue
           if (kind !== "append") await this.change(writes, index, operation, held)
@@ -327,7 +359,7 @@ export class ShardSet {
     writes: Writes,
     index: number,
     { key, kind, payload }: Operation,
-    held: HeldShard | undefined
+    held: OpenShard | undefined
   ): Promise<void> {
     if (kind === "open") return this.put(writes, key, held?.born ?? index, parseChecked(OpenOptions, payload))
     if (kind === "remove") {
@@ -374,7 +406,7 @@ export class ShardSet {
   private removalSteps(keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> {
     if (keys.length <= fullDiskRemovalsMax) return [keys]
     if (!this.engines.some(({ space }) => space?.isExhausted() === true)) return slicesOf(keys, removalsMax)
-    const sized = keys.map((key) => ({ key, sizeBytes: this.held.get(key)?.shard.sizeBytes() ?? 0 }))
+    const sized = keys.map((key) => ({ key, sizeBytes: this.held.get(key)?.shard?.sizeBytes() ?? 0 }))
     const largestFirst = sized.sort((left, right) => right.sizeBytes - left.sizeBytes).map(({ key }) => key)
     return slicesOf(largestFirst, fullDiskRemovalsMax)
   }

@@ -14,6 +14,7 @@ const pieceBytes = 2 * 1024 * 1024
 
 export const readForRepair = async (replica: Replica, { born, key, lineage, offset }: RepairRequest): Promise<RepairPiece> => {
   await replica.loaded()
+  await replica.shards.openings.open(key)
   const shardNow = () => {
     const held = replica.shards.held.get(key)
     return replica.position.lineage === lineage && born >= 0 && held?.born === born ? held.shard : undefined

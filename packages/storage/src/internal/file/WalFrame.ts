@@ -154,6 +154,9 @@ const isCutShort = (bytes: Buffer, at: number, salt: number): boolean =>
   bytes.readUInt32BE(at + 8) === salt &&
   at + frameHeaderSizeBytes + bytes.readUInt32BE(at + 4) > bytes.length
 
+/** The search for a frame behind the last good one covers this many bytes in a step. */
+const searchedBytes = 65_536
+
 export interface ScannedFrame {
   readonly kind: number
   readonly shardNumber: number
@@ -200,10 +203,15 @@ export const scanWal = async (
   }
   if (end !== undefined) return { end: at, damagedAt: at === end ? undefined : at }
   if (isCutShort(bytes, at, header.salt)) return { end: at, damagedAt: at }
-  for (let later = at + 8; later + frameHeaderSizeBytes <= bytes.length; later += 8) {
-    if (later % 65_536 === 0 && steps.isDue()) await steps.pause()
-    if (bytes.readUInt32BE(later + 8) !== header.salt || bytes.readUInt32BE(later + 16) <= at) continue
-    if (checkFrame(bytes, later, header.salt) >= 0) return { end: at, damagedAt: at }
+  const salt = Buffer.alloc(4)
+  salt.writeUInt32BE(header.salt)
+  for (let from = at + 16; from < bytes.length; ) {
+    if (steps.isDue()) await steps.pause()
+    const found = bytes.subarray(from, from + searchedBytes + salt.length).indexOf(salt)
+    const later = from + found - 8
+    from += found < 0 ? searchedBytes : found + 1
+    if (found < 0 || (later - at) % 8 !== 0 || checkFrame(bytes, later, header.salt) < 0) continue
+    if (bytes.readUInt32BE(later + 16) > at) return { end: at, damagedAt: at }
   }
   return { end: at, damagedAt: undefined }
 }

@@ -1,0 +1,97 @@
+/**
+ * A restarted replica opens a shard when it needs it, and the others in the background.
+ */
+import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
+import type { ShardOptions } from "@effectmq/storage/Shard"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { batchOf, run, start } from "@effectmq/testing/EngineHarness"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { journalTopic, Replica } from "../src/Replica.js"
+
+const shardCount = 100
+const last = shardCount - 1
+const keyOf = (partition: number) => `memory/t/orders/${partition}`
+const options: ShardOptions = { durability: "fsync", cleanup: "delete", retentionMs: 3_600_000 }
+const writerOf = (epoch: number) => ({ epoch, progressed: () => {}, evicted: () => {} })
+const appendTo = (partition: number, offset: number): Operation => {
+  const payload = batchOf([{ key: "k", value: "v", timestampMs: Date.now() }])
+  payload.writeBigInt64BE(BigInt(offset))
+  return { kind: "append", key: keyOf(partition), payload }
+}
+
+/** Each shard has one record. The openings of the partitions in `blocked` wait for the latch. */
+const restarted = async (blocked: ReadonlyArray<number>) => {
+  const { close, engine } = await start(MemoryEngine.layer())
+  const replicaOf = (engine: ShardEngineService) =>
+    new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: expect.fail })
+  const before = replicaOf(engine)
+  await before.found(1)
+  await before.admit(writerOf(1))
+  const operations = Array.from({ length: shardCount }, (_, partition): ReadonlyArray<Operation> => {
+    return [{ kind: "open", key: keyOf(partition), payload: Buffer.from(JSON.stringify(options)) }, appendTo(partition, 0)]
+  })
+  before.append(encodeEntry(1, 1, operations.flat()))
+  before.commit(1, 0)
+  await vi.waitUntil(() => before.applied === 1, 30_000)
+  await before.supersedeStored({ tenant: "default", topic: journalTopic, partition: 1 }, 0)
+  await before.close()
+
+  const latch = Effect.unsafeMakeLatch(false)
+  const optionsByPartition = new Map<number, ShardOptions>()
+  const open: ShardEngineService["open"] = (id, given) => {
+    if (id.topic === journalTopic) return engine.open(id, given)
+    const opening = Effect.tap(engine.open(id, given), () => optionsByPartition.set(id.partition, given))
+    return blocked.includes(id.partition) ? latch.whenOpen(opening) : opening
+  }
+  const replica = replicaOf({ ...engine, open })
+  onTestFinished(() => run(latch.open).then(() => replica.close().then(close)))
+  await replica.admit(writerOf(2))
+  return { engine, latch, optionsByPartition, replica }
+}
+
+it("answers its owner and applies entries while the other shards are not open", async () => {
+  const { optionsByPartition, replica } = await restarted([0])
+  expect([replica.position.isWhole, replica.applied, replica.shards.held.size]).toEqual([true, 1, shardCount])
+  replica.append(encodeEntry(2, 2, [appendTo(last, 1)]))
+  replica.commit(2, 0)
+  await vi.waitUntil(() => replica.applied === 2, 30_000)
+  const ends = [last, last - 1].map(async (at) => (await replica.shards.copyOf(keyOf(at), options)).shard.endOffset())
+  expect(await Promise.all(ends)).toEqual([2, 1])
+  expect([...optionsByPartition.keys()]).toEqual([last, last - 1])
+})
+
+it("opens all shards in the background, and applies the trims that were reported before", async () => {
+  const { latch, optionsByPartition, replica } = await restarted([0])
+  replica.shards.primary.note([{ key: keyOf(last), born: 1, start: 1, compacted: 0 }])
+  replica.commit(1, 0)
+  await run(latch.open)
+  await vi.waitUntil(() => replica.shards.held.get(keyOf(last))?.shard?.startOffset() === 1, 30_000)
+  expect(optionsByPartition.size).toBe(shardCount)
+})
+
+it("names the shards that are not open in a copy", async () => {
+  const { replica } = await restarted([])
+  expect((await replica.shards.states()).map(({ end }) => end)).toEqual(Array(shardCount).fill(1))
+})
+
+it("does not leave retention on a shard that was opening when the replica lost its owner", async () => {
+  const { latch, optionsByPartition, replica } = await restarted([0, last])
+  await replica.shards.allow("all")
+  const opening = replica.shards.copyOf(keyOf(last), options)
+  await replica.shards.allow("none")
+  await run(latch.open)
+  await opening
+  expect(optionsByPartition.get(last)).toMatchObject({ retentionMs: undefined })
+})
+
+it("keeps the records of a shard that was opening when the journal was dissolved", async () => {
+  const { engine, latch, replica } = await restarted([last])
+  const opening = expect(replica.shards.copyOf(keyOf(last), options)).rejects.toThrow("has left this replica")
+  const dissolving = replica.dissolve()
+  await vi.waitUntil(() => replica.shards.held.size === 0, 30_000)
+  await run(latch.open)
+  await Promise.all([opening, dissolving])
+  expect((await run(engine.open({ tenant: "t", topic: "orders", partition: last }, options))).endOffset()).toBe(1)
+})
