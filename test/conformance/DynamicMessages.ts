@@ -26,7 +26,7 @@ export const dynamicMessages = ({ api, shows, set, unset, metric, connect, publi
       expect(await client.subscribe([unique(), unique()])).toEqual([0, 0x97])
     })
 
-    shows("mqtt.replaysMax", "one more is refused", async () => {
+    shows(["mqtt.replaysMax", "mqtt.replaysPerClientMax"], "one more is refused", async () => {
       const [client, name] = [await connect(), unique()]
       await api("PUT", `topics/${name}`, { mqttFilter: `${name}/#` })
       const replay = async (level: string) => (await client.subscribe(`$replay/0/${name}/${level}`))[0]
@@ -34,6 +34,9 @@ export const dynamicMessages = ({ api, shows, set, unset, metric, connect, publi
       await until(async () => (await replay("a")) === 0, "the topic is bound")
       expect(await replay("b")).toBe(0x97)
       await set("mqtt.replaysMax", 2)
+      await set("mqtt.replaysPerClientMax", 1)
+      expect(await replay("b")).toBe(0x97)
+      await set("mqtt.replaysPerClientMax", 2)
       expect(await replay("b")).toBe(0)
       await api("DELETE", `topics/${name}`)
     })
@@ -227,6 +230,18 @@ export const dynamicMessages = ({ api, shows, set, unset, metric, connect, publi
       await slow.acknowledge(third)
       await slow.acknowledge(await slow.expectPublish(topic, "4"))
       await slow.expectNothing()
+    })
+
+    shows(["mqtt.session.inflightBytesMax", "mqtt.session.queueBytesMax"], "one message flies and one waits", async () => {
+      const topic = unique()
+      await set("mqtt.session.inflightBytesMax", 1024)
+      await set("mqtt.session.queueBytesMax", 1024)
+      const [slow, publisher] = [await connect(), await connect()]
+      await slow.subscribe(topic, 1)
+      const texts = ["1", "2", "3"].map((digit) => digit.repeat(1024))
+      for (const text of texts) await publisher.publish(topic, text)
+      await slow.acknowledge(await slow.expectPublish(topic, texts[0]))
+      await slow.acknowledge(await slow.expectPublish(topic, texts[2]))
     })
 
     shows("mqtt.session.inflightMax", "of connections to come", async () => {

@@ -62,10 +62,13 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
     const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
+    // These keys need more than a thousand subscribers or a slow shard group: see CrowdBacklog.test.ts and ForwardingLimits.test.ts.
+    const ofBuffers = dynamic.filter((key) => /^mqtt\.(broadcast|forwarding)\./.test(key))
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(
       [
         ...world.shown,
+        ...ofBuffers,
         ...ofClusters,
         ...ofConnectors,
         ...ofLargeNodes,

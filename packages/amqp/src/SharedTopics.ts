@@ -77,6 +77,7 @@ class Joined implements SharedTopics {
   readonly load = {
     givenCount: 0,
     isCongested: () => this.space.log.isCongested,
+    isFull: () => this.space.isBroadcastQueueFull,
     takeCongested: () => this.space.streams.takeCongested(self)
   }
   private host: VirtualHost | undefined = undefined

@@ -7,13 +7,15 @@ import { emptyTable, long, tableOf, text } from "../src/codec/FieldTable.js"
 import { publish } from "../src/connection/publish.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
 import type { Definition, QueueDefinition } from "../src/exchanges/Definitions.js"
+import { type HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import { MemoryBudget } from "../src/queue/MemoryBudget.js"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
+import type { Publisher } from "../src/queue/Queue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
 import { noStorage } from "../src/queue/QueueStorage.js"
 import { WritePressure } from "../src/queue/WritePressure.js"
 import { VirtualHosts } from "../src/VirtualHosts.js"
-import { messageOf, QueueWorld } from "./QueueWorld.js"
+import { idOf, messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string, given = emptyTable): QueueDefinition => ({
   name,
@@ -163,6 +165,28 @@ describe("dead letters that are sent at least once", () => {
     world.time.endTick()
     expect(world.letters.length).toBe(1100)
   })
+})
+
+it("dead letters for a full queue of broadcasts wait in their own queue, in order", () => {
+  const { time, turns } = new QueueWorld()
+  const shared: Array<{ readonly id: number; readonly publisher: Publisher | undefined }> = []
+  const share: HostPorts["share"] = (message, publisher) => Math.min(1, shared.push({ id: idOf(message), publisher }))
+  let isFull = true
+  const topicsLoad = { givenCount: 0, isCongested: () => false, isFull: () => isFull }
+  const host = new VirtualHost("/", { random: () => 0, share, topicsLoad } as Partial<HostPorts> as HostPorts)
+  const declaration = declarationOf(queueOf("source", tableOf({ "x-dead-letter-exchange": text("amq.topic") })), undefined)
+  const queue = new MessageQueue(declaration, host, turns, new MemoryBudget(), noStorage)
+  const ids = Array.from({ length: 600 }, (_, id) => id)
+  for (const id of ids) {
+    queue.publish(messageOf(id), undefined, 0)
+    queue.get(false, (_message, _redelivered, delivery) => delivery && queue.reject(delivery))
+  }
+  time.endTick()
+  expect(shared.length).toBe(512)
+  isFull = false
+  for (const { publisher } of [...shared]) publisher?.settled(0, true)
+  time.endTick()
+  expect(shared.map(({ id }) => id)).toEqual(ids)
 })
 
 it.each([

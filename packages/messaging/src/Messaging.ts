@@ -43,9 +43,11 @@ import { MessageLog } from "./log/MessageLog.js"
 import { makePipeline } from "./pipeline/Pipeline.js"
 import { Retained, type RetainedLimits } from "./retained/Retained.js"
 import type { SharedStrategy } from "./shared/SharedGroup.js"
+import { type BroadcastLimits, defaultForwardingLimits, type ForwardingLimits } from "./internal/BufferLimits.js"
 import { carriedPosition } from "./internal/carriedPosition.js"
 import { registerSpaceMeters } from "./internal/registerSpaceMeters.js"
 import { Retirement } from "./internal/Retirement.js"
+import { tellOfRefusals } from "./internal/tellOfRefusals.js"
 import type { OpenSpace, SpaceHolder } from "./SpaceHolder.js"
 import { StreamPositions } from "./bound/StreamPositions.js"
 import { isWorthRetry, Streams } from "./bound/Streams.js"
@@ -79,6 +81,10 @@ export interface MessagingOptions extends PublishRuleOptions {
   readonly offlineMax: number
   /** The limit on the records of one tenant's wills that a shard group has published for offline groups. Default 64 MiB. */
   readonly willRecordsBytesMax?: number | undefined
+  /** The limits on messages that wait for very many subscribers. The defaults are those of `mqtt.broadcast.*`. */
+  readonly broadcast?: BroadcastLimits | undefined
+  /** The limits on messages that wait for other shard groups. The defaults are those of `mqtt.forwarding.*`. */
+  readonly forwarding?: ForwardingLimits | undefined
   readonly maintainIntervalMs: number
 }
 
@@ -382,6 +388,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         meters,
         time,
         random: Math.random,
+        limits: () => options.forwarding ?? defaultForwardingLimits,
         open: (tenant) => run(openAgain(tenant))
       })
       peers = links.peers
@@ -426,18 +433,6 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       carriedPosition((tenant) => borrowSpace(service, tenant))
     )
     return service
-  })
-
-/** Clients before MQTT 5, and those of QoS 0, cannot be told. */
-const tellOfRefusals = ({ retained, tenant }: TenantSpace): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    const refused = retained.takeRefusals()
-    if (refused === undefined) return Effect.void
-    const { bytesMax, messagesMax, payloadBytesMax } = retained.limits
-    return Effect.logWarning("retained messages were refused: limit reached").pipe(
-      Effect.annotateLogs({ tenant, ...refused, messages: retained.count, bytes: retained.bytes }),
-      Effect.annotateLogs({ messagesMax, bytesMax, payloadBytesMax, ...(retained.isHeapFull() && { isHeapFull: true }) })
-    )
   })
 
 const logTopic = "__mqtt"

@@ -52,6 +52,12 @@ export const outOfOrder = withUnknownOutcome(
   definiteError({ reason: "io", message: "another message of the publisher must be sent again first" })
 )
 
+/** For a publish that `TenantSpace.refusesBroadcast`. */
+export const broadcastQueueFull = definiteError({
+  reason: "full",
+  message: "too many messages are waiting for their subscribers: see mqtt.broadcast.bytesMax"
+})
+
 export class PendingPublish implements LogEntry {
   /** Appends that have not committed yet. */
   waiting = 0

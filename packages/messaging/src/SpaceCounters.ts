@@ -1,4 +1,6 @@
 /** What the space of a tenant counts; read at scrape time. */
+import { ReachedLimits } from "./internal/ReachedLimits.js"
+
 export class SpaceCounters {
   messagesIn = 0
   bytesIn = 0
@@ -7,4 +9,5 @@ export class SpaceCounters {
   logged = 0
   sharedDropped = 0
   broadcastDropped = 0
+  readonly reachedLimits = new ReachedLimits()
 }

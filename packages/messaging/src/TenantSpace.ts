@@ -18,9 +18,10 @@ import type { GroupStore } from "./shared/GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
 import { DurableGroups } from "./shared/DurableGroups.js"
 import { isForPublisherItself } from "./core/Match.js"
+import { type BroadcastLimits, defaultBroadcastLimits } from "./internal/BufferLimits.js"
 import type { Crowd } from "./internal/Crowd.js"
 import { CrowdSnapshots } from "./internal/CrowdSnapshots.js"
-import { LiveDeliveries } from "./internal/LiveDeliveries.js"
+import { LiveDeliveries, type Publication } from "./internal/LiveDeliveries.js"
 import { readersOf } from "./internal/logReaders.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
 import { PublishWrites } from "./internal/PublishWrites.js"
@@ -53,6 +54,7 @@ export interface TenantSpaceOptions extends PublishRuleOptions {
   readonly feedQueues?: FeedQueues | undefined
   /** Messages kept for a durable subscriber that is away; the oldest beyond are passed over. */
   readonly offlineMax: number
+  readonly broadcast?: BroadcastLimits | undefined
 }
 
 /** Whether QoS 1 and 2 have other receivers than live subscribers and stored topics. */
@@ -106,14 +108,10 @@ export class TenantSpace implements StreamReaders {
     this.rules = new PublishRules(options)
     this.recordRules = PublishRules.ofRecords(options)
     this.groups = new DurableGroups(this)
-    this.snapshots = new CrowdSnapshots(routes)
-    this.live = new LiveDeliveries(
-      log.crowdSlices,
-      time,
-      this.counters,
-      (publisher, queue) => streams.noteCongested(publisher, queue),
-      new CrowdSnapshots(routes)
-    )
+    const limits = () => this.options.broadcast ?? defaultBroadcastLimits
+    const pause: Streams["noteCongested"] = (publisher, queue) => streams.noteCongested(publisher, queue)
+    this.snapshots = new CrowdSnapshots(routes, limits)
+    this.live = new LiveDeliveries(log.crowdSlices, time, this.counters, pause, new CrowdSnapshots(routes, limits), limits)
     log.readers = readersOf(this, this.live, (group, message) => this.dispatchToGroup(group, message))
     this.writes = new PublishWrites(log, retained, streams, this)
   }
@@ -251,6 +249,17 @@ export class TenantSpace implements StreamReaders {
       (isOwnedHere || message.payloadEnd - message.payloadStart > this.retained.limits.payloadBytesMax) &&
       this.retained.refuses(message)
     )
+  }
+
+  get isBroadcastQueueFull(): boolean {
+    return this.live.isFull
+  }
+
+  /** A source that can escape its pause by connecting again must ask this before `publish`. A refusal is counted for the log. */
+  refusesBroadcast(message: Publication): boolean {
+    const isRefused = this.live.isFull && this.live.hasNoRoomFor(message, this.routes.routeWithCrowd(message.topic))
+    if (isRefused) this.counters.reachedLimits.note("mqtt.broadcast.bytesMax")
+    return isRefused
   }
 
   group(filter: string, name: string): SharedGroup | undefined {

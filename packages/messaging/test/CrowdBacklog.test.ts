@@ -1,10 +1,16 @@
 /** The memory of the messages that wait for a crowd is limited, also if their source cannot be paused. */
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
+import { StreamPartition } from "../src/bound/StreamPartition.js"
+import type { BroadcastLimits } from "../src/internal/BufferLimits.js"
 import type { Crowd } from "../src/internal/Crowd.js"
 import { Message, type QoS } from "../src/Message.js"
+import { appendMessage } from "../src/MessageRecord.js"
 import type { Acknowledger } from "../src/Publish.js"
 import type { LogEntry } from "../src/Subscriber.js"
-import { newShards, World } from "./support/World.js"
+import { newShards, TestSubscriber, World } from "./support/World.js"
 
 const mebibyte = 1024 * 1024
 
@@ -32,8 +38,8 @@ class Device {
   }
 }
 
-const fleet = (count: number, durable: boolean) => {
-  const world = World.make({ shards: newShards(1), delayedBytesMax: 1024 * mebibyte })
+const fleet = (count: number, durable: boolean, broadcast?: Partial<BroadcastLimits>) => {
+  const world = World.make({ shards: newShards(1), delayedBytesMax: 1024 * mebibyte, broadcast })
   world.restored()
   const subscribe = (device: Device, since?: ReadonlyArray<number>) =>
     world.space.subscribe(device, { filter: "all", qos: 2, since } as never)
@@ -122,25 +128,104 @@ it("messages of QoS 2 that wait for their origin count towards the limit, and no
   expect([outcomes(), world.space["snapshots"]["sizeBytes"]]).toEqual([[100], 0])
 })
 
-it("a full queue drops new messages of QoS 0, keeps those of QoS 1, and is not worked off within the call", () => {
-  const { outcomes, world } = fleet(1100, false)
+const kibibyte = 1024
+const small = { pauseBytes: 64 * kibibyte, qos0BytesMax: 512 * kibibyte, bytesMax: 1024 * kibibyte }
+/** Sixteen such messages fill the small queue, and each has a pass of its own. */
+const large = Buffer.alloc(64 * kibibyte)
+
+/** Ends turns until the condition holds. Returns the highest number of deliveries in one of them. */
+const turnsUntil = ({ space, time }: World, isDone: () => boolean): number => {
+  let deliveriesMax = 0
+  for (let turn = 0; !isDone(); turn++) {
+    expect(turn).toBeLessThan(10_000)
+    const before = space.counters.deliveries
+    time.endTurn()
+    deliveriesMax = Math.max(deliveriesMax, space.counters.deliveries - before)
+  }
+  return deliveriesMax
+}
+
+it("new messages of QoS 0 are dropped at their limit, which is reported once a minute", () => {
+  const { outcomes, world } = fleet(1100, false, small)
   const { counters } = world.space
-  const payload = Buffer.alloc(mebibyte)
-  for (let number = 0; number < 300; number++) world.space.receive(messageOf(number, 0, payload))
-  for (let number = 256; number < 300; number++) world.space.receive(messageOf(number, 1, payload))
-  expect([counters.deliveries, counters.broadcastDropped]).toEqual([500, 44])
+  for (let number = 0; number < 12; number++) world.space.receive(messageOf(number, 0, large))
+  const setting = "mqtt.broadcast.qos0BytesMax"
+  expect([counters.broadcastDropped, counters.reachedLimits.take(0)]).toEqual([4, [{ setting, count: 4 }]])
+  world.space.receive(messageOf(8, 0, large))
+  expect([1, 60_000].map((nowMs) => counters.reachedLimits.take(nowMs))).toEqual([[], [{ setting, count: 1 }]])
+  world.space.receive(messageOf(8, 1, large))
   world.time.endTick()
-  expect(outcomes()).toEqual([300])
+  expect(outcomes()).toEqual([9])
 })
 
-it("beyond its last limit, the queue delivers only the excess within the call, and loses nothing", () => {
-  const { outcomes, world } = fleet(1100, false)
-  world.space["live"]["sizeBytes"] = 509 * mebibyte
-  const payload = Buffer.alloc(mebibyte)
-  for (let number = 0; number < 4; number++) world.space.receive(messageOf(number, 1, payload))
-  expect(world.space.counters.deliveries).toBe(2 * 1100)
-  world.time.endTick()
-  expect(outcomes()).toEqual([4])
+it("a full queue keeps wills and forwarded messages, in order, and no turn has more deliveries than usual", () => {
+  const { outcomes, world } = fleet(1100, false, small)
+  const { space } = world
+  const acknowledged: Array<number> = []
+  const acknowledger: Acknowledger = { isWill: true, acknowledged: (token) => void acknowledged.push(token) }
+  for (let number = 0; number < 40; number++)
+    space[number % 2 === 0 ? "publish" : "receive"](messageOf(number, 1, large), acknowledger, number)
+  expect([space.isBroadcastQueueFull, space.counters.deliveries, acknowledged]).toEqual([true, 500, []])
+  expect(turnsUntil(world, () => acknowledged.length === 40)).toBe(500)
+  expect(outcomes()).toEqual([40])
+})
+
+it("a full queue refuses only messages that would join it, until a quarter of it is free", () => {
+  const { devices, world } = fleet(1100, false, small)
+  const { space } = world
+  space.subscribe(devices[0], { filter: "one", qos: 1 } as never)
+  const refuses = (topic: string, publisher: string, qos: QoS = 1) => space.refusesBroadcast({ topic, publisher, qos })
+  for (let number = 0; number < 16; number++) {
+    expect(refuses("all", "new")).toBe(false)
+    space.receive(messageOf(number, 1, large))
+  }
+  expect([refuses("all", "new"), refuses("one", "15")]).toEqual([true, true])
+  expect([refuses("all", "new", 0), refuses("one", "new"), refuses("unread", "15")]).toEqual([false, false, false])
+  turnsUntil(world, () => !refuses("all", "new"))
+  expect(space["live"]["queue"].size).toBe(11)
+})
+
+it("messages of another writer stay in the log while the queue is full, and later entries do not overtake them", async () => {
+  const { outcomes, world } = fleet(1100, false, small)
+  const { space, time } = world
+  const session = new TestSubscriber(world, "session", true).subscribe("all").subscribe("later").follow()
+  const builder = new RecordBatchBuilder()
+  for (let number = 0; number < 40; number++) appendMessage(builder, messageOf(number, 1, large))
+  world.shards.log[0].append(builder.finish(), () => {})
+  space.publish(world.message("later", "own"))
+  space.flush()
+  world.shards.log[0].commit()
+  await vi.waitFor(() => {
+    time.endTurn()
+    expect(space.isBroadcastQueueFull).toBe(true)
+  })
+  expect([space["live"]["queue"].size, space.log.dispatched(0)]).toEqual([16, 16])
+  for (let pauses = 0; pauses < 5; pauses++) {
+    time.endTick()
+    time.advance(10)
+  }
+  expect([outcomes(), session.received.indexOf("own")]).toEqual([[40], 40])
+})
+
+it("a bound partition relays one record at a time while the queue is full", async () => {
+  const { devices, world } = fleet(1100, false, small)
+  const { space, time } = world
+  const shard = new ManualShard()
+  const builder = new RecordBatchBuilder()
+  for (let number = 0; number < 40; number++) builder.append(1, undefined, large, [])
+  shard.append(builder.finish(), () => {})
+  shard.commit()
+  const partition = new StreamPartition(shard, time, { topic: "stored", filter: "all" })
+  partition.follow(space, Effect.runFork, 0)
+  await vi.waitFor(() => {
+    time.endTurn()
+    expect(space.isBroadcastQueueFull).toBe(true)
+  })
+  turnsUntil(world, () => {
+    expect(space["live"]["queue"].size).toBeLessThanOrEqual(16)
+    return partition.settled === 40
+  })
+  expect(devices.every(({ receivedCount }) => receivedCount === 40)).toBe(true)
 })
 
 it("a publisher of QoS 2 is paused although its delivery is put off", () => {

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest"
 import { RouteTable } from "../src/core/RouteTable.js"
 import { Slices } from "../src/core/Slices.js"
+import { defaultBroadcastLimits } from "../src/internal/BufferLimits.js"
 import { CrowdSnapshots } from "../src/internal/CrowdSnapshots.js"
 import { LiveDeliveries } from "../src/internal/LiveDeliveries.js"
 import { Message } from "../src/Message.js"
@@ -20,7 +21,8 @@ const open = () => {
     { nowMs: () => 0 },
     counters,
     (publisher) => void paused.add(publisher),
-    new CrowdSnapshots(routes)
+    new CrowdSnapshots(routes, () => defaultBroadcastLimits),
+    () => defaultBroadcastLimits
   )
   const subscribers = Array.from(
     { length: count },

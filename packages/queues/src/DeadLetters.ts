@@ -128,7 +128,9 @@ export class DeadLetters implements Publisher {
       }
       this.waiting.shift()
       if (letter.refusal !== undefined) this.refusalCount--
-      const isAwaited = (deadLetterAtLeastOnce || this.host.confirmsDeadLetters === true) && letter.entry !== undefined
+      // The host can stop confirming, and a letter without an answer could then overtake those that are under way.
+      const confirms = deadLetterAtLeastOnce || this.host.confirmsDeadLetters === true || this.sentCount > 0
+      const isAwaited = confirms && letter.entry !== undefined
       if (isAwaited) {
         letter.progress ??= noProgress()
         letter.progress.hasFailed = false

@@ -217,7 +217,7 @@ export interface QueueHost {
   readonly queueId?: string
   /** Its queues and bindings are not all there yet, so nothing may expire. The host calls `Queue.configure` when they are. */
   readonly isRestoring?: boolean
-  /** Dead letters may go to another shard group, which fails apart: each stays in its queue until it is answered. */
+  /** Dead letters may go to another shard group, which fails apart, or to receivers that are behind: each stays in its queue until it is answered. */
   readonly confirmsDeadLetters?: boolean
   /**
    * Routes a dead letter. The publisher, where there is one, is told once all queues that it came to have it: true, or false where one

@@ -145,11 +145,25 @@ export const mqttKeys = {
     max: 65535,
     doc: "Maximum number of QoS 1 and 2 messages sent to one client that it has not yet acknowledged. The client's own Receive Maximum can lower this."
   }),
+  "mqtt.session.inflightBytesMax": integer({
+    fallback: 16 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "Size of the messages that one client has not yet acknowledged at which it is sent no further QoS 1 and 2 messages."
+  }),
   "mqtt.session.queueMax": integer({
     fallback: 10_000,
     min: 1,
     max: 10_000_000,
     doc: "Maximum number of messages queued in memory for one session."
+  }),
+  "mqtt.session.queueBytesMax": integer({
+    fallback: 16 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "Maximum size of the messages queued in memory for one session."
   }),
   "mqtt.session.queueDrop": oneOf(["oldest", "newest"], {
     fallback: "oldest",
@@ -180,6 +194,12 @@ export const mqttKeys = {
     max: 10_000,
     unit: "per tenant and shard group",
     doc: "Maximum number of `$replay` subscriptions. Each reads its topic separately, and holds about 256 KiB or one batch of it."
+  }),
+  "mqtt.replaysPerClientMax": integer({
+    fallback: 16,
+    min: 1,
+    max: 10_000,
+    doc: "Maximum number of `$replay` subscriptions of one connection."
   }),
   "mqtt.filtersPerPacketMax": integer({
     fallback: 10_000,

@@ -1,5 +1,5 @@
 /**
- * Keys of how MQTT messages are kept: the log behind persistent sessions, and retained messages.
+ * Keys of how MQTT messages are kept: the log behind persistent sessions, retained messages, and the buffers for broadcasts and forwarding.
  */
 import { flag, integer, oneOf } from "./Key.js"
 
@@ -55,5 +55,61 @@ export const mqttLogKeys = {
     max: 268_435_460,
     unit: "bytes",
     doc: "Maximum payload size of a retained message."
+  }),
+  "mqtt.broadcast.pauseBytes": integer({
+    fallback: 2 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per tenant and shard group",
+    doc: "Size of the queue of broadcasts above which their publishers are paused. A broadcast is a message for a filter with more than 1,024 subscribers."
+  }),
+  "mqtt.broadcast.qos0BytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per tenant and shard group",
+    doc: "Size of the queue of broadcasts at which new QoS 0 broadcasts are dropped."
+  }),
+  "mqtt.broadcast.bytesMax": integer({
+    fallback: 512 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per tenant and shard group",
+    doc: "Size of the queue of broadcasts at which MQTT clients are refused with reason code 0x97 if their QoS 1 or 2 message or will would join it. They are accepted again at three quarters of this size. The wills of connected clients and the messages that are already under way can exceed it."
+  }),
+  "mqtt.broadcast.snapshotBytesMax": integer({
+    fallback: 32 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per tenant and shard group",
+    doc: "Maximum memory for the lists of subscribers that waiting broadcasts keep. The same amount applies again to broadcasts that wait for the log. Above it, a broadcast goes to those of its subscriptions that still exist in its turn."
+  }),
+  "mqtt.forwarding.bytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per pair of shard groups",
+    doc: "Maximum size of the forwarded messages that another shard group has not acknowledged. Above it, QoS 1 and 2 messages for clients without a persistent session are refused. The same amount applies again to the messages of each tenant that are forwarded from the log, where further ones wait."
+  }),
+  "mqtt.forwarding.qos0BytesMax": integer({
+    fallback: 16 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per pair of shard groups",
+    doc: "Size of the unacknowledged forwarded messages at which further QoS 0 messages for that shard group are dropped."
+  }),
+  "mqtt.forwarding.heldBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per shard group",
+    doc: "Maximum size of the messages that a shard group holds while it is cut off from its cluster. Above it, QoS 1 and 2 messages are refused, and QoS 0 messages are dropped."
+  }),
+  "mqtt.forwarding.heldWillBytesMax": integer({
+    fallback: 512 * 1024 * 1024,
+    min: 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes per shard group",
+    doc: "Size of the held messages above which a shard group that is cut off from its cluster drops the QoS 0 wills of its own clients. Their QoS 1 and 2 wills are always held."
   })
 }

@@ -24,6 +24,18 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
       countsOverhead
     },
     delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"], countsOverhead },
+    broadcast: {
+      pauseBytes: settings["mqtt.broadcast.pauseBytes"],
+      qos0BytesMax: settings["mqtt.broadcast.qos0BytesMax"],
+      bytesMax: settings["mqtt.broadcast.bytesMax"],
+      snapshotBytesMax: settings["mqtt.broadcast.snapshotBytesMax"]
+    },
+    forwarding: {
+      bytesMax: settings["mqtt.forwarding.bytesMax"],
+      qos0BytesMax: settings["mqtt.forwarding.qos0BytesMax"],
+      heldBytesMax: settings["mqtt.forwarding.heldBytesMax"],
+      heldWillBytesMax: settings["mqtt.forwarding.heldWillBytesMax"]
+    },
     sharedStrategy: settings["mqtt.sharedSubscription.strategy"],
     rewrite: settings["mqtt.rewrite"],
     delayedEnabled: settings["mqtt.delayed.enabled"],

@@ -29,6 +29,8 @@ export interface TopicsLoad {
   readonly givenCount: number
   /** Whether publishers should wait: messages come faster than they are stored. */
   isCongested(): boolean
+  /** Whether the queue of broadcasts is full. Dead letters then wait for their answers, which limits their number. */
+  isFull?(): boolean
   /** A bound topic that is behind and was given a message since the last call. */
   takeCongested?(): { isCongested?(): boolean } | undefined
 }
@@ -88,3 +90,7 @@ export interface HostPorts extends RouterPorts {
   /** A binding of `amq.topic` has come or gone. */
   readonly changed: (binding: Binding, change: 1 | -1) => void
 }
+
+/** A host that cannot look definitions up takes the given one for the stored one. */
+export const storedOf = (ports: HostPorts, definition: Definition): Definition | undefined =>
+  ports.find === undefined ? definition : ports.find(definition)

@@ -32,7 +32,7 @@ import { checkPolicy, isSamePolicy, policyFor } from "./Policies.js"
 import { type Route, sharedExchange } from "./Route.js"
 import { Router } from "./Router.js"
 import { type HostedQueue, isKept, mayEnd, Topology } from "./Topology.js"
-import { type Done, type HostPorts, type TopicsLoad, UnknownOutcome } from "./HostPorts.js"
+import { type Done, type HostPorts, storedOf, type TopicsLoad, UnknownOutcome } from "./HostPorts.js"
 import type { HostPeers } from "./HostPeers.js"
 
 export type { Done, HostPorts, TopicsLoad }
@@ -81,6 +81,10 @@ export class VirtualHost implements QueueHost {
 
   get topicsLoad(): TopicsLoad | undefined {
     return this.ports.topicsLoad
+  }
+
+  get confirmsDeadLetters(): boolean {
+    return this.topicsLoad?.isFull?.() === true
   }
 
   get epoch(): number {
@@ -236,7 +240,7 @@ export class VirtualHost implements QueueHost {
     this.deletions.storeBinding("put", binding, (error) => {
       if (error !== undefined) bound(error)
       else if (from.isDeleted || to.isDeleted) bound(missing())
-      else if (this.stored(definition) === undefined) bound(undefined)
+      else if (storedOf(this.ports, definition) === undefined) bound(undefined)
       else this.put(definition, bound)
     })
   }
@@ -312,7 +316,7 @@ export class VirtualHost implements QueueHost {
     // A transient queue may take the name during the write. The repeated declaration is then refused.
     const opened: Done<HostedQueue> = (error, hosted) => (hosted && !isKept(hosted) ? guarded(done, again) : done(error, hosted))
     this.ports.keep([{ change: "put", definition: { kind: "queue", queue: definition } }], (error) => {
-      const stored = this.stored({ kind: "queue", queue: definition })
+      const stored = storedOf(this.ports, { kind: "queue", queue: definition })
       if (error !== undefined) done(error)
       else if (stored?.kind !== "queue" || this.deletions.isPending("queue", name)) guarded(done, again)
       else this.openQueue(stored.queue, undefined, opened)
@@ -391,13 +395,9 @@ export class VirtualHost implements QueueHost {
 
   /** Takes a definition that was stored some time ago. An exchange or queue may have been deleted or replaced since. */
   applyStored(given: Definition, done: Done): void {
-    const definition = given.kind === "exchange" || given.kind === "queue" ? this.stored(given) : given
+    const definition = given.kind === "exchange" || given.kind === "queue" ? storedOf(this.ports, given) : given
     if (definition === undefined) done(undefined)
     else this.apply({ change: "put", definition }, done)
-  }
-
-  private stored(definition: Definition): Definition | undefined {
-    return this.ports.find === undefined ? definition : this.ports.find(definition)
   }
 
   deadLetter(letter: DeadLetter, publisher: Publisher | undefined, tag: number): void {

@@ -38,6 +38,7 @@ const plainRules = new PublishRules()
 export interface StreamReaders {
   /** Absent: no record is rewritten. */
   readonly recordRules?: PublishRules
+  readonly isBroadcastQueueFull?: boolean
   /** Whether anybody is subscribed to the topic. */
   wants(topic: string): boolean
   /**
@@ -208,6 +209,11 @@ export class StreamPartition implements Acknowledger {
     return this.waiting.size > 0 || this.untakenCount > 0 || this.backlog !== undefined
   }
 
+  /** While the queue of broadcasts is full, a partition relays its next record only when the previous ones are acknowledged. */
+  private get isHeldUp(): boolean {
+    return this.waiting.size > 0 && this.readers?.isBroadcastQueueFull === true
+  }
+
   private take(readers: StreamReaders, batches: ReadonlyArray<Uint8Array>, from: number, until: number): void {
     this.safePosition = from
     this.backlog = {
@@ -223,7 +229,7 @@ export class StreamPartition implements Acknowledger {
   /** Relays the next slice in a later tick if there is room for it, or else reads on if all is stored. */
   private proceed(): void {
     if (this.backlog === undefined) return this.follower?.wake()
-    if (this.isSliceScheduled || this.waiting.size + this.untakenCount >= unstoredMax) return
+    if (this.isSliceScheduled || this.isHeldUp || this.waiting.size + this.untakenCount >= unstoredMax) return
     this.isSliceScheduled = true
     this.time.afterTick(() => {
       this.isSliceScheduled = false
@@ -235,7 +241,7 @@ export class StreamPartition implements Acknowledger {
     const { time } = this
     const nowMs = time.nowMs()
     const beganMs = time.uptimeMs?.() ?? 0
-    for (let size = 0, checkedSize = 0; size < sliceSizeMax; ) {
+    for (let size = 0, checkedSize = 0; size < sliceSizeMax && !this.isHeldUp; ) {
       if (backlog.cursor === undefined && backlog.batches.length === 0) {
         this.backlog = undefined
         break

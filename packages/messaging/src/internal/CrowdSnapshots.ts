@@ -7,11 +7,11 @@
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import type { Route, RouteTable } from "../core/RouteTable.js"
+import type { BroadcastLimits } from "./BufferLimits.js"
 import { Crowd } from "./Crowd.js"
 
-const snapshotBytesMax = 32 * 1024 * 1024
 /** The first snapshot of a large fleet shares its memory with the route table, and must not reach the limit by itself. */
-const chargeBytesMax = snapshotBytesMax / 4
+const chargeShareMax = 0.25
 
 export interface SnapshotHold {
   readonly sizeBytes: number
@@ -42,11 +42,14 @@ export class CrowdSnapshots {
   private readonly counted = new WeakSet<object>()
   private readonly holds = new Fifo<SnapshotHold>()
 
-  constructor(private readonly routes: RouteTable) {}
+  constructor(
+    private readonly routes: RouteTable,
+    private readonly limits: () => BroadcastLimits
+  ) {}
 
   /** Returns the crowd that a waiting message may keep. */
   limit(topic: string, crowd: Crowd): Crowd {
-    if (this.sizeBytes < snapshotBytesMax || crowd instanceof LateCrowd) return crowd
+    if (this.sizeBytes < this.limits().snapshotBytesMax || crowd instanceof LateCrowd) return crowd
     return new LateCrowd(this.routes, topic, crowd, this.routes.endEpoch())
   }
 
@@ -56,6 +59,7 @@ export class CrowdSnapshots {
   }
 
   hold(crowd: Crowd): SnapshotHold {
+    const chargeBytesMax = Math.ceil(this.limits().snapshotBytesMax * chargeShareMax)
     const hold = { sizeBytes: Math.min(crowd.countNewBytes(this.counted), chargeBytesMax), isReleased: false }
     this.sizeBytes += hold.sizeBytes
     this.holds.push(hold)

@@ -4,7 +4,8 @@
  * Invariants
  * - A message does not overtake a waiting one of the same publisher or of the same topic.
  * - Publishers that fill the queue are paused. If other sources fill it all the same, new messages of QoS 0 are dropped.
- * - A message of QoS 1 or 2 is dropped only if it expires. As a last resort, the queue is worked off within the call.
+ * - A message of QoS 1 or 2 is dropped only if it expires, and the queue is worked off only in slices. So `deliver` accepts such a message
+ *   even if the queue is full, and its source must bound it: by asking `hasNoRoomFor` first, or by a window of unacknowledged messages.
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { isForPublisherItself, isLogged } from "../core/Match.js"
@@ -15,6 +16,7 @@ import type { SpaceCounters } from "../SpaceCounters.js"
 import type { Match, OpenPublish } from "../Subscriber.js"
 import type { Time } from "../Time.js"
 import { addTo } from "./addTo.js"
+import type { BroadcastLimits } from "./BufferLimits.js"
 import { Crowd } from "./Crowd.js"
 import { CrowdPass } from "./CrowdPass.js"
 import type { CrowdSnapshots, SnapshotHold } from "./CrowdSnapshots.js"
@@ -38,11 +40,16 @@ interface Waiting {
 
 /** An estimate of the memory of a waiting message beyond its `sizeBytes` and its crowd. */
 const waitingBytes = 512
-const congestedBytes = 2 * 1024 * 1024
-const droppingBytes = 256 * 1024 * 1024
-const bytesMax = 2 * droppingBytes
+/**
+ * A full queue has room again at this share of its limit. A refused client of MQTT 3 sends all its unacknowledged messages again. With room for
+ * only a few of them, it would be refused again each time, and its repeats would keep the queue full.
+ */
+const roomShare = 0.75
+
+export type Publication = Pick<Message, "publisher" | "qos" | "topic">
 
 export class LiveDeliveries {
+  isFull = false
   private readonly queue = new Fifo<Waiting>()
   private sizeBytes = 0
   private readonly countsByTopic = new Map<string, number>()
@@ -50,14 +57,14 @@ export class LiveDeliveries {
   /** The message that was queued last, as it was given. */
   private last: { readonly given: Message; readonly waiting: Waiting } | undefined = undefined
   private pass: CrowdPass<Waiting> | undefined = undefined
-  private isStepping = false
 
   constructor(
     private readonly slices: Slices,
     private readonly time: Pick<Time, "nowMs">,
     private readonly counters: SpaceCounters,
     private readonly noteCongested: (publisher: string, queue: Congestion) => void,
-    private readonly snapshots: CrowdSnapshots
+    private readonly snapshots: CrowdSnapshots,
+    private readonly limits: () => BroadcastLimits
   ) {}
 
   /** Returns the number of receivers. `isForAll` is for QoS 0, which also the logged subscribers get this way. */
@@ -70,14 +77,21 @@ export class LiveDeliveries {
     const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
     const outsiderCount = this.now(message, outsiders)
     if (memberCount === 0) return outsiderCount
-    if (message.qos === 0 && this.sizeBytes >= droppingBytes) this.counters.broadcastDropped++
+    if (message.qos === 0 && this.sizeBytes >= this.limits().qos0BytesMax) this.drop()
     else this.enqueue(message, this.snapshots.limit(message.topic, crowd), isForAll)
     return memberCount + outsiderCount
   }
 
+  /** Whether the queue is full, and the message has QoS 1 or 2 and would join it. */
+  hasNoRoomFor(message: Publication, { crowd, live }: Route): boolean {
+    if (!this.isFull || message.qos === 0) return false
+    if (crowd !== undefined) return crowd.liveCount > 0
+    return this.wouldOvertake(message) && live.some(({ subscriber }) => subscriber.crowdKey !== undefined)
+  }
+
   /** Defined if publishers should wait. It lasts until the messages that wait now are delivered, so a flood of others starves no publisher. */
   congestion(): Congestion | undefined {
-    if (this.sizeBytes <= congestedBytes) return undefined
+    if (this.sizeBytes <= this.limits().pauseBytes) return undefined
     const last = this.queue.at(this.queue.size - 1) as Waiting
     return { isCongested: () => !last.isDelivered }
   }
@@ -88,7 +102,7 @@ export class LiveDeliveries {
   }
 
   /** Whether a message of the same publisher or topic is waiting. */
-  wouldOvertake({ publisher, topic }: Message): boolean {
+  wouldOvertake({ publisher, topic }: Publication): boolean {
     return this.countsByPublisher.has(publisher) || this.countsByTopic.has(topic)
   }
 
@@ -109,12 +123,7 @@ export class LiveDeliveries {
     this.pass ??= this.nextPass()
     const { pass } = this
     if (pass === undefined) return false
-    this.isStepping = true
-    try {
-      if (!pass.step()) this.finish(pass)
-    } finally {
-      this.isStepping = false
-    }
+    if (!pass.step()) this.finish(pass)
     return this.queue.length > 0
   }
 
@@ -128,6 +137,11 @@ export class LiveDeliveries {
     }
     this.counters.deliveries += count
     return count
+  }
+
+  private drop(): void {
+    this.counters.broadcastDropped++
+    this.counters.reachedLimits.note("mqtt.broadcast.qos0BytesMax")
   }
 
   private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {
@@ -147,9 +161,6 @@ export class LiveDeliveries {
     this.count(waiting, 1)
     this.last = { given, waiting }
     this.pauseIfCongested(given.publisher)
-    // A delivery can cause a publish, which must not continue the pass that is in the middle of that delivery.
-    if (this.isStepping) return
-    while (this.sizeBytes > bytesMax) this.step()
     this.slices.run(this)
   }
 
@@ -181,6 +192,7 @@ export class LiveDeliveries {
 
   private count({ message, sizeBytes }: Waiting, by: number): void {
     this.sizeBytes += by * sizeBytes
+    this.isFull = this.sizeBytes >= this.limits().bytesMax * (this.isFull ? roomShare : 1)
     addTo(this.countsByTopic, message.topic, by)
     addTo(this.countsByPublisher, message.publisher, by)
   }

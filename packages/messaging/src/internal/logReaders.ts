@@ -54,6 +54,8 @@ export const readersOf = (
 
     routeOf: ({ message }) => routes.routeWithCrowd(message.topic),
 
+    mustWait: ({ message }, route) => live.hasNoRoomFor(message, route),
+
     /** Subscribers get the message as if it had been published here. The log has given it to the logged members of the crowd already. */
     appendedElsewhere(entry, route = routes.routeWithCrowd(entry.message.topic)) {
       const { message } = entry

@@ -32,6 +32,8 @@ export interface LogSourceReader {
   appendedElsewhere(entry: LogEntry, route?: Route): void
   /** The route of such a message. The logged members of its crowd get the message before `appendedElsewhere` is called. */
   routeOf?(entry: LogEntry): Route | undefined
+  /** Whether such a message has to stay in the log for now, because its live subscribers are too far behind. */
+  mustWait?(entry: LogEntry, route: Route): boolean
 }
 
 /** Counts the uncommitted messages that other shard groups will read from the log. While there are any, appends must be synced. */
@@ -57,6 +59,8 @@ type Pass = CrowdPass<PendingPublish> | CrowdPass<ForeignEntry>
 
 /** Many batches can commit during a pass. After this many messages, the next batch waits for another turn. */
 const givenAtOnceMax = 1000
+/** How often a message that must wait is offered again. */
+const roomCheckMs = 10
 
 export class LogSource {
   private readonly writer: ShardWriter<PendingPublish>
@@ -65,7 +69,7 @@ export class LogSource {
   private readonly own: Array<OwnBatch> = []
   /** The rest of the last read, in offset order. It comes before `own`, and nothing more is read until it is given out. */
   private readonly foreign = new Fifo<ForeignEntry>()
-  /** True while messages are given out, or while a crowd gets some. */
+  /** True while messages are given out, while a crowd gets some, or while the next one must wait. */
   private isGivingOut = false
   /** The crowds of the messages before this offset have got them. */
   private crowdsServedEnd = 0
@@ -157,20 +161,25 @@ export class LogSource {
     } finally {
       this.isGivingOut = false
     }
-    if (pass === undefined) return this.follower.wake()
+    if (pass === undefined && this.foreign.size === 0) return this.follower.wake()
     this.isGivingOut = true
+    if (pass === undefined) return void this.time.after(roomCheckMs, () => this.resume())
     const end = (pass.items.at(-1) as LogEntry).offset + 1
     pass.run(this.slices, () => {
       this.crowdsServedEnd = end
-      this.isGivingOut = false
-      this.giveOut()
+      this.resume()
     })
+  }
+
+  private resume(): void {
+    this.isGivingOut = false
+    this.giveOut()
   }
 
   /** Returns the pass that has to come before the next message can be given out. The caller may discard it and ask again. */
   private giveOutUntilCrowd(): Pass | undefined {
     const foreignPass = this.foreign.size > 0 ? this.giveOutForeign() : undefined
-    if (foreignPass !== undefined) return foreignPass
+    if (this.foreign.size > 0) return foreignPass
     const { own, follower, source } = this
     const from = follower.position
     for (let batch = own[0]; batch?.isCommitted === true && batch.baseOffset <= follower.position; batch = own[0]) {
@@ -197,6 +206,7 @@ export class LogSource {
     for (let entry = foreign.peek(); entry !== undefined; entry = foreign.peek()) {
       const isServed = entry.offset < this.crowdsServedEnd
       const route = isServed ? entry.route : reader.routeOf?.(entry)
+      if (!isServed && route !== undefined && reader.mustWait?.(entry, route) === true) return undefined
       if (!isServed && route?.crowd !== undefined && route.crowd.loggedCount > 0) return this.foreignPass(route.crowd)
       foreign.shift()
       reader.appendedElsewhere(entry, route)

@@ -52,6 +52,8 @@ export interface LogReaders {
   appendedElsewhere(entry: LogEntry, route?: Route): void
   /** The route of such a message. The log gives the message to the route's crowd in steps, and then calls `appendedElsewhere`. */
   routeOf?(entry: LogEntry): Route
+  /** Whether such a message has to stay in the log for now. Later entries of its shard wait too. */
+  mustWait?(entry: LogEntry, route: Route): boolean
   /** Whether a feed that is behind may want messages of the topic. */
   wantsAgain(topic: string): boolean
   /** The entry is read again for the feeds that are behind. */
@@ -104,7 +106,8 @@ export class MessageLog {
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
       appendedElsewhere: (entry: LogEntry, route?: Route) => this.readers.appendedElsewhere(entry, route),
-      routeOf: (entry: LogEntry) => this.readers.routeOf?.(entry)
+      routeOf: (entry: LogEntry) => this.readers.routeOf?.(entry),
+      mustWait: (entry: LogEntry, route: Route) => this.readers.mustWait?.(entry, route) === true
     }
     this.sources = shards.map((shard, source) => new LogSource(source, shard, time, run, reader, forwarded, this.crowdSlices))
     const replayed = {

@@ -56,6 +56,8 @@ export class PeerCluster {
   batchBytesMax: number | undefined
   /** The time of the nodes that start from now on. */
   time: Time = systemTime
+  /** Further options of the nodes that start from now on. */
+  options: Partial<Messaging.MessagingOptions> = {}
   private readonly nodes = new Map<number, OneNode>()
   private readonly listeners = new Set<Parameters<MetadataService["onChange"]>[0]>()
   private readonly staleNodes = new Set<number>()
@@ -133,7 +135,7 @@ export class PeerCluster {
     }
     node.scope = Effect.runSync(Scope.make())
     const storage = disk === undefined ? ({ engine: "memory" } as const) : ({ engine: "file", durability: "os" } as const)
-    const layer = Messaging.layer({ ...storage, maintainIntervalMs: 20 }, this.time).pipe(
+    const layer = Messaging.layer({ ...storage, maintainIntervalMs: 20, ...this.options }, this.time).pipe(
       Layer.provide(this.links.layer(nodeId)),
       Layer.provide(Layer.succeedContext(node.engines)),
       Layer.provide(Layer.merge(Layer.succeed(Metadata, metadata), PrometheusMeters.layer()))

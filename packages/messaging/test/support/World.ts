@@ -2,6 +2,7 @@
  * A tenant's space over manual shards, and a subscriber that writes down what it gets.
  */
 import type { Holder } from "@effectmq/messaging/core/GroupRecords"
+import { type BroadcastLimits, defaultBroadcastLimits } from "../../src/internal/BufferLimits.js"
 import { RouteTable } from "@effectmq/messaging/core/RouteTable"
 import { Delayed } from "../../src/delayed/Delayed.js"
 import { GroupStore } from "../../src/shared/GroupStore.js"
@@ -46,6 +47,7 @@ export interface WorldOptions {
   readonly retainedBytesMax?: number
   readonly delayedBytesMax?: number
   readonly offlineMax?: number
+  readonly broadcast?: Partial<BroadcastLimits> | undefined
   readonly strategy?: SharedStrategy
   readonly random?: () => number
   readonly shards?: Shards
@@ -87,7 +89,8 @@ export class World {
         feedQueueMax: options.feedQueueMax ?? 100,
         feedQueueBytesMax: options.feedQueueBytesMax ?? 100_000,
         feedQueues: options.feedQueues,
-        offlineMax: options.offlineMax ?? 1000
+        offlineMax: options.offlineMax ?? 1000,
+        broadcast: { ...defaultBroadcastLimits, ...options.broadcast }
       },
       options.random ?? (() => 0.5)
     )

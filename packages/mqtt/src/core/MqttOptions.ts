@@ -62,6 +62,8 @@ export interface MqttOptions {
   readonly subscriptionsPerClientMax: number
   /** The limit on the `$replay` subscriptions of one tenant in one shard group. Default 256. */
   readonly replaysMax?: number | undefined
+  /** The limit on the `$replay` subscriptions of one connection. Default 16. */
+  readonly replaysPerClientMax?: number | undefined
   /** Filters of one SUBSCRIBE or UNSUBSCRIBE; more end the connection with 0x97. */
   readonly filtersPerPacketMax: number
   /** Refuses client ids of 3.1 that are longer than 23 characters, as its text says [MQTT-3.1.3-5]. */

@@ -8,7 +8,7 @@ import { MessageLog } from "@effectmq/messaging/log/MessageLog"
 import { Retained } from "@effectmq/messaging/retained/Retained"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
-import { type SpacePeers, TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { type SpacePeers, TenantSpace, type TenantSpaceOptions } from "@effectmq/messaging/TenantSpace"
 import { LineBudget } from "@effectmq/network/core/LineBudget"
 import type { Permissions, Subject } from "@effectmq/security/Authorizer"
 import type { RightsChange, RightsLoss } from "@effectmq/security/Rights"
@@ -34,6 +34,7 @@ export interface WorldOptions {
   readonly mqtt?: Partial<MqttOptions>
   readonly sources?: number
   readonly feedQueueMax?: number
+  readonly broadcast?: TenantSpaceOptions["broadcast"]
   readonly permissions?: Permissions
   readonly login?: Login
   readonly quotas?: TenantQuotasService
@@ -169,7 +170,8 @@ export class MqttWorld {
         sharedStrategy: "round-robin",
         feedQueueMax: this.given.feedQueueMax ?? 100,
         feedQueueBytesMax: 1_000_000,
-        offlineMax: 100_000
+        offlineMax: 100_000,
+        broadcast: this.given.broadcast
       },
       () => 0.5
     )

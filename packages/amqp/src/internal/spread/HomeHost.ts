@@ -100,8 +100,8 @@ export class HomeHost extends PlacingHost {
     this.topology.watcher = (change, hosted) => this.tell(change, hosted)
   }
 
-  get confirmsDeadLetters(): boolean {
-    return this.used.size > 0
+  override get confirmsDeadLetters(): boolean {
+    return this.used.size > 0 || super.confirmsDeadLetters
   }
 
   /** A mirror may have clients. It closes by itself when its shard group retires the tenant. */

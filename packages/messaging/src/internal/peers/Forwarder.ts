@@ -21,6 +21,7 @@ import type { Message } from "../../Message.js"
 import type { LogHolder, MessageLog } from "../../log/MessageLog.js"
 import { appendMessage } from "../../MessageRecord.js"
 import type { LogEntry, OpenPublish } from "../../Subscriber.js"
+import type { ReachedLimits } from "../ReachedLimits.js"
 import { encodeOffsets } from "./PeerMessages.js"
 import type { PeerGroup, TenantMessages } from "./PeerGroup.js"
 
@@ -30,6 +31,8 @@ interface Source {
   offsets: Array<number>
   /** On their way, oldest first. */
   readonly unacknowledged: Array<number>
+  /** The sizes of those messages. */
+  readonly sizesBytes: Array<number>
   /** Their publishers wait for the other group; in offset order. */
   readonly waiting: Array<OpenPublish>
   /** One past the last offset that may hold a copy. */
@@ -44,12 +47,17 @@ export const messageBytesMax = 15 * 1024 * 1024
 
 const feedLimits: FeedLimits = { queueMax: 10_000, queueBytesMax: 16 * 1024 * 1024, offlineMax: Number.POSITIVE_INFINITY }
 
-const noRoom = definiteError({ reason: "full", message: "too many messages are waiting for another node" })
+const noRoom = definiteError({
+  reason: "full",
+  message: "too many messages are waiting for another node: see mqtt.forwarding.bytesMax"
+})
 
 export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessages {
   private readonly sources: ReadonlyArray<Source>
   private feed: LogFeed<undefined>
   private unacknowledgedCount = 0
+  /** The other group keeps these messages in memory until their subscribers have them. */
+  private unacknowledgedBytes = 0
   /** How QoS 1 messages for stored subscriptions travel. `parking` leads from `log` to `direct`. */
   private mode: "log" | "parking" | "direct" = "log"
   private parked: Array<OpenPublish> = []
@@ -61,12 +69,14 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
     /** The tenant's index among those that this group has named. */
     private readonly index: number,
     private readonly log: MessageLog,
-    positions: ReadonlyArray<number>
+    positions: ReadonlyArray<number>,
+    private readonly reachedLimits: ReachedLimits
   ) {
     this.sources = positions.map((_, source) => ({
       builder: new RecordBatchBuilder(),
       offsets: [],
       unacknowledged: [],
+      sizesBytes: [],
       waiting: [],
       copiesEnd: log.dispatched(source)
     }))
@@ -78,7 +88,8 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   send(message: Message, publish: OpenPublish | undefined): void {
     const { group } = this
     if (!group.isAwaited) return
-    const hasRoom = publish === undefined && !message.retain ? group.takesMore : group.hasRoom
+    const isDroppable = publish === undefined && !message.retain
+    const hasRoom = isDroppable ? group.takesMore : group.hasRoom
     if (hasRoom && message.sizeBytes <= messageBytesMax) {
       group.queue.append(this.index, message, publish)
       group.counters.sent++
@@ -86,6 +97,8 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
       return
     }
     group.counters.dropped++
+    if (isDroppable && !group.hasRoomForQos0) this.reachedLimits.note("mqtt.forwarding.qos0BytesMax")
+    else if (!isDroppable && !hasRoom) this.reachedLimits.note("mqtt.forwarding.bytesMax")
     if (publish === undefined) return
     publish.waiting++
     publish.done(noRoom)
@@ -186,7 +199,10 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   }
 
   get capacity(): number {
-    return this.group.takesMore ? unacknowledgedMax - this.unacknowledgedCount : 0
+    const { group } = this
+    return group.takesMore && this.unacknowledgedBytes < group.limits().bytesMax
+      ? unacknowledgedMax - this.unacknowledgedCount
+      : 0
   }
 
   accept({ message, source, offset }: LogEntry): void {
@@ -194,7 +210,9 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
     appendMessage(into.builder, message)
     into.offsets.push(offset)
     into.unacknowledged.push(offset)
+    into.sizesBytes.push(message.sizeBytes)
     this.unacknowledgedCount++
+    this.unacknowledgedBytes += message.sizeBytes
     this.group.counters.sent++
     if (into.builder.sizeBytes >= batchBytesMax) this.flushSource(source, into)
     else this.group.markForwarder(this)
@@ -232,11 +250,12 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   acknowledged(source: number, position: number): void {
     const from = this.sources[source]
     if (from === undefined) return
-    const { unacknowledged, waiting } = from
+    const { sizesBytes, unacknowledged, waiting } = from
     let count = 0
     while (count < unacknowledged.length && (unacknowledged[count] as number) < position) count++
     unacknowledged.splice(0, count)
     this.unacknowledgedCount -= count
+    for (const sizeBytes of sizesBytes.splice(0, count)) this.unacknowledgedBytes -= sizeBytes
     let told = 0
     while (told < waiting.length && (waiting[told] as OpenPublish).offset < position) told++
     for (const publish of waiting.splice(0, told)) publish.done(undefined)
@@ -286,8 +305,10 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
       source.builder.clear()
       source.offsets = []
       source.unacknowledged.length = 0
+      source.sizesBytes.length = 0
     }
     this.unacknowledgedCount = 0
+    this.unacknowledgedBytes = 0
     this.feed = new LogFeed(this.log, this, positions, feedLimits)
   }
 }

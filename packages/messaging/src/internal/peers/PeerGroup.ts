@@ -3,6 +3,7 @@
  */
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import type { OpenPublish } from "../../Subscriber.js"
+import { defaultForwardingLimits, type ForwardingLimits } from "../BufferLimits.js"
 import { ForwardQueue } from "./ForwardQueue.js"
 import { PeerInbox } from "./PeerInbox.js"
 import type { PeerMessage } from "./PeerMessages.js"
@@ -55,11 +56,6 @@ export class PeerCounters {
   lost = 0
 }
 
-/** Beyond it publishers of QoS 1 and 2 are refused, unless the log can hold their messages. */
-const waitingBytesMax = 64 * 1024 * 1024
-/** Beyond it messages of QoS 0 are dropped, and the log is read no further. */
-const underWayBytesMax = 16 * 1024 * 1024
-
 export class PeerGroup {
   readonly queue = new ForwardQueue()
   readonly inbox: PeerInbox
@@ -105,7 +101,8 @@ export class PeerGroup {
     public isSynced: boolean,
     readonly counters: PeerCounters,
     /** There is something to send at the end of the tick. */
-    readonly mark: () => void
+    readonly mark: () => void,
+    readonly limits: () => ForwardingLimits = () => defaultForwardingLimits
   ) {
     this.inbox = new PeerInbox(groupId, mark)
   }
@@ -115,12 +112,17 @@ export class PeerGroup {
     return !this.isOffline && !this.isStarting && this.isSynced
   }
 
+  /** Without room, publishers of QoS 1 and 2 are refused, unless the log can hold their messages. */
   get hasRoom(): boolean {
-    return this.queue.sizeBytes + this.parkedBytes < waitingBytesMax
+    return this.queue.sizeBytes + this.parkedBytes < this.limits().bytesMax
+  }
+
+  get hasRoomForQos0(): boolean {
+    return this.queue.sizeBytes < this.limits().qos0BytesMax
   }
 
   get takesMore(): boolean {
-    return this.link !== undefined && !this.link.saturated && this.queue.sizeBytes < underWayBytesMax
+    return this.link !== undefined && !this.link.saturated && this.hasRoomForQos0
   }
 
   get takesLogged(): boolean {

@@ -167,7 +167,8 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   private add({ groupId, isDedicated, isOffline, outage }: KnownGroup): PeerGroup {
     // A group that is created later knows this one from its start, and waits for its confirmations.
-    const group = new PeerGroup(groupId, !isDedicated, this.missing !== undefined, this.counters, () => this.mark())
+    const { counters, missing, parts } = this
+    const group = new PeerGroup(groupId, !isDedicated, missing !== undefined, counters, () => this.mark(), parts.limits)
     group.outage = outage
     if (isOffline) this.wentOffline(group)
     this.groupsById.set(groupId, group)

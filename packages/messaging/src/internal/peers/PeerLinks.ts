@@ -22,6 +22,7 @@ import { retainedLayoutOf } from "../retained/RetainedLayout.js"
 import { InboundLink } from "./InboundLink.js"
 import type { KnownGroup } from "./KnownGroup.js"
 import { OutboundLink } from "./OutboundLink.js"
+import type { ForwardingLimits } from "../BufferLimits.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import { PeerGroups } from "./PeerGroups.js"
 import type { PeerGroupsParts } from "./PeerGroupsParts.js"
@@ -36,6 +37,7 @@ export interface PeerLinksParts {
   readonly router: Router
   readonly time: Time
   readonly random: () => number
+  readonly limits: () => ForwardingLimits
   /** The tenants that have retained messages in this group's store. */
   readonly retainedTenants: ReadonlyArray<string>
   readonly open: (tenant: string) => void
@@ -86,6 +88,7 @@ export const make = (
       router,
       time,
       open: parts.open,
+      limits: parts.limits,
       ownership: parts.ownership,
       fault: () => metadata.fault(),
       warn

@@ -11,6 +11,7 @@ import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import type { Time } from "../../Time.js"
+import { defaultForwardingLimits, type ForwardingLimits } from "../BufferLimits.js"
 import type { OwnOutage } from "./OwnOutage.js"
 import { tickMs } from "./Router.js"
 
@@ -19,6 +20,7 @@ export interface GateParts {
   readonly ownership: Pick<Ownership, "hasCaughtUp">
   /** A cause that keeps it cut off until an operator acts, such as a full disk. Publishers do not wait for that. */
   readonly fault?: () => string | undefined
+  readonly limits?: () => ForwardingLimits
 }
 
 interface Held {
@@ -30,11 +32,11 @@ interface Held {
 
 /** The gate closes by itself if the next tick is much too late. */
 const leaseMs = tickMs + 500
-const heldBytesMax = 64 * 1024 * 1024
-/** For the QoS 0 wills of the group's own clients. A restore publishes all of them while the gate is closed. */
-const heldWillBytesMax = 512 * 1024 * 1024
 
-const tooMuch = definiteError({ reason: "full", message: "this node is cut off from its cluster, and its buffer is full" })
+const tooMuch = definiteError({
+  reason: "full",
+  message: "this node is cut off from its cluster, and its buffer is full: see mqtt.forwarding.heldBytesMax"
+})
 const withdrawn = definiteError({ reason: "io", message: "the shard group of the client publishes the will itself" })
 
 export class PublishGate implements OwnershipWaiter {
@@ -77,9 +79,12 @@ export class PublishGate implements OwnershipWaiter {
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean {
     const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
     const isOwnWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true
+    const { heldBytesMax, heldWillBytesMax } = this.parts.limits?.() ?? defaultForwardingLimits
     // A refused will of QoS 1 or 2 would stay in memory too, and its retry could come after the keeper's report is forgotten.
     const bytesMax = !isOwnWill ? heldBytesMax : message.qos === 0 ? heldWillBytesMax : Number.POSITIVE_INFINITY
     if (fault !== undefined || this.heldBytes > bytesMax) {
+      const setting = isOwnWill ? "mqtt.forwarding.heldWillBytesMax" : "mqtt.forwarding.heldBytesMax"
+      if (fault === undefined) space.counters.reachedLimits.note(setting)
       const error = fault === undefined ? tooMuch : definiteError({ reason: "full", message: `this node ${fault}` })
       acknowledger?.acknowledged(token, error, 0, -1, -1)
       return false

@@ -109,7 +109,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.store.setPosition(groupId, position)
     // The position has to be stored before the first message that waits for the group.
     this.store.flush()
-    const forwarder = new Forwarder(group, tenant, this.index, log, position)
+    const forwarder = new Forwarder(group, tenant, this.index, log, position, this.space.counters.reachedLimits)
     this.forwarders.set(groupId, forwarder)
     group.forwarders.set(this.index, forwarder)
     if (group.takesLogged) forwarder.attach(group.positionsOf(tenant))

@@ -15,6 +15,7 @@ import { judgeReturning } from "../ClientRights.js"
 import type { MqttOptions } from "../MqttOptions.js"
 import type { Session } from "../Session.js"
 import { fillIn, fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
+import { broadcastQueueFull } from "@effectmq/messaging/Publish"
 import { followPacketTrace } from "../../internal/followPacketTrace.js"
 import { reportConnack, reportLogin } from "../accessEvents.js"
 import { resumeParser } from "../../internal/resumeParser.js"
@@ -248,6 +249,11 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
     will = { ...will, topic: verdict.topic }
     if (!admission.permissions.publish(will.topic, will.retain)) {
       refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
+      return
+    }
+    // A will cannot be refused when it is due, so clients that connect and drop would fill the queue without a limit.
+    if (admission.tenant.space.refusesBroadcast({ topic: will.topic, qos: will.qos, publisher: clientId })) {
+      refuseLogin(machine, { reasonCode: ReasonCode.quotaExceeded, message: broadcastQueueFull.message })
       return
     }
   }

@@ -10,7 +10,7 @@ import { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
-import type { Acknowledger } from "@effectmq/messaging/Publish"
+import { type Acknowledger, broadcastQueueFull } from "@effectmq/messaging/Publish"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { ParsedPublish } from "../../codec/ParsedPublish.js"
@@ -209,6 +209,12 @@ const route = (machine: ConnectionMachine, message: Message, acknowledger: Ackno
     return id !== undefined || qos === 0
   }
   if (message.retain && qos > 0 && machine.version === 5 && space.refusesRetained(message)) return false
+  if (space.refusesBroadcast(message)) {
+    // As after a failed write, a client of MQTT 3 gets no acknowledgement, and sends the message again.
+    acknowledger?.refused?.(token, broadcastQueueFull.message, true)
+    acknowledger?.acknowledged(token, broadcastQueueFull, 0, -1, -1)
+    return true
+  }
   const matched = space.publish(message, acknowledger, token)
   if (matched === 0 && machine.session !== undefined) {
     space.onMessageEvent?.({ event: "message.dropped", message, client: machine.session, qos, reason: "no_subscribers" })

@@ -108,8 +108,12 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
   if (session.durable) return refuse(ReasonCode.implementationSpecificError, "a persistent session cannot replay")
   const histories = (outbound.histories ??= new HistorySubscriptions())
   histories.remove(entry.filter)
-  if (histories.size >= historySubscriptionsMax)
-    return refuse(ReasonCode.quotaExceeded, `a connection has at most ${historySubscriptionsMax} replays`)
+  const { replaysPerClientMax = historySubscriptionsMax } = context.options
+  if (histories.size >= replaysPerClientMax)
+    return refuse(
+      ReasonCode.quotaExceeded,
+      `a connection has at most ${replaysPerClientMax} replays: see mqtt.replaysPerClientMax`
+    )
   const { filter } = target
   const qos = replayQosOf(Math.min(entry.qos, machine.options.maximumQos) as QoS)
   const subscriptionIds = subscriptionId === undefined ? undefined : [subscriptionId]

@@ -1,0 +1,29 @@
+/**
+ * Logs the limits that have refused or dropped a tenant's messages. Clients before MQTT 5, and those of QoS 0, cannot be told.
+ */
+import * as Effect from "effect/Effect"
+import type { TenantSpace } from "../TenantSpace.js"
+
+const tellOfRetained = ({ retained, tenant }: TenantSpace): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const refused = retained.takeRefusals()
+    if (refused === undefined) return Effect.void
+    const { bytesMax, messagesMax, payloadBytesMax } = retained.limits
+    return Effect.logWarning("retained messages were refused: limit reached").pipe(
+      Effect.annotateLogs({ tenant, ...refused, messages: retained.count, bytes: retained.bytes }),
+      Effect.annotateLogs({ messagesMax, bytesMax, payloadBytesMax, ...(retained.isHeapFull() && { isHeapFull: true }) })
+    )
+  })
+
+const tellOfBuffers = ({ counters, tenant, time }: TenantSpace): Effect.Effect<void> =>
+  Effect.suspend(() =>
+    Effect.forEach(
+      counters.reachedLimits.take(time.nowMs()),
+      ({ count, setting }) =>
+        Effect.annotateLogs(Effect.logWarning(`messages were refused or dropped: see ${setting}`), { tenant, count }),
+      { discard: true }
+    )
+  )
+
+export const tellOfRefusals = (space: TenantSpace): Effect.Effect<void> =>
+  Effect.zipRight(tellOfRetained(space), tellOfBuffers(space))
