@@ -8,6 +8,7 @@
  *   even if the queue is full, and its source must bound it: by asking `hasNoRoomFor` first, or by a window of unacknowledged messages.
  */
 import { Fifo } from "@effectmq/queues/core/Fifo"
+import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { isForPublisherItself, isLogged } from "../core/Match.js"
 import type { Route } from "../core/RouteTable.js"
 import type { Slices } from "../core/Slices.js"
@@ -52,8 +53,8 @@ export class LiveDeliveries {
   isFull = false
   private readonly queue = new Fifo<Waiting>()
   private sizeBytes = 0
-  private readonly countsByTopic = new Map<string, number>()
-  private readonly countsByPublisher = new Map<string, number>()
+  private readonly countsByTopic = new LargeMap<string, number>()
+  private readonly countsByPublisher = new LargeMap<string, number>()
   /** The message that was queued last, as it was given. */
   private last: { readonly given: Message; readonly waiting: Waiting } | undefined = undefined
   private pass: CrowdPass<Waiting> | undefined = undefined
