@@ -7,6 +7,7 @@ import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { unique } from "./RawClient.js"
 import { obey } from "./amqp10/Rules.js"
+import { coordinator } from "./amqp10/TransactionRules.js"
 import { Wire } from "./amqp10/Wire.js"
 
 /** What the client and the broker agreed on; amqplib does not declare it. */
@@ -28,7 +29,7 @@ const beginTransaction = (channel: Channel): Promise<unknown> => {
   )
 }
 
-export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): void => {
+export const dynamicAmqp = ({ shows, api, set, unset, metric, logs }: DynamicWorld): void => {
   describe("AMQP", () => {
     const clients: Array<ChannelModel> = []
     afterEach(async () => {
@@ -214,6 +215,65 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric }: DynamicWorld): v
       await consume()
       await consume()
       await expect(consume()).rejects.toThrow("2 consumers on a connection is reached: see amqp.consumersPerConnectionMax")
+    })
+
+    shows("amqp.streamConsumersPerConnectionMax", "a further consumer of a stream is refused in both versions", async () => {
+      const channel = (await (await connect()).createChannel()).on("error", () => {})
+      const { queue } = await channel.assertQueue(unique(), { arguments: { "x-queue-type": "stream" } })
+      await set("amqp.streamConsumersPerConnectionMax", 1)
+      await channel.prefetch(1)
+      await channel.consume(queue, () => {})
+      await expect(channel.consume(queue, () => {})).rejects.toThrow("see amqp.streamConsumersPerConnectionMax")
+      const wire = await Wire.open(await portOf())
+      await wire.receiver(`/queues/${queue}`)
+      await expect(wire.receiver(`/queues/${queue}`)).rejects.toThrow("see amqp.streamConsumersPerConnectionMax")
+      await wire.close()
+    })
+
+    shows("amqp.transactionsPerConnectionMax", "a further transaction is refused", async () => {
+      await set("log.level", "info")
+      await set("amqp.transactionsPerConnectionMax", 1)
+      const wire = await Wire.open(await portOf())
+      const { declare } = await coordinator(wire)
+      await declare()
+      await declare().catch(() => {})
+      await logs("1 transactions on a connection is reached: see amqp.transactionsPerConnectionMax")
+      await wire.close()
+    })
+
+    shows("amqp.unacknowledgedMax", "further messages wait in their queue in both versions", async () => {
+      await set("log.level", "info")
+      await set("amqp.unacknowledgedMax", 2)
+      const channel = await (await connect()).createConfirmChannel()
+      const { queue } = await channel.assertQueue(unique())
+      for (let count = 0; count < 7; count++) channel.sendToQueue(queue, Buffer.alloc(1))
+      await channel.waitForConfirms()
+      const leaves = (count: number) =>
+        until(async () => (await channel.checkQueue(queue)).messageCount === count, `${count} wait`)
+      await channel.consume(queue, () => {})
+      await leaves(5)
+      await logs("see amqp.unacknowledgedMax")
+      channel.ackAll()
+      await leaves(3)
+      const wire = await Wire.open(await portOf())
+      const { id } = await wire.take(await wire.receiver(`/queues/${queue}`))
+      await leaves(1)
+      wire.settle(id)
+      await leaves(0)
+      await wire.close()
+    })
+
+    shows("amqp.waitingRepliesMax", "a further reply is dropped while its link has no credit", async () => {
+      await set("log.level", "info")
+      await set("amqp.waitingRepliesMax", 1)
+      const wire = await Wire.open(await portOf())
+      const source = { dynamic: true, expiry_policy: "link-detach", capabilities: ["rabbitmq:volatile-queue"] }
+      const { answer, handle } = await wire.attach(true, source, { snd_settle_mode: 1 })
+      const sender = await wire.sender(answer.terminus.address)
+      for (const text of ["kept", "dropped"]) await wire.publish(sender, text)
+      await logs("see amqp.waitingRepliesMax")
+      expect(await wire.drain(handle)).toMatchObject([{ text: "kept" }])
+      await wire.close()
     })
 
     shows("amqp.transientQueuesMax", "a further transient queue is refused, and durable ones do not count", async () => {

@@ -332,6 +332,18 @@ export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): vo
       await logs("DescribeGroups request has more than 100 topics, partitions and other elements: see kafka.requestElementsMax")
     })
 
+    shows("kafka.groups.shareSessionsPerConnectionMax", "a further share session is refused", async () => {
+      const [client, place] = [await open(), { topicId: "0".repeat(32), partitionIndex: 0 }]
+      const openSession = () =>
+        new ShareMember(client, { groupId: unique(), memberId: "m" }, place).request("ShareFetch", [], { maxRecords: 0 })
+      await set("kafka.groups.shareSessionsPerConnectionMax", 1)
+      const errorMessage = expect.stringContaining("see kafka.groups.shareSessionsPerConnectionMax")
+      expect([await openSession(), await openSession()]).toMatchObject([
+        { errorCode: ErrorCode.none },
+        { errorCode: ErrorCode.shareSessionLimitReached, errorMessage }
+      ])
+    })
+
     shows("kafka.groups.unsettledRecordsMax", "how many records share groups may hold", async () => {
       const [client, name, groupId] = [await open(), unique(), unique()]
       await client.topic(name)

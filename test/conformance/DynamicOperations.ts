@@ -7,8 +7,35 @@ import { until } from "../support/Until.js"
 import type { DynamicWorld } from "./DynamicWorld.js"
 import { clockPast, unique } from "./RawClient.js"
 
-export const dynamicOperations = ({ shows, request, api, set, unset, connect, lines }: DynamicWorld): void => {
+export const dynamicOperations = ({ shows, request, api, set, unset, connect, lines, logs, published }: DynamicWorld): void => {
   describe("what an operator sees", () => {
+    for (const [setting, first, second] of [
+      ["admin.watchedPathsMax", "events?watch=/status", "events?watch=/topics"],
+      ["admin.tracesMax", "trace?client=a", "trace?client=b"]
+    ] as const) {
+      shows(setting, "a further stream is refused", async () => {
+        await set(setting, 1)
+        const stream = await request("GET", `/api/v1/${first}`)
+        await expect(api("GET", second)).rejects.toThrow(setting)
+        await stream.body?.cancel()
+      })
+    }
+
+    shows("registry.deadLetterBytesMax", "an invalid message is refused if its dead letter has no room", async () => {
+      const [name, client] = [unique(), await connect()]
+      await api("PUT", `topics/${name}`, {})
+      await api("POST", `schemas/${name}/versions`, { type: "JSON", schema: '{"type":"null"}' })
+      await api("PUT", `schema-bindings/filter/${name}`, { subject: name, onInvalid: "dead-letter", deadLetterTopic: name })
+      expect(await published(client, name)).toBeLessThan(0x80)
+      await set("log.level", "info")
+      await set("registry.deadLetterBytesMax", 1)
+      expect(await published(client, name)).toBeGreaterThanOrEqual(0x80)
+      await logs("see registry.deadLetterBytesMax")
+      await api("DELETE", `schema-bindings/filter/${name}`)
+      for (const query of ["", "?permanent=true"]) await api("DELETE", `schemas/${name}${query}`)
+      await api("DELETE", `topics/${name}`)
+    })
+
     shows("log.level", "more and fewer lines", async () => {
       const takenOver = (clientId: string) =>
         lines.filter((line) => line.includes("session taken over") && line.includes(clientId)).length

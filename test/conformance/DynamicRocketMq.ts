@@ -51,7 +51,6 @@ export const dynamicRocketMq = ({ shows, api, logs, set }: DynamicWorld): void =
       await api("PUT", "topics/rocket-read", { partitions: 2 })
       const commit = (queueId: number) =>
         client.call(15, { consumerGroup: "first", topic: "rocket-read", queueId, commitOffset: 0 })
-      const refusedBy = (setting: string) => ({ code: 2, remark: expect.stringContaining(setting) })
       expect([await client.heartbeat("a", "first"), await commit(0)]).toMatchObject([{ code: 0 }, { code: 0 }])
       await set("log.level", "warn")
       await set("rocketmq.groups.countMax", 1)
@@ -61,6 +60,45 @@ export const dynamicRocketMq = ({ shows, api, logs, set }: DynamicWorld): void =
       await logs("rocketmq.groups.offsetsMax is reached")
       await set("rocketmq.groups.offsetsMax", 2)
       expect(await commit(1)).toMatchObject({ code: 0 })
+    })
+
+    const refusedBy = (setting: string) => ({ code: 2, remark: expect.stringContaining(setting) })
+
+    /** A heartbeat with so many consumer groups, subscriptions in each of them, and producer groups. */
+    const heartbeat = ({ groups = 1, producers = 0, subscriptions = 0 }) => {
+      const named = (length: number, field: string) => Array.from({ length }, (_, at) => ({ [field]: `name-${at}` }))
+      const subscriptionDataSet = named(subscriptions, "topic")
+      const consumerDataSet = named(groups, "groupName").map((group) => ({ ...group, subscriptionDataSet }))
+      return client.call(34, {}, { clientID: "many", consumerDataSet, producerDataSet: named(producers, "groupName") })
+    }
+
+    for (const counted of ["groups", "subscriptions"] as const) {
+      const setting = `rocketmq.client.${counted}Max` as const
+      shows(setting, "a heartbeat with more is refused", async () => {
+        await set(setting, 2)
+        const answers = [await heartbeat({ [counted]: 2 }), await heartbeat({ [counted]: 3 })]
+        expect(answers).toMatchObject([{ code: 0 }, refusedBy(setting)])
+      })
+    }
+
+    shows(["rocketmq.client.producersMax", "rocketmq.pendingRequestsMax"], "the log names the limit", async () => {
+      await api("PUT", "topics/rocket-requests", {})
+      await set("log.level", "warn")
+      await set("rocketmq.client.producersMax", 1)
+      await set("rocketmq.pendingRequestsMax", 1)
+      await heartbeat({ producers: 2 })
+      await logs("see rocketmq.client.producersMax")
+      for (const id of [1, 2]) await client.send("rocket-requests", "x", { REPLY_TO_CLIENT: "many", CORRELATION_ID: id })
+      await logs("see rocketmq.pendingRequestsMax")
+    })
+
+    shows("rocketmq.connection.pullsMax", "a further pull of a new connection is refused", async () => {
+      await api("PUT", "topics/rocket-pulled", {})
+      await set("rocketmq.connection.pullsMax", 1)
+      const puller = await RemotingClient.open(client.socket.remotePort ?? 0)
+      const answer = await Promise.race([1, 2].map(() => puller.pull("pullers", "rocket-pulled", 0)))
+      puller.socket.destroy()
+      expect(answer).toMatchObject(refusedBy("rocketmq.connection.pullsMax"))
     })
 
     shows("rocketmq.held.countMemoryOverhead", "leaves room for fewer small messages", async () => {

@@ -62,6 +62,10 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
     const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
+    // These keys need brokers with other settings: see capacities.test.ts.
+    const ofCapacities = ["admin.signIn.countMax", "rocketmq.connection.clientsMax"]
+    // These keys are tested in their packages: see RunningRule.test.ts and RocketMQ's unacknowledged.test.ts.
+    const ofBacklogs = ["limits.rules.eventBytesMax", "limits.rules.outputBytesMax", "rocketmq.groups.unacknowledgedMax"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(
       [
@@ -71,6 +75,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
         ...ofLargeNodes,
         ...ofLimits,
         ...ofPackages,
+        ...ofCapacities,
+        ...ofBacklogs,
         "node.clockGraceMinutes"
       ].sort()
     ).toEqual([...dynamic].sort())

@@ -35,6 +35,7 @@ import * as ChangesResource from "./ChangesResource.js"
 import * as ClientErrorsResource from "./ClientErrorsResource.js"
 import { withSpans } from "./AdminSpans.js"
 import * as ClientTraces from "./ClientTraces.js"
+import { ServerSettings } from "./ServerSettings.js"
 import * as ClusterResource from "./ClusterResource.js"
 import * as ConfigResource from "./ConfigResource.js"
 import * as ConnectionsResource from "./ConnectionsResource.js"
@@ -206,12 +207,13 @@ const mounted = Layer.scopedDiscard(
     const whole = yield* WholeChanges.make
     const given = yield* Effect.context<Needs>()
     const lookAt: Watches.Look = (...asked) => look(api, served.routes)(...asked)
-    const watches: Watches.WatchesService = yield* Watches.make(lookAt)
+    const { live } = yield* ServerSettings
+    const watches: Watches.WatchesService = yield* Watches.make(lookAt, () => live.current["admin.watchedPathsMax"])
     const context = given.pipe(Context.add(Watches.Watches, watches), Context.add(RoutingResource.ClusterLook, lookAt))
     const own = Effect.mapInputContext(whole(appOf(served)), (request: Context.Context<Request>) =>
       Context.merge(context, request)
     )
-    const api = yield* OtherNodes.make(own, resources, served.routes)
+    const api = yield* OtherNodes.make(own, resources, served.routes, live.current["admin.importBytesMax"])
     // The HTTP server is older than the exporter.
     yield* server.mount(Effect.provideService(withSpans(api, Object.keys(served.routes)), Spans, yield* Spans))
     for (const { scrape, view } of (yield* ServedProtocols).values()) {

@@ -21,6 +21,8 @@ export interface SignInOptions {
   /** Whether people may sign in from other machines without TLS. */
   readonly plainHttp: boolean
   readonly sessionMinutes: number
+  /** The limit on the sign-ins of this node. Default 1,000. */
+  readonly countMax?: number
 }
 
 /** What the guard knows, and who signs people in needs too. */

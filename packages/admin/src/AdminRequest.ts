@@ -122,6 +122,8 @@ export const headerBytesMax = 256 * 1024
 interface BodyOptions {
   readonly bytesMax?: number
   readonly valuesMax?: number
+  /** The setting that these limits come from. A refusal names it. */
+  readonly setting?: string
   /** Fields that the schema does not name are passed over: for files that others wrote. */
   readonly ignoresOthers?: boolean
   /** Integers beyond 2^53 are read as bigints: for bodies with AMQP tables. */
@@ -131,10 +133,17 @@ interface BodyOptions {
 /** The JSON body; refused where it has a field too many. An absent body is an empty object. */
 export const body = <A, I>(
   schema: Schema.Schema<A, I>,
-  { bytesMax = bodyBytesMax, hasBigInts = false, ignoresOthers = false, valuesMax = bodyLimits.valuesMax }: BodyOptions = {}
+  {
+    bytesMax = bodyBytesMax,
+    hasBigInts = false,
+    ignoresOthers = false,
+    setting,
+    valuesMax = bodyLimits.valuesMax
+  }: BodyOptions = {}
 ): Effect.Effect<A, AdminError, HttpServerRequest.HttpServerRequest> =>
   Effect.gen(function* () {
-    const message = `the body has more than ${bytesMax} bytes, or could not be read`
+    const advice = setting === undefined ? "" : `: see ${setting}`
+    const message = `the body has more than ${bytesMax} bytes, or could not be read${advice}`
     const tooLarge = new AdminError({ status: 413, error: "BodyTooLarge", message })
     const request = yield* HttpServerRequest.HttpServerRequest
     if (Number(request.headers["content-length"] ?? 0) > bytesMax) return yield* Effect.fail(tooLarge)
@@ -144,7 +153,7 @@ export const body = <A, I>(
     )
     const content = yield* Effect.mapError(
       parseInSlices(text.trim() === "" ? "{}" : text, { ...bodyLimits, valuesMax }, hasBigInts ? parseWithBigInts : JSON.parse),
-      (fault) => badRequest(`the body ${fault}`)
+      (fault) => badRequest(`the body ${fault}${fault.includes("values") ? advice : ""}`)
     )
     return yield* decoded(schema, content, ignoresOthers)
   })

@@ -25,8 +25,10 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { NodeState } from "./NodeState.js"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { follow } from "@effectmq/network/TlsCertificates"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import { AdminCaller } from "./AdminCaller.js"
@@ -50,6 +52,8 @@ export interface AdminServerOptions {
   /** Also listens there, with TLS. */
   readonly tls?: AdminTls | undefined
   readonly timeouts?: AdminTimeouts
+  /** The limit on the connections to each port. Default 512. */
+  readonly connectionsMax?: number
   /** Whether it serves the dashboard's files. The default is true. */
   readonly dashboard?: boolean
 }
@@ -100,7 +104,7 @@ export interface AdminServerService {
 export class AdminServer extends Context.Tag("@effectmq/server/AdminServer")<AdminServer, AdminServerService>() {}
 
 const apiPrefix = "/api/v1/"
-const connectionsMax = 512
+const tooManyConnections = "an HTTP connection is refused: see admin.connectionsMax"
 
 const notServing = new AdminError({ status: 503, error: "NotServing", message: "the node is starting or stopping" })
 
@@ -133,9 +137,13 @@ interface Bound {
   readonly setting: string
   readonly title?: string
   readonly timeouts: AdminTimeouts
+  readonly connectionsMax: number
+  /** Is called for each connection beyond that limit. */
+  readonly onDrop: (listener: string) => void
 }
 
-const bound = ({ host, port, setting, timeouts, title = "the admin API" }: Bound, make: (options: ServerOptions) => Server) => {
+const bound = (at: Bound, make: (options: ServerOptions) => Server) => {
+  const { connectionsMax, host, onDrop, port, setting, timeouts, title = "the admin API" } = at
   const { closeMs, headersMs, requestMs } = timeouts
   return Effect.acquireRelease(
     Effect.async<Server, AdminListenError>((resume) => {
@@ -146,6 +154,7 @@ const bound = ({ host, port, setting, timeouts, title = "the admin API" }: Bound
         connectionsCheckingInterval: Math.min(headersMs, 1000)
       })
       server.maxConnections = connectionsMax
+      server.on("drop", () => onDrop(setting))
       server.once("error", (error: Error & { readonly code?: string }) => {
         const isTaken = error.code === "EADDRINUSE"
         const why = isTaken ? `the port is taken (EADDRINUSE); ${setting}.port chooses another` : error.message
@@ -185,7 +194,14 @@ const defaultSignIn: SignInOptions = { plainHttp: false, sessionMinutes: 480 }
 
 const make = (options: AdminServerOptions) =>
   Effect.gen(function* () {
-    const { host, port, timeouts = defaultAdminTimeouts, tls } = options
+    const { connectionsMax = 512, host, port, timeouts = defaultAdminTimeouts, tls } = options
+    const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const lines = new ClientLines(() => performance.now())
+    const onDrop = (listener: string): void => {
+      const count = lines.take(tooManyConnections, listener)
+      if (count > 0) run(Effect.annotateLogs(Effect.logWarning(tooManyConnections), { listener, count }))
+    }
+    const limits = { timeouts, connectionsMax, onDrop }
     const gate: Gate = {
       token: options.token,
       signIn: liveOf<SignInOptions>(options.signIn ?? defaultSignIn),
@@ -211,14 +227,14 @@ const make = (options: AdminServerOptions) =>
     )
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
     // Only now: a request that arrives before there is a handler is never answered.
-    const server = yield* bound({ host, port, setting: "admin.http", timeouts }, (options) => createServer(options, handler))
-    const tlsServer = tls && (yield* boundWithTls({ ...tls, setting: "admin.tls", timeouts }, tls.certificates, handler))
+    const server = yield* bound({ host, port, setting: "admin.http", ...limits }, (options) => createServer(options, handler))
+    const tlsServer = tls && (yield* boundWithTls({ ...tls, setting: "admin.tls", ...limits }, tls.certificates, handler))
     const address = server.address() as AddressInfo
     const tlsAddress = tlsServer?.address() as AddressInfo | undefined
     const state = yield* NodeState
     const listen: AdminServerService["listen"] = ({ isTls, name, ...where }, title, answer) =>
       Effect.gen(function* () {
-        const at = { ...where, setting: name, title, timeouts }
+        const at = { ...where, setting: name, title, ...limits }
         const opened = isTls
           ? tls && (yield* boundWithTls(at, tls.certificates, answer))
           : yield* bound(at, (options) => createServer(options, answer))

@@ -16,8 +16,6 @@ import { ServerSettings } from "./ServerSettings.js"
 
 const leaseMs = 10_000
 const answerMsMax = 2000
-/** On one node. */
-const watchesMax = 16
 
 export type Poll = typeof PollTrace.payloadSchema.Type
 
@@ -42,7 +40,8 @@ export const layer: Layer.Layer<ClientTraces, never, ServerSettings> = Layer.sco
   Effect.gen(function* () {
     const packets = yield* PacketTraces
     const nodes = yield* brokerNodes
-    const ownId = (yield* ServerSettings).atStart.settings["node.id"]
+    const { atStart, live } = yield* ServerSettings
+    const ownId = atStart.settings["node.id"]
     const leasesById = new Map<string, { readonly watch: PacketWatch; readonly timer: NodeJS.Timeout }>()
     const end = (watchId: string) => {
       const lease = leasesById.get(watchId)
@@ -55,7 +54,7 @@ export const layer: Layer.Layer<ClientTraces, never, ServerSettings> = Layer.sco
     const pollHere = async ({ clientId, isLast, watchId }: Poll): Promise<Recorded | undefined> => {
       let lease = leasesById.get(watchId)
       if (lease === undefined) {
-        if (packets === undefined || leasesById.size >= watchesMax) return undefined
+        if (packets === undefined || leasesById.size >= live.current["admin.tracesMax"]) return undefined
         lease = { watch: packets.watch(clientId), timer: setTimeout(end, leaseMs, watchId) }
         leasesById.set(watchId, lease)
       }

@@ -107,7 +107,11 @@ export const checkStillIn = Effect.zipWith(stillIn, HttpServerRequest.HttpServer
 )
 
 const tooMany = () =>
-  new AdminError({ status: 503, error: "TooManyWatches", message: "too many event streams are open: close some dashboard pages" })
+  new AdminError({
+    status: 503,
+    error: "TooManyWatches",
+    message: "too many event streams are open: close some dashboard pages, or raise admin.watchedPathsMax"
+  })
 
 const events = Effect.gen(function* () {
   const { watch } = yield* query(EventsQuery)

@@ -61,13 +61,12 @@ const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribe
 
 /** A node that keeps giving signs of life may take so long for a list or an object that only it has. */
 const readMsMax = 120_000
-/** A larger import is not passed on, and its route refuses it. */
-const forwardedImportBytesMax = 64 * 1024 * 1024
-const importTooLarge = new AdminError({
-  status: 413,
-  error: "BodyTooLarge",
-  message: `the body has more than ${forwardedImportBytesMax} bytes, or could not be read`
-})
+const importTooLarge = (bytesMax: number) =>
+  new AdminError({
+    status: 413,
+    error: "BodyTooLarge",
+    message: `the body has more than ${bytesMax} bytes, or could not be read: see admin.importBytesMax`
+  })
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 const progressMsMax = 2_000
@@ -135,7 +134,13 @@ export const together = (answers: ReadonlyArray<Listed>, limit: number, order: L
 
 const resourceOf = (path: string): string => path.split("/")[1] ?? ""
 
-export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Routes): Effect.Effect<Api, never, Scope> =>
+/** An import beyond `importBytesMax` is not passed on, and its route refuses it. */
+export const make = (
+  app: Api,
+  resources: ReadonlyArray<Resources>,
+  routes: Routes,
+  importBytesMax = 64 * 1024 * 1024
+): Effect.Effect<Api, never, Scope> =>
   Effect.gen(function* () {
     const nodes = yield* brokerNodes
     if (nodes === undefined) return app
@@ -157,7 +162,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
     const metrics = Effect.map(exporter?.scrape() ?? Effect.succeed(""), (body): Answered => ({ status: 200, body }))
     // Until the routing below exists.
     let ofCluster = app
-    const send = yield* nodeRequests(nodes, (asked) => {
+    const send = yield* nodeRequests(nodes, importBytesMax, (asked) => {
       const { isForwarded, traceparent, url } = asked
       if (url === "/fault") return Effect.succeed({ status: 200, body: (state && faultOf(state)) ?? "" })
       if (url === "/metrics") return metrics
@@ -282,7 +287,7 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       const homes = homesByResource.get(resource)
       const isImport = pathname === homes?.importPath
       const isUpload = isImport && request.method === "POST"
-      const isTooLarge = Number(request.headers["content-length"] ?? 0) > forwardedImportBytesMax
+      const isTooLarge = Number(request.headers["content-length"] ?? 0) > importBytesMax
       // This node's route refuses these without reading the body.
       if (isUpload && (isTooLarge || !mayImport(yield* AdminCaller))) return yield* app
       if (resource === "retained" && request.method === "DELETE") {
@@ -306,9 +311,9 @@ export const make = (app: Api, resources: ReadonlyArray<Resources>, routes: Rout
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const bytesMax = Option.some(FileSystem.Size(isUpload ? forwardedImportBytesMax : bodyBytesMax))
+      const bytesMax = Option.some(FileSystem.Size(isUpload ? importBytesMax : bodyBytesMax))
       const body = yield* Effect.mapError(HttpIncomingMessage.withMaxBodySize(request.text, bytesMax), () =>
-        isUpload ? importTooLarge : unavailable("the body could not be read")
+        isUpload ? importTooLarge(importBytesMax) : unavailable("the body could not be read")
       )
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.

@@ -91,7 +91,12 @@ const signIn = Effect.gen(function* () {
   if (caller === undefined || (caller.role ?? caller.tag) === undefined) return yield* Effect.fail(noRole)
   if (isBanned?.(caller, address) === true) return yield* Effect.fail(banned)
   const endsAtMs = Math.min(login.endsAtMs, Date.now() + options.current.sessionMinutes * 60_000)
-  const token = signIns.open({ ...login, endsAtMs })
+  let hasEndedAnother = false
+  const onEvicted = (evicted: { readonly endsAtMs: number }) => {
+    hasEndedAnother = evicted.endsAtMs > Date.now()
+  }
+  const token = signIns.open({ ...login, endsAtMs }, { countMax: options.current.countMax, onEvicted })
+  if (hasEndedAnother) yield* Effect.logWarning("a sign-in was ended to make room for another: see admin.signIn.countMax")
   yield* audited(caller.tenant ?? defaultTenant, "sign-in", caller.user ?? "with the admin token")
   const { role = "viewer", tag, tenant, user = null } = caller
   const answer: SignedIn = { role, user, tenant, tag, endsAtMs, token }

@@ -5,8 +5,12 @@ import { createHash, randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
 import type { AdminCallerService } from "./AdminCaller.js"
 
-/** Beyond it, the oldest sign-in of the tenant that has the most ends, so one tenant cannot sign out the others. */
-const countMax = 1000
+export interface SignInLimit {
+  /** Beyond it, the oldest sign-in of the tenant that has the most ends, so one tenant cannot sign out the others. Default 1,000. */
+  readonly countMax?: number | undefined
+  /** Is called with the sign-in that ends to make room. It may have expired already. */
+  readonly onEvicted?: (evicted: SignedIn) => void
+}
 
 export interface SignedIn {
   /** As of now; undefined once they may no more: another password, no role, deleted. */
@@ -27,7 +31,7 @@ export class SignIns {
   private readonly keysByTenant = new Map<string | undefined, Set<string>>()
 
   /** Answers the token. */
-  open(signedIn: SignedIn): string {
+  open(signedIn: SignedIn, { countMax = 1000, onEvicted }: SignInLimit = {}): string {
     const token = `emq_${randomBytes(32).toString("base64url")}`
     const [key, tenant] = [keyOf(token), signedIn.caller()?.tenant]
     const own = this.keysByTenant.get(tenant) ?? new Set<string>()
@@ -37,7 +41,9 @@ export class SignIns {
       let largest = own
       for (const keys of this.keysByTenant.values()) if (keys.size > largest.size) largest = keys
       const [oldest] = largest
-      if (oldest !== undefined) this.remove(oldest)
+      const evicted = this.byKey.get(oldest)
+      this.remove(oldest)
+      if (evicted !== undefined) onEvicted?.(evicted)
     }
     return token
   }

@@ -18,7 +18,11 @@ const pollMs = 200
 /** An empty line is sent so often, that both sides notice the end of the connection. */
 const heartbeatMs = 15_000
 
-const tooMany = new AdminError({ status: 503, error: "TooManyTraces", message: "too many traces are running on this node" })
+const tooMany = new AdminError({
+  status: 503,
+  error: "TooManyTraces",
+  message: "too many traces are running on this node: see admin.tracesMax"
+})
 
 /** In the order of time. A node is called unreachable once, until it has answered again. */
 const linesOf = (records: ReadonlyArray<NodeRecord>, silent: Set<number>): ReadonlyArray<TraceLine> => {

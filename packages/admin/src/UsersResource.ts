@@ -40,6 +40,7 @@ import {
   readThenWrite,
   tenant
 } from "./AdminRequest.js"
+import { ServerSettings } from "./ServerSettings.js"
 import { finds, firstOf } from "./NamePages.js"
 import { NamesQuery } from "./Queries.js"
 
@@ -181,16 +182,15 @@ const deleteUser = Effect.gen(function* () {
   return done
 })
 
-/** A hundred thousand users. */
-const importBytesMax = 32 * 1024 * 1024
-
 /** Each is a change of its own; those that wait together are written together. */
 const importedAtOnceMax = 64
 
 /** Takes users over with the hashes of their passwords. Who is there already stays: importing twice changes nothing. */
 const importUsers = Effect.gen(function* () {
   const tenantId = yield* tenant
-  const { mosquitto } = yield* body(ImportUsersBody, { bytesMax: importBytesMax })
+  const setting = "admin.importBytesMax"
+  const bytesMax = Math.floor((yield* ServerSettings).live.current[setting] / 2)
+  const { mosquitto } = yield* body(ImportUsersBody, { bytesMax, setting })
   const { skipped: unreadable, users } = yield* inSteps(() => parsePasswordFileInSteps(mosquitto))
   const skipped = [...unreadable]
   const { submit } = yield* Controller

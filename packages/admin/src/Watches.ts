@@ -40,11 +40,9 @@ const restMs = 2000
 const restMsMax = 30_000
 const shareOfTime = 50
 
-/** Of different paths; the pages of many people show the same few. */
-const watchesMax = 1000
 /** Roles that are limited to a tenant get only a share, so that they cannot shut out other tenants or the cluster's administrators. */
-const watchesPerTenantMax = 250
-const watchesOfTenantsMax = 750
+const shareOfOneTenant = 1 / 4
+const shareOfAllTenants = 3 / 4
 
 export interface WatchesService {
   /** Calls `listener` with the answer now and whenever it has changed, until the returned function is called; undefined: too many are watched. */
@@ -55,18 +53,20 @@ export interface WatchesService {
 
 export class Watches extends Context.Tag("@effectmq/server/Watches")<Watches, WatchesService>() {}
 
-export const make = (look: Look): Effect.Effect<WatchesService, never, Scope> =>
+/** `pathsMax` counts different paths. The pages of many people show the same few. */
+export const make = (look: Look, pathsMax: () => number = () => 1000): Effect.Effect<WatchesService, never, Scope> =>
   Effect.gen(function* () {
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     const byKey = new Map<string, Watch>()
     const enders = new Set<() => void>()
 
     const hasRoom = (tenant: string | undefined): boolean => {
-      if (byKey.size >= watchesMax) return false
+      const max = pathsMax()
+      if (byKey.size >= max) return false
       if (tenant === undefined) return true
       const ofTenants = [...byKey.values()].filter((watch) => watch.tenant !== undefined)
       const own = ofTenants.filter((watch) => watch.tenant === tenant)
-      return ofTenants.length < watchesOfTenantsMax && own.length < watchesPerTenantMax
+      return ofTenants.length < shareOfAllTenants * max && own.length < shareOfOneTenant * max
     }
 
     const looks = (watch: Watch, ...asked: Parameters<Look>): Effect.Effect<never> =>

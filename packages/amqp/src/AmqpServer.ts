@@ -134,12 +134,12 @@ const make = (given: AmqpServerOptions) =>
     const ports = yield* loginPorts
     const tenantsToReview = new Set<string>()
     const admission = { ports, reviewSoon: (tenant: string) => void tenantsToReview.add(tenant) }
-    const { hasEvents, nodeId = 1, nodeName = "effectmq" } = options.current
+    const { hasEvents, nodeId = 1, nodeName = "effectmq", waitingEventsMax: waitingMax } = options.current
     const eventSource =
       hasEvents === true
         ? yield* Effect.flatMap(
             Effect.promise(() => import("./internal/events/startEvents.js")),
-            ({ startEvents }) => startEvents({ nodeId, nodeName, blockedBy, tenant: defaultTenant })
+            ({ startEvents }) => startEvents({ nodeId, nodeName, blockedBy, waitingMax, tenant: defaultTenant })
           )
         : undefined
     const events = eventSource?.events

@@ -93,10 +93,10 @@ const planOf = (wished: typeof PlanQuery.Type) =>
     return { topic, ranges, plan }
   })
 
-export const exportResources: Effect.Effect<Resources, never, ShardEngines | Metadata> = Effect.map(
-  Effect.context<ShardEngines | Metadata>(),
-  (context) => {
-    const downloads = new Downloads()
+/** `runningMax` limits the exports that run at a time. The default is 8. */
+export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resources, never, ShardEngines | Metadata> =>
+  Effect.map(Effect.context<ShardEngines | Metadata>(), (context) => {
+    const downloads = new Downloads(runningMax)
     const inNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
       Effect.mapInputContext(
         effect,
@@ -140,5 +140,6 @@ export const exportResources: Effect.Effect<Resources, never, ShardEngines | Met
         HttpRouter.get("/topics/:name/export/plan", inNode(showPlan))
       )
     }
-  }
-)
+  })
+
+export const exportResources: Effect.Effect<Resources, never, ShardEngines | Metadata> = exportResourcesUpTo()

@@ -64,3 +64,13 @@ it.effect("a paused download keeps its turn while an export waits only for the l
     expect([paused.state.isDisconnected, ninth.state.hasBegun]).toEqual([true, true])
   })
 )
+
+it.effect("an export beyond the configured number is refused with the name of the setting", () =>
+  Effect.gen(function* () {
+    const downloads = new Downloads(1)
+    yield* start(downloads, "a", "reads")
+    const { fiber } = yield* start(downloads, "b", "reads")
+    yield* TestClock.adjust("20 seconds")
+    expect((yield* Effect.flip(Fiber.join(fiber))).message).toMatch(/runs 1 exports .* admin\.exportsMax/)
+  })
+)

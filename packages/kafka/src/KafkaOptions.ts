@@ -46,6 +46,8 @@ export interface KafkaOptions {
   readonly requestElementsMax?: number | undefined
   /** The limit on the unsettled records of one tenant's share groups on this node. Default 2,000,000. */
   readonly unsettledRecordsMax?: number | undefined
+  /** The limit on the share sessions of one connection. Default 64. */
+  readonly shareSessionsPerConnectionMax?: number | undefined
   /** Memory for requests that are not whole yet, of all connections [queued.max.request.bytes]. */
   readonly unfinishedBytesMax: number
   /** Largest answer to a fetch, but for a single batch that is larger [fetch.max.bytes]. */

@@ -12,8 +12,10 @@ import { type Family, MeterTable, readNow, seriesPerNameMaxDefault } from "./cor
 import { Meters } from "./Meters.js"
 import { MetricsExporter } from "./MetricsExporter.js"
 
+const tooManySeries = "some series of a metric are omitted: see metrics.seriesPerNameMax"
+
 export interface PrometheusMetersOptions {
-  /** The maximum number of series (label combinations) of one metric. Exceeding it is a bug, and throws. */
+  /** The maximum number of series (label combinations) of one metric. Further values of `gauges` are omitted with a warning, and any other excess throws. */
   readonly seriesPerNameMax?: number
   /** Labels added to every value at scrape, for instance the node's number. */
   readonly defaultLabels?: Readonly<Record<string, string>>
@@ -91,10 +93,20 @@ export const layer = (options: PrometheusMetersOptions = {}): Layer.Layer<Meters
         // The registry needs only `name` and `get()`; its type wants one of its own classes.
         registry.registerMetric(new FamilyCollector(family) as unknown as PromClient.Metric)
       })
+      let warnedCount = 0
+      const warnOfCuts = Effect.suspend(() => {
+        const names = [...table.cutNames].slice(warnedCount)
+        warnedCount += names.length
+        return names.length === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(tooManySeries), { names: names.join() })
+      })
       return Context.make(Meters, table).pipe(
         Context.add(MetricsExporter, {
           contentType: registry.contentType,
-          scrape: () => Effect.promise(() => registry.metrics())
+          scrape: () =>
+            Effect.zipLeft(
+              Effect.promise(() => registry.metrics()),
+              warnOfCuts
+            )
         })
       )
     })

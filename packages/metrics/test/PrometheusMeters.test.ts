@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import * as FastCheck from "fast-check"
 import { BucketHistogram, MeterTable } from "../src/core/MeterTable.js"
 import { Meters } from "../src/Meters.js"
@@ -160,4 +161,18 @@ describe("MeterTable", () => {
       )
     )
   })
+})
+
+it("a scrape that omits series of gauges names the setting once", async () => {
+  const lines: Array<unknown> = []
+  const logger = Logger.replace(
+    Logger.defaultLogger,
+    Logger.make(({ message }) => lines.push(String(message)))
+  )
+  const text = await Effect.gen(function* () {
+    ;(yield* Meters).gauges?.("lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
+    const { scrape } = yield* MetricsExporter
+    return yield* Effect.zipRight(scrape(), scrape())
+  }).pipe(Effect.provide([PrometheusMeters.layer({ seriesPerNameMax: 1 }), logger]), Effect.runPromise)
+  expect([text.match(/^lag/gm)?.length, lines]).toEqual([1, [expect.stringContaining("see metrics.seriesPerNameMax")]])
 })

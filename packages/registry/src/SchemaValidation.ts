@@ -33,7 +33,7 @@ import { SchemaCodecs } from "./SchemaCodecs.js"
 
 export interface SchemaValidationService {
   readonly interceptor: Interceptor.Interceptor
-  readonly deadLetters: Pick<DeadLetters, "publisher">
+  readonly deadLetters: Pick<DeadLetters, "publisher"> & Partial<Pick<DeadLetters, "waitingBytesMax">>
   /** Of this node. */
   counts(tenant: string): ReadonlyArray<SchemaCheckCount>
 }
@@ -216,3 +216,14 @@ export const deadLetters: Layer.Layer<never, never, SchemaValidation | BrokerPub
     validation.deadLetters.publisher = publisher
   })
 )
+
+/** `deadLetters` with another limit than 64 MiB on the dead letters that wait for storage. */
+export const deadLettersUpTo = (bytesMax: () => number): Layer.Layer<never, never, SchemaValidation | BrokerPublisher> =>
+  Layer.merge(
+    deadLetters,
+    Layer.effectDiscard(
+      Effect.map(SchemaValidation, (validation) => {
+        validation.deadLetters.waitingBytesMax = bytesMax
+      })
+    )
+  )

@@ -1,11 +1,16 @@
 import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import { Tally } from "../src/core/Tally.js"
 import type { LogRecord, Outcomes } from "../src/internal/Connector.js"
+import { EventQueue } from "../src/internal/EventQueue.js"
 import type { Job } from "../src/internal/Job.js"
-import { RunningRule } from "../src/internal/RunningRule.js"
+import { type Origin, RunningRule } from "../src/internal/RunningRule.js"
+
+const hostWith = (bytesMax: number) => ({
+  currentSettings: () => ({ "limits.rules.outputBytesMax": bytesMax, "limits.rules.eventBytesMax": bytesMax })
+})
 
 /** The source ids of the outputs for one record. The rule has an action for each of `topics`. */
 const sourceIdsOf = async (
@@ -18,7 +23,14 @@ const sourceIdsOf = async (
 ) => {
   const sourceIds: Array<string | undefined> = []
   const publish = async (_: unknown, { sourceId }: Content) => void sourceIds.push(sourceId)
-  const job = { settings: { run }, tally: new Tally(), environment: {}, chainOf: () => [], publish } as unknown as Job
+  const job = {
+    host: hostWith(1024 * 1024),
+    settings: { run },
+    tally: new Tally(),
+    environment: {},
+    chainOf: () => [],
+    publish
+  } as unknown as Job
   const actions = topics.map((topic) => ({ to: "topic", topic }) as const)
   const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
   const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
@@ -45,4 +57,26 @@ it("an edit keeps the source ids of unchanged actions, and gives no other output
   const after = await sourceIdsOf("a", "1", 0, 5, ["out", "new"])
   const otherQuery = await sourceIdsOf("a", "1", 0, 5, ["missing", "out"], "topic")
   expect([...after, ...otherQuery].map((sourceId) => before.indexOf(sourceId))).toEqual([1, -1, -1, -1])
+})
+
+it("outputs beyond limits.rules.outputBytesMax are refused", async () => {
+  const job = { host: hostWith(1), settings: {}, tally: new Tally() } as unknown as Job
+  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT * FROM "in"', actions: [], run: "a" }))
+  const act = () => rule.act({} as never, [], { letter: {}, chain: [] } as unknown as Origin)
+  const first = act()
+  expect(rule.isCongested()).toBe(true)
+  await expect(act()).rejects.toThrow("see limits.rules.outputBytesMax")
+  await first
+  await act()
+})
+
+it("events beyond limits.rules.eventBytesMax are skipped, and the rule's errors name the setting", async () => {
+  const job = { host: hostWith(1), tally: new Tally(), note: vi.fn(), refusalToRead: () => undefined }
+  const compiled = { query: { sources: [{ is: "outcome", event: "acked" }] } }
+  const evaluate = vi.fn()
+  const queue = new EventQueue("outcome", "the events")
+  queue.set("rule", { job, compiled, frameOf: () => ({}), evaluate } as unknown as RunningRule)
+  for (let count = 0; count < 3; count++) queue.add("acked", () => ({ name: "acked", sizeBytes: 1, input: () => ({}) }) as never)
+  await vi.waitFor(() => expect(evaluate).toHaveBeenCalledOnce())
+  expect([job.tally.skipped, job.note.mock.calls]).toEqual([2, [[expect.stringContaining("see limits.rules.eventBytesMax")]]])
 })

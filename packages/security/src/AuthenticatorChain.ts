@@ -100,7 +100,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
         return notAuthorized("there is no such tenant", `tenant ${tenant.slice(0, 128)}`)
       if (isOwnUser(tenant, user)) return notAuthorized("the name belongs to a user of the broker", `user ${user}`)
       if ([...groups, ...roles].reduce((sum, each) => sum + each.length + 1, 0) > membershipsLengthMax) {
-        return notAuthorized("the user has too many groups and roles")
+        return notAuthorized(`the user has too many groups and roles: their names can have ${membershipsLengthMax} characters`)
       }
       return Effect.succeed({ tenant, user, superuser: false, expiresAtMs, external: { provider: provider.name, groups, roles } })
     }

@@ -8,8 +8,10 @@
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { type BanEntry, type BanSubject, BanTable } from "./core/BanTable.js"
@@ -47,6 +49,8 @@ export interface BansOptions {
 }
 
 const bansHereMaxDefault = 10_000
+const warningIntervalMs = 60_000
+const tooManyBans = "a ban that only this node holds ends early: see auth.localBansMax"
 
 /** Bans by (tenant, client id), bounded, oldest first. */
 class OwnBans {
@@ -54,12 +58,14 @@ class OwnBans {
 
   constructor(private readonly entriesMax: number) {}
 
-  put(ban: BanHere): void {
+  /** Returns the ban that had to make room, if any. */
+  put(ban: BanHere): BanHere | undefined {
     const key = `${ban.tenant}/${ban.clientId}`
     this.banByClient.delete(key)
-    const oldest = this.banByClient.keys().next()
-    if (this.banByClient.size >= this.entriesMax && oldest.done === false) this.banByClient.delete(oldest.value)
+    const [evicted] = this.banByClient.size >= this.entriesMax ? this.banByClient.values() : []
+    if (evicted !== undefined) this.delete(evicted.tenant, evicted.clientId)
     this.banByClient.set(key, ban)
+    return evicted
   }
 
   delete(tenant: string, clientId: string): void {
@@ -125,6 +131,15 @@ const make = (options: BansOptions) =>
       return { kind: "clientId", value: ownBan.clientId, reason: ownBan.reason, untilMs: ownBan.untilMs }
     }
 
+    const run = yield* FiberSet.makeRuntime<never>()
+    let warnedAtMs = Number.NEGATIVE_INFINITY
+    const warnOfEviction = ({ untilMs }: BanHere) =>
+      Effect.flatMap(Clock.currentTimeMillis, (nowMs) => {
+        if (untilMs <= nowMs || Math.abs(nowMs - warnedAtMs) < warningIntervalMs) return Effect.void
+        warnedAtMs = nowMs
+        return Effect.logWarning(tooManyBans)
+      })
+
     const service: BansService = {
       banned: (subject, nowMs) => {
         const ban = find(subject, nowMs)
@@ -140,7 +155,8 @@ const make = (options: BansOptions) =>
       },
       find,
       banHere: (ban) => {
-        own.put(ban)
+        const evicted = own.put(ban)
+        if (evicted !== undefined) run(warnOfEviction(evicted))
         listeners.tell({ tenant: ban.tenant, clientId: ban.clientId })
       },
       onChange: listeners.add

@@ -34,6 +34,8 @@ export interface LdapProviderOptions extends RemoteOptions {
   readonly groupAttribute?: string
   /** Default `member`. */
   readonly memberAttribute?: string
+  /** The limit on the groups of one user, including nested ones. Default 2,000. */
+  readonly groupsMax?: number
   /** Default `default`. */
   readonly tenant?: string
   /** How long a login lasts; default and 0: as long as its connection. */
@@ -42,7 +44,6 @@ export interface LdapProviderOptions extends RemoteOptions {
 
 export class LdapProvider extends Context.Tag("@effectmq/security/LdapProvider")<LdapProvider, IdentityProvider>() {}
 
-const groupsMax = 2000
 const membersPerSearchMax = 50
 /** Longer ones can make a server drop the connection, which would count as an outage. */
 const nameLengthMax = 256
@@ -52,7 +53,16 @@ const isAnswer = (error: unknown): boolean => error instanceof AuthenticationFai
 
 /** Throws if `userFilter` is no filter. */
 export const make = (options: LdapProviderOptions, nowMs: () => number = Date.now): IdentityProvider => {
-  const { account, authorities, groupBase, loginMinutes = 0, name = "ldap", tenant = "default", userBase } = options
+  const {
+    account,
+    authorities,
+    groupBase,
+    groupsMax = 2000,
+    loginMinutes = 0,
+    name = "ldap",
+    tenant = "default",
+    userBase
+  } = options
   const { groupAttribute = "cn", memberAttribute = "member", timeoutMs = timeoutMsDefault, userAttribute = "uid" } = options
   const userFilter = FilterParser.parseString(options.userFilter ?? "(objectClass=*)")
   const servers = options.urls.map((url) => ({ url, authorities, timeoutMs, breaker: new CircuitBreaker(nowMs) }))
@@ -79,7 +89,10 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
         namesByDn.set(group.dn, valuesOf(group, groupAttribute))
       }
       if (namesByDn.size > groupsMax) {
-        throw new AuthenticationFailed({ reason: "not-authorized", message: `the user is in more than ${groupsMax} groups` })
+        throw new AuthenticationFailed({
+          reason: "not-authorized",
+          message: `the user is in more than ${groupsMax} groups: see auth.ldap.groupsMax`
+        })
       }
     }
     return [...new Set([...namesByDn.values()].flat())].sort()

@@ -29,7 +29,7 @@ import { keysOf } from "./core/Scram.js"
 /** Too many passwords wait to be hashed. */
 export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ readonly waitingMax: number }> {
   override get message() {
-    return `${this.waitingMax} passwords wait to be checked`
+    return `${this.waitingMax} passwords wait to be checked: see auth.waitingLoginsMax`
   }
 }
 

@@ -73,7 +73,8 @@ export interface UsersAuthenticatorOptions {
 
 const anonymous = (tenant: string): Principal => ({ tenant, user: undefined, superuser: false })
 
-const busy = () => new AuthenticationFailed({ reason: "unavailable", message: "too many clients are logging in" })
+const busy = () =>
+  new AuthenticationFailed({ reason: "unavailable", message: "too many clients are logging in: see auth.waitingLoginsMax" })
 
 const keysOfUser = (user: User | undefined, hash: Hash): ScramKeys | undefined => {
   const scram = hash === "sha512" ? user?.scram512 : user?.scram

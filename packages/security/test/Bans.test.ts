@@ -5,6 +5,7 @@ import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as FastCheck from "fast-check"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
@@ -77,6 +78,20 @@ describe("Bans", () => {
       expect(["b", "c", "d"].map((clientId) => banned(clientId, 0))).toEqual([false, true, true])
     }).pipe(Effect.provide(baseLayer(new TestMetadata(), [], 2)))
   )
+
+  it.effect("the log names the setting when a ban of this node ends early", () => {
+    const lines: Array<unknown> = []
+    const logger = Logger.replace(
+      Logger.defaultLogger,
+      Logger.make(({ message }) => lines.push(String(message)))
+    )
+    return Effect.gen(function* () {
+      const bans = yield* Bans
+      for (const clientId of ["a", "b", "c"]) bans.banHere({ tenant: "default", clientId, reason: "r", untilMs: 1000 })
+      yield* Effect.yieldNow()
+      expect(lines).toEqual([expect.stringContaining("see auth.localBansMax")])
+    }).pipe(Effect.provide(baseLayer(new TestMetadata(), [], 1)), Effect.provide(logger))
+  })
 
   it.effect("bans of this node give way to what the metadata say of the same client id", () => {
     const metadata = new TestMetadata()

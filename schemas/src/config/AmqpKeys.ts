@@ -126,6 +126,37 @@ export const amqpKeys = {
     max: 1_000_000,
     doc: "Maximum number of consumers on one connection, and likewise of links on one connection of AMQP 1.0."
   }),
+  "amqp.streamConsumersPerConnectionMax": integer({
+    fallback: 1000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of stream consumers on one connection, and likewise of links from streams. Each holds the messages that it has read ahead. They also count towards `amqp.consumersPerConnectionMax`."
+  }),
+  "amqp.transactionsPerConnectionMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of open transactions on one connection of AMQP 1.0."
+  }),
+  "amqp.unacknowledgedMax": integer({
+    fallback: 1_000_000,
+    min: 1,
+    max: 10_000_000,
+    doc: "Maximum number of unacknowledged deliveries on one channel, or on one connection of AMQP 1.0. Further messages wait in their queues. A change applies to new channels and connections."
+  }),
+  "amqp.waitingRepliesMax": integer({
+    fallback: 1000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of direct replies or management responses that wait for credit on one link of AMQP 1.0. Further direct replies are dropped, and the broker logs that."
+  }),
+  "amqp.events.waitingMax": integer({
+    fallback: 20_000,
+    min: 1,
+    max: 1_000_000,
+    unit: "per node",
+    doc: "Maximum number of events that wait to be published to `amq.rabbitmq.event`. Further events are dropped with a warning."
+  }),
   "amqp.transientQueuesMax": integer({
     fallback: 100_000,
     min: 1,

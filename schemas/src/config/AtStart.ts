@@ -95,6 +95,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "registry.https.port",
       "admin.http.host",
       "admin.http.port",
+      "admin.connectionsMax",
       "admin.tls.host",
       "admin.tls.port",
       "admin.tls.certFile",
@@ -103,8 +104,12 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "admin.dashboard.enabled"
     ]
   },
-  { reason: "the virtual hosts are opened with it", keys: ["amqp.events.enabled"] },
-  { reason: "it depends on the memory of this node's machine", keys: ["limits.memoryBytesMax"] },
+  { reason: "the virtual hosts are opened with it", keys: ["amqp.events.enabled", "amqp.events.waitingMax"] },
+  {
+    reason: "it sizes a queue or a table that is created at the start",
+    keys: ["auth.waitingLoginsMax", "auth.localBansMax", "admin.exportsMax", "metrics.seriesPerNameMax"]
+  },
+  { reason: "it depends on the memory of this node's machine", keys: ["limits.memoryBytesMax", "admin.importBytesMax"] },
   { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous", "auth.required"] },
   {
     reason: "each node decides by itself which identity providers it trusts",

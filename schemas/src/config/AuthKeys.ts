@@ -40,6 +40,20 @@ export const authKeys = {
     unit: "ms",
     doc: "How long a token provider or an LDAP server may take to answer."
   }),
+  "auth.waitingLoginsMax": integer({
+    fallback: 5000,
+    min: 0,
+    max: 1_000_000,
+    unit: "per node",
+    doc: "Maximum number of logins that wait for their password to be hashed, and likewise of logins that wait for one identity provider. Beyond it, the newest login from the address with the most waiting logins is refused."
+  }),
+  "auth.localBansMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 2_000_000,
+    unit: "per node",
+    doc: "Maximum number of bans of flapping clients that a node holds in memory because they are not stored in the metadata. Beyond it, the oldest ends early, and the broker logs a warning."
+  }),
   "auth.cacheSeconds": integer({
     fallback: 60,
     min: 0,
@@ -109,6 +123,12 @@ export const authKeys = {
   "auth.ldap.groupAttribute": text({
     fallback: "cn",
     doc: "The attribute that contains a user group's name, or `dn` to use its DN."
+  }),
+  "auth.ldap.groupsMax": integer({
+    fallback: 2000,
+    min: 1,
+    max: 30_000,
+    doc: "Maximum number of groups of one user, including nested groups. The login of a user with more is refused. The names of a user's groups and roles can have 65,536 characters in total."
   }),
   "auth.ldap.memberAttribute": text({ fallback: "member", doc: "The attribute of a group that holds the DNs of its members." }),
   "auth.ldap.tenant": text({ fallback: defaultTenant, doc: "The tenant of the directory's users." }),

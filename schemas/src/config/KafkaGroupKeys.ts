@@ -45,6 +45,12 @@ export const kafkaGroupKeys = {
     unit: "per tenant and node",
     doc: "Maximum number of records that share groups have delivered and that are not settled yet. At this limit, no new records are delivered, and the broker logs a warning."
   }),
+  "kafka.groups.shareSessionsPerConnectionMax": integer({
+    fallback: 64,
+    min: 1,
+    max: 100_000,
+    doc: "Maximum number of share sessions on one connection. A share consumer uses one."
+  }),
   "kafka.groups.initialDelayMs": integer({
     fallback: 3000,
     min: 0,

@@ -55,6 +55,20 @@ export const limitKeys = {
     1_000_000
   ),
   "limits.amqpParametersMax": metadataCount("Maximum number of RabbitMQ global parameters", 1000, 10_000),
+  "limits.rules.outputBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1,
+    max: 2 ** 32,
+    unit: "bytes",
+    doc: "Maximum size of the pending outputs of one SQL rule on one node. Publishers are throttled at a quarter of it, and refused beyond it."
+  }),
+  "limits.rules.eventBytesMax": integer({
+    fallback: 32 * 1024 * 1024,
+    min: 1,
+    max: 2 ** 32,
+    unit: "bytes",
+    doc: "Maximum size of a tenant's pending events of messages for SQL rules, and likewise of its events of clients. Further events are dropped and counted as `skipped`, and the rule's status names this setting."
+  }),
   "limits.client.messagesPerSecond": rate("Maximum number of publishes per second by one client", "per second"),
   "limits.client.bytesPerSecond": rate("Maximum bytes per second received from one client", "bytes per second"),
   "limits.tenant.usersMax": integer({

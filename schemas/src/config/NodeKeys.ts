@@ -109,6 +109,12 @@ export const nodeKeys = {
   }),
 
   "metrics.enabled": flag({ fallback: true, doc: "Whether `/metrics` is served." }),
+  "metrics.seriesPerNameMax": integer({
+    fallback: 200,
+    min: 200,
+    max: 1_000_000,
+    doc: "Maximum number of series of one metric, such as the lags of connectors or the gauges of shard groups. Further series are omitted, and the broker logs a warning."
+  }),
   "sys.intervalSeconds": integer({
     fallback: 10,
     min: 0,

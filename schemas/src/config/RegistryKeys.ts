@@ -1,7 +1,7 @@
 /**
  * Keys of the schema registry's REST API.
  */
-import { flag, port, text } from "./Key.js"
+import { flag, integer, port, text } from "./Key.js"
 
 export const registryKeys = {
   "registry.http.enabled": flag({
@@ -12,6 +12,13 @@ export const registryKeys = {
   "registry.http.port": port({
     fallback: 8081,
     doc: "Port of the Schema Registry API; 0 lets the system choose. If `admin.http.port` is 0, this port also defaults to 0."
+  }),
+  "registry.deadLetterBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1,
+    max: 2 ** 32,
+    unit: "bytes",
+    doc: "Maximum size of the invalid messages that wait on one node to be stored in dead-letter topics. Beyond it, publishers are told that their message was not stored."
   }),
   "registry.https.port": port({
     fallback: 8481,

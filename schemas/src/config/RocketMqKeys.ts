@@ -54,6 +54,50 @@ export const rocketMqKeys = {
     unit: "per tenant and shard group",
     doc: "Maximum number of consumer offsets. A consumer group has one for each message queue that it reads."
   }),
+  "rocketmq.groups.unacknowledgedMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 100_000,
+    unit: "per consumer group and message queue",
+    doc: "Maximum number of messages that gRPC consumers have received and not acknowledged. At this limit, no new messages are delivered, and the broker logs a warning."
+  }),
+  "rocketmq.client.groupsMax": integer({
+    fallback: 1000,
+    min: 1,
+    max: 100_000,
+    doc: "Maximum number of consumer groups of one client."
+  }),
+  "rocketmq.client.subscriptionsMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 100_000,
+    doc: "Maximum number of subscriptions of one remoting client. A higher value raises the limits on the body of a heartbeat or a lock request in proportion."
+  }),
+  "rocketmq.client.producersMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of producer groups and topics for which one client is asked about open transactions. It is not asked about further ones, and the broker logs a warning."
+  }),
+  "rocketmq.connection.clientsMax": integer({
+    fallback: 1000,
+    min: 1,
+    max: 100_000,
+    doc: "Maximum number of clients that share one connection."
+  }),
+  "rocketmq.connection.pullsMax": integer({
+    fallback: 10_000,
+    min: 1,
+    max: 1_000_000,
+    doc: "Maximum number of pending pulls of one remoting connection. A change applies to new connections."
+  }),
+  "rocketmq.pendingRequestsMax": integer({
+    fallback: 50_000,
+    min: 1,
+    max: 5_000_000,
+    unit: "per tenant and node",
+    doc: "Maximum number of request messages that wait for a reply. At this limit, the broker discards the oldest and logs a warning."
+  }),
   "rocketmq.held.countMax": integer({
     fallback: 1_000_000,
     min: 1,

@@ -20,7 +20,11 @@ const readText = (path: string) =>
     NodeFileSystem.layer
   )
 
-const remote = (settings: Settings) => ({ timeoutMs: settings["auth.timeoutMs"], cacheSeconds: settings["auth.cacheSeconds"] })
+const remote = (settings: Settings) => ({
+  timeoutMs: settings["auth.timeoutMs"],
+  cacheSeconds: settings["auth.cacheSeconds"],
+  waitingMax: settings["auth.waitingLoginsMax"]
+})
 
 const tokens = (settings: Settings, issuer: string): Effect.Effect<IdentityProvider> =>
   Effect.map(
@@ -76,6 +80,7 @@ const ldap = (settings: Settings): Effect.Effect<IdentityProvider> =>
       userFilter: settings["auth.ldap.userFilter"],
       groupBase: settings["auth.ldap.groupBase"],
       groupAttribute: settings["auth.ldap.groupAttribute"],
+      groupsMax: settings["auth.ldap.groupsMax"],
       memberAttribute: settings["auth.ldap.memberAttribute"],
       tenant: settings["auth.ldap.tenant"],
       loginMinutes: settings["auth.ldap.loginMinutes"]

@@ -2,7 +2,8 @@
  * Adds the registry's and the export's resources to those of the protocols. A node without protocols passes such requests on to a broker.
  */
 import { ServedProtocols } from "@effectmq/admin/Protocol"
-import { exportResources } from "@effectmq/export/exportResources"
+import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { exportResourcesUpTo } from "@effectmq/export/exportResources"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { recordCodecs } from "@effectmq/registry/recordCodecs"
 import { registryResources } from "@effectmq/registry/registryResources"
@@ -16,6 +17,7 @@ export const layer = Layer.effect(
     const served = yield* ServedProtocols
     if (served.size === 0) return served
     const registry = { resources: registryResources(yield* SchemaValidation), codecs: recordCodecs(yield* Metadata) }
-    return new Map([...served, ["registry", registry], ["export", { resources: yield* exportResources }]])
+    const exports = yield* exportResourcesUpTo((yield* ServerSettings).atStart.settings["admin.exportsMax"])
+    return new Map([...served, ["registry", registry], ["export", { resources: exports }]])
   })
 )

@@ -62,6 +62,7 @@ const clientRates = (settings: Settings) => ({
 
 const passwords = (settings: Settings) => ({
   scramIterations: settings["auth.scramIterations"],
+  waitingMax: settings["auth.waitingLoginsMax"],
   rememberedMax: settings["auth.cachedPasswordsMax"]
 })
 
@@ -81,7 +82,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, M
     Tenancy.layer(live.map((settings) => ({ tenantInUsername: settings["mqtt.tenantInUsername"] }))),
     TenantQuotas.layer(live.map(quotas), live.map(clientRates))
   ).pipe(
-    Layer.provideMerge(Bans.layer()),
+    Layer.provideMerge(Bans.layer({ bansHereMax: live.current["auth.localBansMax"] })),
     Layer.provideMerge(Layer.merge(PasswordHash.layer(live.map(passwords)), RecentErrors.layerAudit)),
     Layer.provide(Layer.provide(RecentChanges.layerAudit, AuditLog.layer())),
     Layer.provideMerge(Layer.merge(RecentErrors.layer, RecentChanges.layer))

@@ -80,8 +80,10 @@ const admin = (settings: Settings, live: Live<Settings>) =>
     token: settings["admin.token"],
     signIn: live.map((now) => ({
       plainHttp: now["admin.signIn.plainHttp"],
-      sessionMinutes: now["admin.signIn.sessionMinutes"]
+      sessionMinutes: now["admin.signIn.sessionMinutes"],
+      countMax: now["admin.signIn.countMax"]
     })),
+    connectionsMax: settings["admin.connectionsMax"],
     tls: adminTls(settings),
     dashboard: settings["admin.dashboard.enabled"],
     metrics: live.map((now) => now["metrics.enabled"])
@@ -143,7 +145,11 @@ export type ServerProtocol = Protocol<
 >
 
 const common = (serverSettings: ServerSettingsService) =>
-  Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, Layer.succeed(ServerSettings, serverSettings))
+  Layer.mergeAll(
+    PrometheusMeters.layer({ seriesPerNameMax: serverSettings.atStart.settings["metrics.seriesPerNameMax"] }),
+    NodeState.layer,
+    Layer.succeed(ServerSettings, serverSettings)
+  )
 
 /** What may change while the node runs is given as `live`, the rest as it is at start. */
 const roles = (
@@ -172,7 +178,12 @@ const roles = (
       )
     ),
     Layer.provideMerge(afterTurn(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer)))),
-    Layer.provideMerge(Layer.provide(afterTurn(Protocols.layer(protocols)), [Machine.network, SchemaValidation.deadLetters])),
+    Layer.provideMerge(
+      Layer.provide(afterTurn(Protocols.layer(protocols)), [
+        Machine.network,
+        SchemaValidation.deadLettersUpTo(() => live.current["registry.deadLetterBytesMax"])
+      ])
+    ),
     Layer.provideMerge(afterTurn(Layer.provideMerge(Rules.layer, NodePublisher.layer))),
     Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
     Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer))),

@@ -244,6 +244,11 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
       expect(identity?.groups).toHaveLength(1100)
     })
 
+    it("refuses a user who has more groups than the limit", async () => {
+      const { "auth.ldap.groupBase": groupBase } = ldap.settings
+      expect(await providerOf({ groupBase, groupsMax: 1, timeoutMs: 50_000 })("erin")).toBe("not-authorized")
+    })
+
     it("gives a login an end, if it is told to", async () => {
       expect(await providerOf({ loginMinutes: 2 }, () => 1000)("bob")).toBe(121_000)
     })

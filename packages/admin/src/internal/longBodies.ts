@@ -12,7 +12,7 @@ type Request = Pick<typeof AdminRequest.payloadSchema.Type, "method" | "url" | "
 
 /** A body up to this size travels with its request. */
 export const wholeBodyBytesMax = 8 * 1024 * 1024
-const gatheredBytesMax = 128 * 1024 * 1024
+export const gatheredBytesMax = 128 * 1024 * 1024
 const gatheredBodiesMax = 16
 /** A body is dropped if no part of it arrives for so long. */
 const gatheredMsMax = 30_000

@@ -13,7 +13,7 @@ import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
 import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
-import { GatheredBodies, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
+import { GatheredBodies, gatheredBytesMax, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
 
 export type Asked = Omit<typeof AdminRequest.payloadSchema.Type, "caller"> & { readonly caller?: AdminCallerService }
 
@@ -38,12 +38,12 @@ const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
  * Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up.
  * `answer` must return a whole answer unless the request has `takesStream`.
  */
-export const nodeRequests = (nodes: BrokerNodes, answer: (asked: Asked) => Effect.Effect<Answered>) =>
+export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer: (asked: Asked) => Effect.Effect<Answered>) =>
   Effect.gen(function* () {
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const held = new HeldAnswers()
     yield* Effect.addFinalizer(() => Effect.sync(() => held.clear()))
-    const bodies = new GatheredBodies()
+    const bodies = new GatheredBodies(Math.max(gatheredBytesMax, 2 * importBytesMax))
     yield* Effect.addFinalizer(() => Effect.sync(() => bodies.clear()))
     const handlers = AdminRpcs.toLayer({
       AdminRequest: (asked) =>

@@ -4,6 +4,7 @@
  */
 import { tenantOfHost } from "../VirtualHostName.js"
 import { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
+import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -16,14 +17,23 @@ import { importUsers } from "./import/importUsers.js"
 import { readDefinitions } from "./import/readDefinitions.js"
 import { Report, type TenantOf } from "./import/Report.js"
 
-/** A file with a hundred thousand queues. */
+/** The default limits, which fit a file with a hundred thousand queues. */
 export const definitionsLimits = { bytesMax: 64 * 1024 * 1024, valuesMax: 4_000_000, hasBigInts: true }
+
+/** The limit on values grows in proportion when the limit on bytes is above its default. */
+export const definitionsLimitsOf = (settings: Settings) => {
+  const setting = "admin.importBytesMax"
+  const bytesMax = settings[setting]
+  const valuesMax = Math.floor(definitionsLimits.valuesMax * Math.max(1, bytesMax / definitionsLimits.bytesMax))
+  return { ...definitionsLimits, bytesMax, valuesMax, setting }
+}
 
 export const importDefinitions = Effect.gen(function* () {
   const into = yield* tenant
-  const file = yield* body(Schema.Unknown, definitionsLimits)
+  const settings = (yield* ServerSettings).live.current
+  const file = yield* body(Schema.Unknown, definitionsLimitsOf(settings))
   const { definitions: read, unread } = yield* readDefinitions(file)
-  const defaultTenant = (yield* ServerSettings).live.current["amqp.tenant"]
+  const defaultTenant = settings["amqp.tenant"]
   const tenantOf: TenantOf = (vhost) => (vhost === undefined ? into : tenantOfHost(vhost, defaultTenant))
   const report = new Report()
   const given = withQueueTypes(read, tenantOf)

@@ -23,6 +23,16 @@ export interface AmqpOptions {
   readonly transactionBytesMax: number
   /** The limit on the consumers of a connection, and on its links in AMQP 1.0. Default 20,000. */
   readonly consumersPerConnectionMax?: number | undefined
+  /** The limit on the stream consumers of a connection, and on its links from streams in AMQP 1.0. Default 1,000. */
+  readonly streamConsumersPerConnectionMax?: number | undefined
+  /** The limit on the open transactions of a connection of AMQP 1.0. Default 10,000. */
+  readonly transactionsPerConnectionMax?: number | undefined
+  /** The limit on the unacknowledged deliveries of a channel, or of a connection of AMQP 1.0. Default 1,000,000. */
+  readonly unacknowledgedMax?: number | undefined
+  /** The limit on the replies that wait for credit on a link of AMQP 1.0. Default 1,000. */
+  readonly waitingRepliesMax?: number | undefined
+  /** The limit on the events that wait to be published. It is read once, at the start. Default 20,000. */
+  readonly waitingEventsMax?: number | undefined
   /** Of a virtual host. It may have as many transient exchanges, and five times as many transient bindings. Default 100,000. */
   readonly transientQueuesMax?: number | undefined
   /** Of the arguments of all objects of a virtual host, after decoding. Default 64 MiB. */

@@ -16,7 +16,13 @@ import type { Transaction } from "./Transaction.js"
 import { Unacked } from "./Unacked.js"
 import { consumerChanged } from "../internal/events/clientLifecycle.js"
 import { countsClose } from "../internal/returnCounts.js"
-import { checkLimit, consumersMaxOf, limits } from "../internal/limits.js"
+import {
+  checkLimit,
+  consumersMaxOf,
+  streamConsumersMaxOf,
+  tooManyUnacknowledged,
+  unacknowledgedMaxOf
+} from "../internal/limits.js"
 import { SharedPrefetch } from "../internal/SharedPrefetch.js"
 import { work, workUnits } from "../internal/Work.js"
 import type { AmqpMessage } from "../AmqpMessage.js"
@@ -24,9 +30,6 @@ import { ChannelTraces } from "../internal/ChannelTraces.js"
 import { replyTakerOf } from "./replies.js"
 import { refusalToConsume } from "../internal/hostRights.js"
 import { returnMessage } from "./publish.js"
-
-/** Deliveries that may wait for their acknowledgement where a client set no prefetch: each costs the broker memory. */
-const unackedMax = 1_000_000
 
 export class Channel {
   /** An error was told: nothing but the client's close and close-ok counts now. */
@@ -54,6 +57,8 @@ export class Channel {
   replyTag: string | undefined = undefined
   readonly publishing: Publishing
   traces: ChannelTraces | undefined = undefined
+  /** It also applies where a client set no prefetch, because each delivery costs the broker memory. */
+  private readonly unackedMax: number
 
   constructor(
     readonly connection: ChannelConnection<Channel>,
@@ -61,6 +66,7 @@ export class Channel {
     readonly host: VirtualHost,
     readonly rights: NameRights
   ) {
+    this.unackedMax = unacknowledgedMaxOf(connection.context.options)
     this.publishing = new Publishing(this)
   }
 
@@ -136,7 +142,11 @@ export class Channel {
 
   /** The channel's prefetch does not hold back consumers that acknowledge nothing. */
   hasRoom(consumer?: ChannelConsumer): boolean {
-    if (this.connection.isFull() || this.unacked.size >= unackedMax) return false
+    if (this.connection.isFull()) return false
+    if (this.unacked.size >= this.unackedMax) {
+      this.connection.context.log("info", tooManyUnacknowledged, { address: this.connection.output.remoteAddress })
+      return false
+    }
     if (this.prefetchShared === 0 || consumer?.noAck === true) return true
     return this.sharedRoom > 0 && (consumer === undefined || this.rounds?.allows(consumer) !== false)
   }
@@ -155,7 +165,7 @@ export class Channel {
   /** There may be room again. */
   resumeConsumers(): void {
     const { connection, prefetchShared, stalled, unacked } = this
-    if (connection.isFull() || unacked.size >= unackedMax) return
+    if (connection.isFull() || unacked.size >= this.unackedMax) return
     if (prefetchShared > 0) {
       if (stalled.size === 0 && this.rounds === undefined) return
       this.rounds ??= new SharedPrefetch({
@@ -177,8 +187,9 @@ export class Channel {
   checkRoomForConsumer({ kind }: Queue): void {
     const { consumerCount, context, streamConsumerCount } = this.connection
     checkLimit(consumerCount + 1, consumersMaxOf(context.options), "consumers on a connection", "amqp.consumersPerConnectionMax")
-    if (kind === "stream")
-      checkLimit(streamConsumerCount + 1, limits.streamConsumersPerConnectionMax, "stream consumers on a connection")
+    if (kind !== "stream") return
+    const max = streamConsumersMaxOf(context.options)
+    checkLimit(streamConsumerCount + 1, max, "stream consumers on a connection", "amqp.streamConsumersPerConnectionMax")
   }
 
   addConsumer(consumer: ChannelConsumer): void {

@@ -13,8 +13,6 @@ export const limits = {
   copyKeysMax: 1000,
   /** Units of work for matching those against the rules for keys: a million steps of backtracking. */
   copyKeysWorkMax: 250_000,
-  /** Each holds what it has read ahead. */
-  streamConsumersPerConnectionMax: 1000,
   /** The defaults of `HostLimits`. */
   transientQueuesMax: 100_000,
   argumentBytesMax: 64 * 1024 * 1024,
@@ -24,6 +22,14 @@ export const limits = {
 
 /** The limit on the consumers of a connection, and on its links in AMQP 1.0. */
 export const consumersMaxOf = (options: AmqpOptions): number => options.consumersPerConnectionMax ?? 20_000
+
+/** The limit on the stream consumers of a connection, and on its links from streams in AMQP 1.0. */
+export const streamConsumersMaxOf = (options: AmqpOptions): number => options.streamConsumersPerConnectionMax ?? 1000
+
+/** The limit on the unacknowledged deliveries of a channel, or of a connection of AMQP 1.0. */
+export const unacknowledgedMaxOf = (options: AmqpOptions): number => options.unacknowledgedMax ?? 1_000_000
+
+export const tooManyUnacknowledged = "an AMQP client gets no more messages until it acknowledges some: see amqp.unacknowledgedMax"
 
 /** @throws AmqpError 406 where `count` is over the limit */
 export const checkLimit = (count: number, max: number, what: string, setting?: KeyName): void => {

@@ -11,8 +11,6 @@ import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as Stream from "effect/Stream"
 
-const runningMax = 8
-const runningPerTenantMax = 4
 /** A client may pause for `idleMsMax`, but only for `contendedIdleMsMax` while another export waits for its turn. */
 const idleMsMax = 10 * 60_000
 const contendedIdleMsMax = 10_000
@@ -21,11 +19,11 @@ const checkEveryMs = 500
 /** A client is idle while it does not accept this much. */
 const pieceBytes = 256 * 1024
 
-const busy = () =>
+const busy = (runningMax: number, runningPerTenantMax: number) =>
   new AdminError({
     status: 503,
     error: "Busy",
-    message: `a node runs ${runningMax} exports at a time, and ${runningPerTenantMax} for one tenant: try again later`
+    message: `a node runs ${runningMax} exports at a time, and ${runningPerTenantMax} for one tenant: try again later, or raise admin.exportsMax`
   })
 
 const piecesOf = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>
@@ -39,14 +37,20 @@ const add = (counts: Map<string, number>, tenant: string, change: 1 | -1) =>
   })
 
 export class Downloads {
-  private readonly queue = new FairQueue({ runningMax, runningPerTenantMax })
+  private readonly runningPerTenantMax: number
+  private readonly queue: FairQueue
   private readonly waitingByTenant = new Map<string, number>()
   private readonly runningByTenant = new Map<string, number>()
+
+  constructor(private readonly runningMax = 8) {
+    this.runningPerTenantMax = Math.ceil(runningMax / 2)
+    this.queue = new FairQueue({ runningMax, runningPerTenantMax: this.runningPerTenantMax })
+  }
 
   /** Whether a waiting export could start if one of this tenant ended. A tenant that is at its own limit gains nothing from other tenants. */
   private isContended(tenant: string): boolean {
     for (const waiting of this.waitingByTenant.keys()) {
-      if (waiting === tenant || (this.runningByTenant.get(waiting) ?? 0) < runningPerTenantMax) return true
+      if (waiting === tenant || (this.runningByTenant.get(waiting) ?? 0) < this.runningPerTenantMax) return true
     }
     return false
   }
@@ -59,7 +63,8 @@ export class Downloads {
       const turn = Effect.interruptible(this.queue.hold({ ...(yield* FiberRef.get(currentRequester)), tenant }))
       yield* Effect.acquireUseRelease(
         add(this.waitingByTenant, tenant, 1),
-        () => Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: busy }),
+        () =>
+          Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: () => busy(this.runningMax, this.runningPerTenantMax) }),
         () => add(this.waitingByTenant, tenant, -1)
       )
       yield* Effect.acquireRelease(add(this.runningByTenant, tenant, 1), () => add(this.runningByTenant, tenant, -1))

@@ -26,6 +26,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     requestBytesMax: settings["kafka.maxRequestBytes"],
     requestElementsMax: settings["kafka.requestElementsMax"],
     unsettledRecordsMax: settings["kafka.groups.unsettledRecordsMax"],
+    shareSessionsPerConnectionMax: settings["kafka.groups.shareSessionsPerConnectionMax"],
     unfinishedBytesMax: settings["kafka.unfinishedRequests.bytesMax"],
     fetchBytesMax: settings["kafka.fetchBytesMax"],
     batchBytesMax: settings["kafka.maxBatchBytes"],

@@ -30,7 +30,7 @@ export const limits = {
   commitBytesMax: 4 * mebibyte,
   /** The maximum size of the records of a large commit, which is encoded in steps and stored as one batch. */
   encodedCommitBytesMax: 15 * mebibyte,
-  /** Of one connection. */
+  /** The default of `KafkaOptions.shareSessionsPerConnectionMax`. */
   shareSessionsMax: 64,
   /** Loads and stores of share partitions that a node has under way for one tenant at the coordinators of one shard group. */
   shareCallsMax: 128,

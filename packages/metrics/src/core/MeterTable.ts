@@ -92,6 +92,8 @@ const labelsToString = (labels: Labels): string => {
 
 export class MeterTable implements MetersService {
   readonly familiesByName = new Map<string, Family>()
+  /** The names of the `gauges` that have had more values than `seriesPerNameMax`. */
+  readonly cutNames = new Set<string>()
 
   /**
    * @param onFamily called once per new family, so that an exporter can register it
@@ -125,7 +127,9 @@ export class MeterTable implements MetersService {
   gauges(name: string, help: string, read: () => ReadonlyArray<LabelledValue>): void {
     this.family("gauge", name, help, {}, []).readAll = () => {
       try {
-        return read().slice(0, this.seriesPerNameMax)
+        const values = read()
+        if (values.length > this.seriesPerNameMax) this.cutNames.add(name)
+        return values.slice(0, this.seriesPerNameMax)
       } catch {
         return []
       }

@@ -6,8 +6,7 @@ import type { MessageSource, MessageView } from "@effectmq/messaging/Interceptor
 import { derivedSourceId } from "@effectmq/messaging/sourceIdOfMessage"
 import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
 
-/** Past it, publishers are told that their message was not stored. */
-const waitingBytesMax = 64 * 1024 * 1024
+const tooMany = "too many dead letters wait for storage: see registry.deadLetterBytesMax"
 const letterBytes = 512
 
 export const deadLetterClientId = "$schemas"
@@ -19,6 +18,8 @@ const deadLetterIdOf = ({ destination }: MessageSource, { sourceId }: MessageVie
 export class DeadLetters {
   /** Set while the node can publish. */
   publisher: BrokerPublisherService | undefined
+  /** Past it, publishers are told that their message was not stored. */
+  waitingBytesMax = (): number => 64 * 1024 * 1024
   private waitingBytes = 0
 
   /** Copies the message now, and answers how to store it. */
@@ -47,7 +48,7 @@ export class DeadLetters {
     return () =>
       new Promise((resolve, reject) => {
         if (this.publisher === undefined) return reject(new Error("the node is starting or stopping"))
-        if (this.waitingBytes + size > waitingBytesMax) return reject(new Error("too many dead letters wait for storage"))
+        if (this.waitingBytes + size > this.waitingBytesMax()) return reject(new Error(tooMany))
         this.waitingBytes += size
         this.publisher.publish(sender, destination, { payload, headers, isDurable: true, sourceId }, (failure) => {
           this.waitingBytes -= size

@@ -29,6 +29,10 @@ export interface ConsumerRules extends HeldRules {
   groupsMax?(): number
   /** The limit on a tenant's cursors in one shard group. Absent: 200,000. */
   offsetsMax?(): number
+  /** The limit on the records of one partition that a group has received and not settled. Absent: 10,000. */
+  unacknowledgedMax?(): number
+  /** Is called whenever that limit holds back a group. */
+  onTooManyUnacknowledged?(tenant: string): void
   /** Of a text that the protocol has checked. */
   filterOf(text: string): (record: LogRecord) => boolean
   /** Where a group begins that has no position in a partition. */

@@ -35,8 +35,6 @@ interface Harvest {
   failure: ConsumerRefused | undefined
 }
 
-/** The delivery limit is applied here, since `Leases` would drop the record. */
-const limits = { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax: 10_000 }
 const answerBytesMax = 2 * 1024 * 1024
 const readBytesMax = 256 * 1024
 const watchMs = 10_000
@@ -107,6 +105,11 @@ export class SharedReader {
     return { group: this.group, ...placeOf(this.topic, partition) }
   }
 
+  /** The delivery limit is applied here, since `Leases` would drop the record. */
+  private get limits() {
+    return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax: this.ports.rules.unacknowledgedMax?.() ?? 10_000 }
+  }
+
   private allLeases(): ReadonlyArray<Leases> {
     return this.cursors.of(this.group).flatMap(({ leases, topicId }) => (topicId === this.topic.topicId && leases) || [])
   }
@@ -161,7 +164,7 @@ export class SharedReader {
       // The log has lost its end, or, in memory, all of it.
       if (cursor.state.end > ends.endOffset) moveCursor(cursor, ends.startOffset)
       yield* this.cursors.save([cursor])
-      cursor.leases = new Leases(cursor.state, limits)
+      cursor.leases = new Leases(cursor.state, this.limits)
       return [cursor, cursor.leases] as const
     })
   }
@@ -171,7 +174,9 @@ export class SharedReader {
       const [cursor, leases] = yield* this.open(partition)
       const { deliveryCountMax, isOrdered } = this.ports.rules.policyOf(this.topic.tenant, this.group)
       if (leases.expire(uptimeMs())) this.cursors.saveLazily(cursor)
+      leases.limits = this.limits
       const from = leases.nextOffset()
+      if (from === undefined) this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
       const read = yield* this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax: readBytesMax, waitMs: 0 })
       if (cursor.leases !== leases) return

@@ -13,6 +13,7 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { Capacities } from "./Capacities.js"
 import type { Client, Clients } from "./Clients.js"
 import type { Refusal } from "./core/Refusal.js"
 import type { Nodes } from "./Nodes.js"
@@ -28,6 +29,7 @@ export const requestBytesMax = 16 * 1024 * 1024
 
 export interface Broker {
   readonly settings: Live<Settings>
+  readonly capacities: Capacities
   readonly clients: Clients
   readonly topics: Topics
   readonly sender: Sender

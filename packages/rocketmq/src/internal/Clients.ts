@@ -19,18 +19,17 @@ import type { Signature } from "@effectmq/security/Authenticator"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import { type ClientLogin, type Login, LoginRefused } from "@effectmq/security/Login"
 import * as Effect from "effect/Effect"
+import type { Capacities } from "./Capacities.js"
 import type { Outgoing } from "./codec/Command.js"
 import { checkGroup } from "./core/names.js"
 import { Refusal, refuse } from "./core/Refusal.js"
 
 export type OpenTransaction = AnswerOf<"Unresolved">[number]
 
-const clientsPerConnectionMax = 1000
-const groupsPerClientMax = 1000
-const producersPerClientMax = 10_000
 const clientIdLengthMax = 1024
 /** Clients send a heartbeat at least every 30 s. */
 const idleMs = 120_000
+const notAsked = "a client is not asked about the transactions of its further producers"
 
 export const checkClientId = (clientId: string): string =>
   clientId.length <= clientIdLengthMax ? clientId : refuse("invalid", "the client id is too long")
@@ -74,7 +73,8 @@ export class Client implements LocalMember {
     readonly login: ClientLogin,
     /** Of its access key, if it logged in by one. */
     readonly secret: string | undefined,
-    private readonly members: Members
+    private readonly members: Members,
+    private readonly capacities: Capacities
   ) {
     const { address, clientId, principal } = login.subject
     this.tenant = principal.tenant
@@ -105,7 +105,7 @@ export class Client implements LocalMember {
   /** Answers whether it was not a member yet. */
   join(group: string): boolean {
     if (this.groups.has(this.group(group)) || this.isClosed) return false
-    if (this.groups.size >= groupsPerClientMax) refuse("busy", `a client is in at most ${groupsPerClientMax} groups`)
+    this.capacities.check("rocketmq.client.groupsMax", this.groups.size + 1, "groups of a client")
     this.groups.add(group)
     this.members.join(this.tenant, group, this)
     return true
@@ -122,7 +122,9 @@ export class Client implements LocalMember {
 
   produces(kind: "group" | "topic", name: string): string {
     const key = this.producerKey(kind, name)
-    if (this.producers.size < producersPerClientMax) this.producers.add(key)
+    const { capacities, producers, tenant } = this
+    if (producers.has(key)) return key
+    if (!capacities.isExceeded("rocketmq.client.producersMax", producers.size + 1, tenant, notAsked)) producers.add(key)
     return key
   }
 }
@@ -135,6 +137,7 @@ export class Clients {
     readonly members: Members,
     readonly metadata: MetadataService,
     readonly listenerTenant: string,
+    readonly capacities: Capacities,
     private readonly authenticator: Pick<AuthenticatorService, "open" | "isAnonymousOnly">
   ) {}
 
@@ -198,7 +201,7 @@ export class ConnectionClients {
   /** Takes the place of a client with that key and another id. */
   logIn(key: string, signature: Signature | undefined, clientId: string): Effect.Effect<Client, Refusal> {
     const { connection } = this
-    const { all, listenerTenant, login, members, metadata } = this.clients
+    const { all, capacities, listenerTenant, login, members, metadata } = this.clients
     const logIn = Effect.gen(this, function* () {
       const known = this.find(key, signature)
       if (known?.clientId === clientId) return known
@@ -219,12 +222,13 @@ export class ConnectionClients {
         hasUser: true
       })
       this.logOut(key)
-      if (this.isClosed || this.clientsByKey.size >= clientsPerConnectionMax) {
-        return yield* Effect.fail(new Refusal("busy", "the connection takes no more clients"))
-      }
+      const refusal = this.isClosed
+        ? new Refusal("busy", "the connection takes no more clients")
+        : capacities.refusal("rocketmq.connection.clientsMax", this.clientsByKey.size + 1, "clients on a connection")
+      if (refusal !== undefined) return yield* Effect.fail(refusal)
       const connected = login.connect({ principal, clientId, address }, { onExpired: () => connection.close("closed-by-broker") })
       if (connected instanceof LoginRefused) return yield* Effect.fail(connected)
-      const client = new Client(connection, connected, accessKey?.secret, members)
+      const client = new Client(connection, connected, accessKey?.secret, members, capacities)
       if (known !== undefined) known.successor = client
       this.clientsByKey.set(key, client)
       all.add(client)

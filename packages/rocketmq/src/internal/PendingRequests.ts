@@ -3,6 +3,7 @@
  * at random, and goes to that requester alone. Replies are not stored.
  */
 import type { CallOf } from "@effectmq/schemas/rpc/RocketMqNodeRpcs"
+import type { Capacities } from "./Capacities.js"
 import type { Client } from "./Clients.js"
 import type { Properties } from "./codec/Properties.js"
 import { brokerName } from "./core/names.js"
@@ -16,13 +17,14 @@ interface Pending {
 }
 
 const pushReplyCode = 326
-/** The limit for one tenant. Beyond it the oldest request is forgotten, and times out. */
-const pendingMax = 50_000
+const discarded = "the oldest request that waits for a reply is discarded"
 const waitMsMax = 3_600_000
 export const correlationIdLengthMax = 128
 
 export class PendingRequests {
   private readonly byTenant = new Map<string, Map<string, Pending>>()
+
+  constructor(private readonly capacities: Capacities) {}
 
   /** If these are the properties of a request, waits for its reply and adds the name from which responders derive the reply topic. */
   note(client: Client, topic: string, properties: Properties): void {
@@ -34,7 +36,8 @@ export class PendingRequests {
     this.byTenant.set(client.tenant, pending)
     // A consumer that passes a request on must not take the reply away from its requester.
     if (this.find(client.tenant, correlationId) !== undefined) return
-    if (pending.size >= pendingMax) pending.delete(pending.keys().next().value as string)
+    if (this.capacities.isExceeded("rocketmq.pendingRequestsMax", pending.size + 1, client.tenant, discarded))
+      pending.delete(pending.keys().next().value as string)
     const waitMs = Math.min(waitMsMax, Number(properties.get("TTL")) || waitMsMax)
     // A copy, because a part of a string keeps the whole string in memory.
     pending.set(Buffer.from(correlationId).toString(), { client, topic, untilMs: performance.now() + waitMs })

@@ -13,6 +13,7 @@ import { mayWriteHeld } from "@effectmq/messaging/delayed/HeldRecords"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
+import type { Capacities } from "./Capacities.js"
 import { filterOf } from "./core/Filter.js"
 import { fromRecord, toRecord } from "./core/Message.js"
 import { clientName, deadLetterTopicOf } from "./core/names.js"
@@ -21,7 +22,10 @@ import type { Topics } from "./Topics.js"
 /** Apache RocketMQ lets a new group read a queue from its start while that is complete and still in memory. */
 const youngBytesMax = 256 * 1024 * 1024
 
+const tooManyUnacknowledged = "a consumer group gets no new messages until it acknowledges some"
+
 export interface GroupRulesParts {
+  readonly capacities: Capacities
   readonly rights: RightsPorts
   readonly recordRules: () => PublishRules
   readonly metadata: MetadataService
@@ -32,6 +36,7 @@ export interface GroupRulesParts {
 }
 
 export const groupRules = ({
+  capacities,
   deadLetters,
   metadata,
   recordRules,
@@ -63,6 +68,8 @@ export const groupRules = ({
   mayWrite: mayWriteHeld(rights, recordRules),
   groupsMax: () => settings.current["rocketmq.groups.countMax"],
   offsetsMax: () => settings.current["rocketmq.groups.offsetsMax"],
+  unacknowledgedMax: () => capacities.max("rocketmq.groups.unacknowledgedMax"),
+  onTooManyUnacknowledged: (tenant) => capacities.warn("rocketmq.groups.unacknowledgedMax", tenant, tooManyUnacknowledged),
   heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
   heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],

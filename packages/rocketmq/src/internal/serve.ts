@@ -41,6 +41,7 @@ import { Refusal, refusalOf } from "./core/Refusal.js"
 import { groupRules } from "./groupRules.js"
 import { MessagingService } from "./grpc/MessagingService.js"
 import { makeNodes } from "./Nodes.js"
+import { Capacities } from "./Capacities.js"
 import { PendingRequests } from "./PendingRequests.js"
 import { RemotingConnection } from "./remoting/RemotingConnection.js"
 import { Sender } from "./Sender.js"
@@ -93,18 +94,29 @@ const makeBroker = (settings: Live<Settings>) =>
     )
     const refusals = meters.counter("effectmq_rocketmq_refused_total", "Requests of RocketMQ clients that were refused")
 
+    const lines = new ClientLines(() => performance.now())
+    const capacities = new Capacities(settings, (message, tenant) => {
+      if (lines.take(message, tenant) > 0) runFork(Effect.annotateLogs(Effect.logWarning(message), { tenant }))
+    })
     const topics = new Topics(metadata, yield* Controller, yield* ShardEngines, settings)
     const writers = yield* makePartitionWriters
     const recordRules = () => messaging.recordRules?.() ?? new PublishRules()
     const ports = yield* loginPorts
-    const rules = groupRules({ metadata, rights: ports, recordRules, settings, topics, writers, deadLetters })
+    const rules = groupRules({ capacities, metadata, rights: ports, recordRules, settings, topics, writers, deadLetters })
     const consumers = yield* makeConsumers(rules, writers)
     const members = yield* makeMembers(settings.current["node.id"], consumers)
-    const clients = new Clients(new Login(ports), members, metadata, settings.current["rocketmq.tenant"], ports.authenticator)
+    const clients = new Clients(
+      new Login(ports),
+      members,
+      metadata,
+      settings.current["rocketmq.tenant"],
+      capacities,
+      ports.authenticator
+    )
     const stop = clients.login.onChange(({ tenant, user }) => clients.review(tenant, user))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const sender = new Sender({ writers, consumers, pipeline: yield* makePipeline, received, recordRules, run: runFork })
-    const requests = new PendingRequests()
+    const requests = new PendingRequests(capacities)
     yield* Effect.forkScoped(
       Effect.forever(
         Effect.delay(
@@ -114,14 +126,13 @@ const makeBroker = (settings: Live<Settings>) =>
       )
     )
     const trail = yield* AuditTrail
-    const lines = new ClientLines(() => performance.now())
     const failed = (cause: Cause.Cause<unknown>) => {
       runFork(Effect.logError("a request of a RocketMQ client failed", cause))
       return new Refusal("unavailable", "internal error")
     }
 
     const broker: Broker = {
-      ...{ settings, clients, topics, sender, consumers, members, rules, requests, delivered },
+      ...{ settings, capacities, clients, topics, sender, consumers, members, rules, requests, delivered },
       nodes: yield* makeNodes(settings.current["node.id"], clients, consumers, requests),
       metadataPorts: Context.add(Context.make(Metadata, metadata), Controller, yield* Controller),
       rates: yield* sampleRates(received, delivered),

@@ -17,10 +17,15 @@ export interface Event {
   originFor(rule: RunningRule): Origin
 }
 
-const waitingBytesMax = 32 * 1024 * 1024
+const setting = "limits.rules.eventBytesMax"
 const eventOverheadBytes = 512
 /** How long events are handled before other work gets a turn. */
 const turnMsMax = 10
+
+const noteSkipped = ({ job }: RunningRule, count: number): void => {
+  job.tally.skipped += count
+  job.note(`events were skipped because too many were pending: see ${setting}`)
+}
 
 export class EventQueue {
   private readonly rulesByEvent = new Map<string, Map<string, RunningRule>>()
@@ -56,9 +61,11 @@ export class EventQueue {
 
   /** `make` is called only if the event is read and has room. */
   add(name: string, make: () => Event): void {
-    if (!this.rulesByEvent.has(name)) return
+    const [rule] = this.rulesByEvent.get(name)?.values() ?? []
+    if (rule === undefined) return
     if (!this.isWorking) void this.work()
-    if (this.waitingBytes > waitingBytesMax) return void this.skippedByEvent.set(name, 1 + (this.skippedByEvent.get(name) ?? 0))
+    const isFull = this.waitingBytes > rule.job.host.currentSettings()[setting]
+    if (isFull) return void this.skippedByEvent.set(name, 1 + (this.skippedByEvent.get(name) ?? 0))
     const event = make()
     this.waitingBytes += event.sizeBytes + eventOverheadBytes
     this.waiting.push(event)
@@ -78,13 +85,13 @@ export class EventQueue {
       const skipped = this.skippedByEvent.get(event.name) ?? 0
       this.skippedByEvent.delete(event.name)
       for (const rule of this.rulesByEvent.get(event.name)?.values() ?? []) {
-        rule.job.tally.skipped += skipped
+        if (skipped > 0) noteSkipped(rule, skipped)
         this.give(rule, input, event)
         if (performance.now() > untilMs) await nextTurn()
       }
     }
     for (const [name, skipped] of this.skippedByEvent) {
-      for (const { job } of this.rulesByEvent.get(name)?.values() ?? []) job.tally.skipped += skipped
+      for (const rule of this.rulesByEvent.get(name)?.values() ?? []) noteSkipped(rule, skipped)
     }
     this.skippedByEvent.clear()
     this.isWorking = false

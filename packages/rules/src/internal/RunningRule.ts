@@ -45,7 +45,7 @@ const afterJq = Symbol("afterJq")
 export type Evaluated = ReadonlyArray<Fields> | string | typeof afterJq
 
 const publisherWaitMsMax = 5000
-const waitingBytesMax = 64 * 1024 * 1024
+const outputSetting = "limits.rules.outputBytesMax"
 const outputOverheadBytes = 1024
 /** What a message that waits for jq counts as. Publishers are slowed once about 500 wait. */
 const jqOverheadBytes = 32 * 1024
@@ -65,8 +65,12 @@ export class RunningRule {
     readonly compiled: CompiledRule
   ) {}
 
+  private get waitingBytesMax(): number {
+    return this.job.host.currentSettings()[outputSetting]
+  }
+
   isCongested(): boolean {
-    return this.waitingBytes > waitingBytesMax / 4
+    return this.waitingBytes > this.waitingBytesMax / 4
   }
 
   /** undefined: there is nothing more to do. */
@@ -91,7 +95,8 @@ export class RunningRule {
     const outgoing = typeof rendered === "string" ? [] : rendered
     const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
     const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
-    if (this.waitingBytes > waitingBytesMax) throw new Outage("too many outputs wait for their destinations")
+    if (this.waitingBytes > this.waitingBytesMax)
+      throw new Outage(`too many outputs wait for their destinations: see ${outputSetting}`)
     this.waitingBytes += bytes
     try {
       const refusals =
@@ -105,7 +110,7 @@ export class RunningRule {
 
   private async actAfterJq(frame: Frame, origin: Origin): Promise<void> {
     const { compiled, job } = this
-    if (this.waitingBytes > waitingBytesMax) throw new Outage("too many messages wait for jq")
+    if (this.waitingBytes > this.waitingBytesMax) throw new Outage(`too many messages wait for jq: see ${outputSetting}`)
     const bytes = (origin.letter.value?.length ?? 0) + jqOverheadBytes
     const run = (call: JqCall) =>
       job.isStopped || origin.isAbandoned() ? Promise.reject(new Outage("the rule has stopped")) : runJq(job.tenant, call)

@@ -51,7 +51,10 @@ export class RemoteLogins {
     private readonly options: RemoteOptions,
     private readonly nowMs: () => number
   ) {
-    const waiting = { max: options.waitingMax ?? 5000, refusal: () => unavailable("too many logins are waiting for it") }
+    const waiting = {
+      max: options.waitingMax ?? 5000,
+      refusal: () => unavailable("too many logins are waiting for it: see auth.waitingLoginsMax")
+    }
     this.queue = new FairQueue({ runningMax: options.concurrencyMax ?? 16, waiting })
   }
 

@@ -27,6 +27,7 @@ import { DispositionFields, TransferFields } from "./codec/Transfer.js"
 import type { Value } from "./codec/Value.js"
 import { readValue } from "./codec/ValueReader.js"
 import { connectionDetails } from "./connectionDetails.js"
+import { tooManyUnacknowledged, unacknowledgedMaxOf } from "../limits.js"
 import { limits } from "./limits.js"
 import { Opening, type OpeningPeer, type RelayedPeer } from "./Opening.js"
 import { failTransactionOf, type OpenTransaction } from "./OpenTransaction.js"
@@ -62,6 +63,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   linkCount = 0
   streamLinkCount = 0
   unsettledCount = 0
+  readonly unsettledMax: number
   readonly budget: ConnectionBudget
   readonly intake: Intake
   readonly transactionsById = new Map<string, OpenTransaction>()
@@ -89,6 +91,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     all.add(this)
     this.sinceMs = context.nowMs()
     this.clientId = `amqp-${output.id}`
+    this.unsettledMax = unacknowledgedMaxOf(context.options)
     this.budget = budgetOf(output)
     this.intake = new Intake(this, this.splitter, (error) => this.lostFraming(error))
     this.isAlarmed = context.blockedBy() !== undefined
@@ -101,8 +104,10 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   }
 
   get isFull(): boolean {
-    if (this.output.saturated || this.unsettledCount >= limits.unsettledMax) return true
-    return this.context.changes?.holdsDeliveries(this) === true
+    if (this.unsettledCount < this.unsettledMax)
+      return this.output.saturated || this.context.changes?.holdsDeliveries(this) === true
+    this.context.log("info", tooManyUnacknowledged, { address: this.output.remoteAddress })
+    return true
   }
 
   onData(chunk: Buffer): void {

@@ -34,6 +34,7 @@ export interface Peer extends TransactionConnection {
   linkCount: number
   streamLinkCount: number
   unsettledCount: number
+  readonly unsettledMax: number
   send(channel: number, performative: Value): void
   /** What was written leaves right after this turn of a queue. */
   flushSoon(): void

@@ -161,7 +161,7 @@ export class Session implements LinkSession {
   /** A sender's disposition settles what the broker has forgotten already. */
   onDisposition(disposition: DispositionFields): void {
     if (!disposition.isReceiver) return
-    const wasAtLimit = this.peer.unsettledCount >= limits.unsettledMax
+    const wasAtLimit = this.peer.unsettledCount >= this.peer.unsettledMax
     this.sent.dispose(disposition)
     if (wasAtLimit) this.peer.resumeStalled()
   }

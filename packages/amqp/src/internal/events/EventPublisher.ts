@@ -16,6 +16,8 @@ import { eventExchange, type EventSink } from "./EventSink.js"
 export interface EventPorts {
   readonly nodeId: number
   readonly nodeName: string
+  /** The limit on the events that wait. Default 20,000. */
+  readonly waitingMax?: number | undefined
   /** The virtual host `/` or its mirror; undefined while this node cannot reach it. */
   readonly host: Effect.Effect<VirtualHost | undefined>
   /** Why publishers have to wait. */
@@ -29,7 +31,6 @@ interface Event {
   readonly atMs: number
 }
 
-const waitingMax = 20_000
 const publishedPerTurn = 500
 const warningIntervalMs = 60_000
 const noBody = Buffer.alloc(0)
@@ -62,7 +63,8 @@ export class EventPublisher implements EventSink {
   }
 
   publish(routingKey: string, headers: Event["headers"]): void {
-    if (this.waiting.length >= waitingMax) return this.warn(`more than ${waitingMax} are waiting`)
+    const { waitingMax = 20_000 } = this.ports
+    if (this.waiting.length >= waitingMax) return this.warn(`more than ${waitingMax} are waiting: see amqp.events.waitingMax`)
     const kept = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, shortened(value)]))
     this.waiting.push({ routingKey, headers: kept, atMs: agreedNowMs() })
     if (this.isDraining) return

@@ -8,7 +8,7 @@ import type { NodeHosts } from "../NodeHosts.js"
 import { type EventPorts, EventPublisher } from "./EventPublisher.js"
 import { publishMetadataEvents } from "./metadataEvents.js"
 
-export interface EventOptions extends Pick<EventPorts, "nodeId" | "nodeName" | "blockedBy"> {
+export interface EventOptions extends Pick<EventPorts, "nodeId" | "nodeName" | "blockedBy" | "waitingMax"> {
   /** The tenant of the virtual host `/`. */
   readonly tenant: string
 }

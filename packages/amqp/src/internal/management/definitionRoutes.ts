@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { tagNotKept } from "../../admin/import/importUsers.js"
-import { definitionsLimits } from "../../admin/AmqpImport.js"
+import { definitionsLimitsOf } from "../../admin/AmqpImport.js"
 import { bindingFields } from "./bindingRoutes.js"
 import { exchangesOf } from "./exchangeRoutes.js"
 import { hostFields } from "./hostRoutes.js"
@@ -132,7 +132,7 @@ const forOneHost = (file: typeof File.Type) =>
 const imported = (request: ViewRequest) =>
   Effect.gen(function* () {
     yield* request.asAdministrator
-    const file = yield* body(File, { ...definitionsLimits, ignoresOthers: true })
+    const file = yield* body(File, { ...definitionsLimitsOf(request.settings), ignoresOthers: true })
     const isWhole = !("vhost" in request.params)
     const path = "/amqp/definitions"
     const report = yield* isWhole

@@ -13,7 +13,6 @@ import { mayRead } from "../../topics/rights.js"
 import { failed, type Outcome, succeeded } from "../admin/Administration.js"
 import { admitRead } from "../consistency.js"
 import type { ShareSettings } from "../groups/groupConfigs.js"
-import { limits } from "../limits.js"
 import { openLed } from "../openLed.js"
 import { type AcknowledgementBatch, settlementsOf } from "./core/settlements.js"
 import type { SharePartition } from "./SharePartition.js"
@@ -151,7 +150,7 @@ export class ShareSession {
 export const sessionOf = (
   shares: SharesService,
   request: { readonly groupId: string | null; readonly memberId: string | null; readonly shareSessionEpoch: number },
-  { client, session: connection }: Call
+  { client, log, session: connection }: Call
 ): ShareSession | Outcome => {
   const { groupId, memberId, shareSessionEpoch: epoch } = request
   if (!groupId || !memberId) return failed(ErrorCode.invalidRequest, "the request must name its group and member")
@@ -161,8 +160,10 @@ export const sessionOf = (
   connection.shares ??= new Map()
   const known = connection.shares.get(key) as ShareSession | undefined
   if (epoch === sessionEpochs.open) {
-    if (known === undefined && connection.shares.size >= limits.shareSessionsMax) {
-      return failed(ErrorCode.shareSessionLimitReached, `a connection has at most ${limits.shareSessionsMax} share sessions`)
+    if (known === undefined && connection.shares.size >= shares.sessionsMax()) {
+      const why = `a connection has at most ${shares.sessionsMax()} share sessions: see kafka.groups.shareSessionsPerConnectionMax`
+      log("warn", why, { groupId })
+      return failed(ErrorCode.shareSessionLimitReached, why)
     }
     const session = known ?? new ShareSession(shares, connection, groupId, key)
     session.reopen()

@@ -35,6 +35,8 @@ export interface SharesService {
   open(partition: Partition, groupId: string): SharePartition
   /** What a partition of a session counts in the memory budget. */
   partitionBytes(): number
+  /** The limit on the sessions of one connection. */
+  sessionsMax(): number
 }
 
 export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, SharesService>() {}
@@ -151,7 +153,9 @@ const make = Effect.gen(function* () {
 
   const partitionBytes = () => (hasChange(metadata.image(), "share-overhead") ? sharePartitionBytes : earlierSharePartitionBytes)
 
-  return Shares.of({ settings, open, partitionBytes })
+  const sessionsMax = () => options.current.shareSessionsPerConnectionMax ?? limits.shareSessionsMax
+
+  return Shares.of({ settings, open, partitionBytes, sessionsMax })
 })
 
 export const layer: Layer.Layer<Shares, never, Broker | Metadata | Topics | Groups | Meters> = Layer.scoped(Shares, make)

@@ -61,10 +61,9 @@ const handlers = new Map<number, Handler>([
 const pullCode = { plain: 11, lite: 361 } as const
 const membersChangedCode = 40
 const pause = { login: 1, output: 2, backlog: 8 } as const
-const pullsMax = 10_000
 const readsAtOnceMax = 8
 /** Reading stops while so much is unanswered. A request counts as at least `requestBytesMin`. */
-const backlogBytesMax = 32 * 1024 * 1024
+const usualBacklogBytesMax = 32 * 1024 * 1024
 const requestBytesMin = 1024
 
 const signatureIn = ({ body, fields }: Command) => {
@@ -87,6 +86,8 @@ export class RemotingConnection implements ConnectionHandler {
   /** By the latest heartbeat, also one that was refused. */
   private namedId = ""
   private backlogBytes = 0
+  private readonly backlogBytesMax: number
+  private readonly pullsMax: number
   private opaque = 0
   private isClosed = false
 
@@ -96,6 +97,9 @@ export class RemotingConnection implements ConnectionHandler {
   ) {
     this.clients = new ConnectionClients(broker.clients, connection)
     this.budget = budgetOf(connection)
+    this.pullsMax = broker.capacities.max("rocketmq.connection.pullsMax")
+    // Pending pulls alone must not stop the reading.
+    this.backlogBytesMax = Math.max(usualBacklogBytesMax, 2 * requestBytesMin * this.pullsMax)
     this.session = {
       storeHost: hostBytes(connection.localAddress, connection.localPort),
       subscriptions: new WeakMap(),
@@ -174,7 +178,7 @@ export class RemotingConnection implements ConnectionHandler {
   }
 
   private begin(command: Command, sizeBytes: number): void {
-    const { broker, connection } = this
+    const { backlogBytesMax, broker, connection } = this
     const countedBytes = Math.max(sizeBytes, requestBytesMin)
     this.backlogBytes += countedBytes
     if (this.backlogBytes > backlogBytesMax) connection.pause(pause.backlog)
@@ -194,7 +198,7 @@ export class RemotingConnection implements ConnectionHandler {
       const client = this.clients.find(key, signature)
       // A client says its id only in heartbeats, and logs in again with it then.
       const isHeartbeat = handlers.get(command.code) === heartbeat
-      if (isHeartbeat) this.namedId = checkClientId(readHeartbeat(command.body).clientID)
+      if (isHeartbeat) this.namedId = checkClientId(readHeartbeat(command.body, broker.capacities).clientID)
       const clientId = isHeartbeat || client === undefined ? this.namedId : client.clientId
       if (client?.clientId === clientId) return this.dispatch(client, command, done)
       this.isLoggingIn = true
@@ -244,7 +248,12 @@ export class RemotingConnection implements ConnectionHandler {
   }
 
   private pull(request: Request, done: (result: Outgoing | Refusal) => void): void {
-    if (this.pulls.size >= pullsMax) refuse("busy", `a connection has at most ${pullsMax} pulls under way`)
+    this.broker.capacities.check(
+      "rocketmq.connection.pullsMax",
+      this.pulls.size + 1,
+      "pending pulls of a connection",
+      this.pullsMax
+    )
     let interrupt: (() => void) | undefined
     const cancel = () => interrupt?.()
     let isAnswered = false

@@ -4,12 +4,12 @@
 import { exceededJsonLimit } from "@effectmq/schemas/limits/JsonLimits"
 import * as Either from "effect/Either"
 import * as Schema from "effect/Schema"
+import type { Capacities } from "../Capacities.js"
 import { refuse } from "../core/Refusal.js"
 
-const bodyBytesMax = 4 * 1024 * 1024
-/** The Java client writes about ten values for a subscription, and a client may have 10,000. */
-const bodyLimits = { valuesMax: 120_000, depthMax: 16 }
-const consumerGroupsMax = 1000
+/** These limits leave room for so many subscriptions, for each of which the Java client writes about ten values. */
+const usual = { subscriptions: 10_000, bytesMax: 4 * 1024 * 1024, valuesMax: 120_000 }
+const depthMax = 16
 
 const orElse = <A, I>(schema: Schema.Schema<A, I>, fallback: NoInfer<A>) =>
   Schema.optionalWith(schema, { nullable: true, default: () => fallback })
@@ -18,11 +18,15 @@ const list = <A, I>(item: Schema.Schema<A, I>) => orElse(Schema.Array(item), [])
 
 const reader = <A, I>(name: string, schema: Schema.Schema<A, I>) => {
   const decode = Schema.decodeUnknownEither(Schema.parseJson(schema))
-  return (body: Buffer): A => {
-    if (body.length > bodyBytesMax) refuse("invalid", `the body of ${name} has more than ${bodyBytesMax} bytes`)
+  /** With `capacities`, the limits grow with the number of subscriptions that a client may have. */
+  return (body: Buffer, capacities?: Capacities): A => {
+    const scale = Math.max(1, (capacities?.max("rocketmq.client.subscriptionsMax") ?? 0) / usual.subscriptions)
+    const [bytesMax, valuesMax] = [Math.floor(scale * usual.bytesMax), Math.floor(scale * usual.valuesMax)]
+    const advice = capacities === undefined ? "" : ": see rocketmq.client.subscriptionsMax"
+    if (body.length > bytesMax) refuse("invalid", `the body of ${name} has more than ${bytesMax} bytes${advice}`)
     const text = body.toString()
-    const exceeded = exceededJsonLimit(text, bodyLimits)
-    if (exceeded !== undefined) refuse("invalid", `the body of ${name} ${exceeded}`)
+    const exceeded = exceededJsonLimit(text, { valuesMax, depthMax })
+    if (exceeded !== undefined) refuse("invalid", `the body of ${name} ${exceeded}${advice}`)
     return Either.getOrElse(decode(text), () => refuse("invalid", `the body of ${name} is malformed`))
   }
 }
@@ -55,9 +59,9 @@ const readAnyHeartbeat = reader(
 /** The connection reads a heartbeat for its client id, and then its handler reads it. */
 const heartbeatsByBody = new WeakMap<Buffer, ReturnType<typeof readAnyHeartbeat>>()
 
-export const readHeartbeat = (body: Buffer): ReturnType<typeof readAnyHeartbeat> => {
-  const heartbeat = heartbeatsByBody.get(body) ?? readAnyHeartbeat(body)
-  if (heartbeat.consumerDataSet.length > consumerGroupsMax) refuse("busy", `a client is in at most ${consumerGroupsMax} groups`)
+export const readHeartbeat = (body: Buffer, capacities: Capacities): ReturnType<typeof readAnyHeartbeat> => {
+  const heartbeat = heartbeatsByBody.get(body) ?? readAnyHeartbeat(body, capacities)
+  capacities.check("rocketmq.client.groupsMax", heartbeat.consumerDataSet.length, "groups of a client")
   heartbeatsByBody.set(body, heartbeat)
   return heartbeat
 }

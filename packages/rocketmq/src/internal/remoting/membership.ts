@@ -4,15 +4,12 @@
 import { placeOf } from "../../consumers/ConsumerPorts.js"
 import * as Effect from "effect/Effect"
 import { filterText } from "../core/Filter.js"
-import { refuse } from "../core/Refusal.js"
 import { checkRead } from "../Topics.js"
 import { readClientCheck, readHeartbeat, readLocks } from "./bodies.js"
 import { type Handler, responseCode, success, withBody } from "./Request.js"
 
-const subscriptionsMax = 10_000
-
 export const heartbeat: Handler = ({ broker, client, command, session }) => {
-  const { consumerDataSet, producerDataSet } = readHeartbeat(command.body)
+  const { consumerDataSet, producerDataSet } = readHeartbeat(command.body, broker.capacities)
   for (const { groupName } of producerDataSet) client.produces("group", groupName)
   const subscriptions = new Map<string, { readonly filter: string; readonly version: number }>()
   session.subscriptions.set(client, subscriptions)
@@ -25,7 +22,7 @@ export const heartbeat: Handler = ({ broker, client, command, session }) => {
         Effect.suspend(() => {
           client.group(groupName)
           for (const { expressionType, subString, subVersion, topic } of subscriptionDataSet) {
-            if (subscriptions.size >= subscriptionsMax) refuse("busy", `a client has at most ${subscriptionsMax} subscriptions`)
+            broker.capacities.check("rocketmq.client.subscriptionsMax", subscriptions.size + 1, "subscriptions of a client")
             subscriptions.set(`${groupName}/${topic}`, {
               filter: filterText(expressionType || "TAG", subString),
               version: subVersion
@@ -73,7 +70,7 @@ export const groupMembers: Handler = (request) => {
 export const lockQueues =
   (isWanted: boolean): Handler =>
   ({ broker, client, command }) => {
-    const { clientId, consumerGroup, mqSet } = readLocks(command.body)
+    const { clientId, consumerGroup, mqSet } = readLocks(command.body, broker.capacities)
     const group = client.group(consumerGroup)
     const queuesByTopic = new Map<string, Map<number, (typeof mqSet)[number]>>()
     for (const queue of mqSet)

@@ -35,7 +35,8 @@ export class CoordinatorLink extends IncomingLink {
   private declare({ globalId }: Composite<"declare">, tag: number): void {
     const { client, peer } = this.session
     if (globalId !== undefined) throw new Amqp10Error("amqp:not-implemented", "distributed transactions are not supported")
-    checkLimit(peer.transactionsById.size + 1, limits.transactionsPerConnectionMax, "transactions on a connection")
+    const { transactionsPerConnectionMax: max = limits.transactionsPerConnectionMax } = peer.context.options
+    checkLimit(peer.transactionsById.size + 1, max, "transactions on a connection", "amqp.transactionsPerConnectionMax")
     const txnId = binary(Buffer.from(peer.context.randomName()))
     peer.transactionsById.set(transactionKey(txnId), new OpenTransaction(peer, client))
     this.declaredKeys.add(transactionKey(txnId))

@@ -24,7 +24,14 @@ export class ReplyLink extends OutgoingLink {
   /** False: it is dropped, because too many wait for credit. */
   reply(message: AmqpMessage): boolean {
     const sizeBytes = message.sizeBytes + replyOverheadBytes
-    if (this.isEnded || this.waiting.size >= limits.repliesMax || !this.session.peer.budget.memory.take(sizeBytes)) return false
+    if (this.isEnded) return false
+    const { budget, context, output } = this.session.peer
+    const isFull = this.waiting.size >= (context.options.waitingRepliesMax ?? limits.waitingRepliesMax)
+    if (isFull || !budget.memory.take(sizeBytes)) {
+      const setting = isFull ? "amqp.waitingRepliesMax" : "limits.memoryBytesMax"
+      context.log("info", `a reply that waits for credit is dropped: see ${setting}`, { address: output.remoteAddress })
+      return false
+    }
     this.heldBytes += sizeBytes
     this.offer(message, false, 0, undefined)
     return true

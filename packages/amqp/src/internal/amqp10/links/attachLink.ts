@@ -14,7 +14,8 @@ import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { type Composite, composite, compositeOf, type FieldsOf } from "../codec/Composite.js"
 import { integerOf, lookUp, string, textOf, type Value } from "../codec/Value.js"
 import { sourceFilters } from "../filter/SourceFilters.js"
-import { checkLimit, limits } from "../limits.js"
+import { streamConsumersMaxOf } from "../../limits.js"
+import { checkLimit } from "../limits.js"
 import { ManagementLink } from "../management/ManagementLink.js"
 import type { Link, LinkSession } from "../Peer.js"
 import { settlingOf } from "../SentDeliveries.js"
@@ -238,7 +239,8 @@ class Attaching {
     if (source.distributionMode === "copy" && !isStream) throw notImplemented("only streams can be read without taking messages")
     if (isStream) {
       if (queue.fault !== undefined) throw new AmqpError("notFound", `the store of queue '${queue.name}' is down or inaccessible`)
-      checkLimit(peer.streamLinkCount + 1, limits.streamLinksPerConnectionMax, "links from streams on a connection")
+      const max = streamConsumersMaxOf(peer.context.options)
+      checkLimit(peer.streamLinkCount + 1, max, "links from streams on a connection", "amqp.streamConsumersPerConnectionMax")
     }
     const { applied, filter, start, tests } = sourceFilters(source.filter, isStream, peer.receivedAtMs)
     const options = {

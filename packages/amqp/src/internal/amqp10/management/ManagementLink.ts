@@ -51,7 +51,10 @@ export class ManagementLink extends IncomingLink {
     manage(session, request, (response) => {
       if (response instanceof Amqp10Error) session.fail(this, response)
       else if (!replies.reply(responseMessage(response, properties[Property.messageId] ?? nil)))
-        session.fail(this, new Amqp10Error("amqp:resource-limit-exceeded", "too many responses wait for credit"))
+        session.fail(
+          this,
+          new Amqp10Error("amqp:resource-limit-exceeded", "too many responses wait for credit: see amqp.waitingRepliesMax")
+        )
       session.peer.release()
     })
   }
