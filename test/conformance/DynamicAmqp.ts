@@ -8,7 +8,7 @@ import type { DynamicWorld } from "./DynamicWorld.js"
 import { unique } from "./RawClient.js"
 import { obey } from "./amqp10/Rules.js"
 import { coordinator } from "./amqp10/TransactionRules.js"
-import { Wire } from "./amqp10/Wire.js"
+import { composite, request, Wire } from "./amqp10/Wire.js"
 
 /** What the client and the broker agreed on; amqplib does not declare it. */
 interface Tuned {
@@ -231,13 +231,12 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric, logs }: DynamicWor
     })
 
     shows("amqp.transactionsPerConnectionMax", "a further transaction is refused", async () => {
-      await set("log.level", "info")
       await set("amqp.transactionsPerConnectionMax", 1)
       const wire = await Wire.open(await portOf())
-      const { declare } = await coordinator(wire)
+      const { declare, handle } = await coordinator(wire)
       await declare()
-      await declare().catch(() => {})
-      await logs("1 transactions on a connection is reached: see amqp.transactionsPerConnectionMax")
+      const { state } = await wire.disposition(wire.transfer(handle, request(composite(0x31))))
+      expect(JSON.stringify(state)).toContain("1 transactions on a connection is reached: see amqp.transactionsPerConnectionMax")
       await wire.close()
     })
 

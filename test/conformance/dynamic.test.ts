@@ -5,6 +5,7 @@ import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { keyNames } from "@effectmq/schemas/config/Settings"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
 import { isStandIn } from "./broker.js"
+import { capacities } from "./Capacities.js"
 import { dynamicAmqp } from "./DynamicAmqp.js"
 import { dynamicCertificates } from "./DynamicCertificates.js"
 import { dynamicConnections } from "./DynamicConnections.js"
@@ -31,6 +32,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
   dynamicKafka(world)
   dynamicAmqp(world)
   dynamicRocketMq(world)
+  capacities()
 
   it("every dynamic key is shown here", () => {
     const dynamic = keyNames.filter((name) => atStartReason(name) === undefined)
@@ -62,7 +64,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
     const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
-    // These keys need brokers with other settings: see capacities.test.ts.
+    // These keys need a broker with other settings: see Capacities.ts.
     const ofCapacities = ["admin.signIn.countMax", "rocketmq.connection.clientsMax"]
     // These keys are tested in their packages: see RunningRule.test.ts and RocketMQ's unacknowledged.test.ts.
     const ofBacklogs = ["limits.rules.eventBytesMax", "limits.rules.outputBytesMax", "rocketmq.groups.unacknowledgedMax"]

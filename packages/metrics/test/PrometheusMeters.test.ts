@@ -170,9 +170,9 @@ it("a scrape that omits series of gauges names the setting once", async () => {
     Logger.make(({ message }) => lines.push(String(message)))
   )
   const text = await Effect.gen(function* () {
-    ;(yield* Meters).gauges?.("lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
+    ;(yield* Meters).gauges?.("effectmq_lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
     const { scrape } = yield* MetricsExporter
     return yield* Effect.zipRight(scrape(), scrape())
   }).pipe(Effect.provide([PrometheusMeters.layer({ seriesPerNameMax: 1 }), logger]), Effect.runPromise)
-  expect([text.match(/^lag/gm)?.length, lines]).toEqual([1, [expect.stringContaining("see metrics.seriesPerNameMax")]])
+  expect([text.match(/^effectmq_lag/gm)?.length, lines]).toEqual([1, [expect.stringContaining("see metrics.seriesPerNameMax")]])
 })

@@ -150,8 +150,9 @@ export class ShareSession {
 export const sessionOf = (
   shares: SharesService,
   request: { readonly groupId: string | null; readonly memberId: string | null; readonly shareSessionEpoch: number },
-  { client, log, session: connection }: Call
+  call: Call
 ): ShareSession | Outcome => {
+  const { client, session: connection } = call
   const { groupId, memberId, shareSessionEpoch: epoch } = request
   if (!groupId || !memberId) return failed(ErrorCode.invalidRequest, "the request must name its group and member")
   if (!mayUseGroup(client, groupId))
@@ -162,7 +163,7 @@ export const sessionOf = (
   if (epoch === sessionEpochs.open) {
     if (known === undefined && connection.shares.size >= shares.sessionsMax()) {
       const why = `a connection has at most ${shares.sessionsMax()} share sessions: see kafka.groups.shareSessionsPerConnectionMax`
-      log("warn", why, { groupId })
+      call.log("warn", why, { groupId })
       return failed(ErrorCode.shareSessionLimitReached, why)
     }
     const session = known ?? new ShareSession(shares, connection, groupId, key)
