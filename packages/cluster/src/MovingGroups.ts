@@ -147,7 +147,8 @@ const make = (options: MovingGroupsOptions) =>
       const tier = logEngine.sharedTier?.ofGroup({
         groupId,
         engine: namespace(logEngine, groupId, nodeId),
-        incarnationOf: (id) => replica.incarnationOf(id)
+        incarnationOf: (id) => replica.incarnationOf(id),
+        openAll: () => replica.shards.openings.openAll()
       })
       const inGroup = (engine: ShardEngineService) =>
         tier !== undefined && engine.name === logEngine.name ? tier.engine : namespace(engine, groupId, nodeId)

@@ -2,9 +2,11 @@
  * A restarted replica opens a shard when it needs it, and the others in the background.
  */
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
+import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { batchOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -21,11 +23,12 @@ const appendTo = (partition: number, offset: number): Operation => {
   return { kind: "append", key: keyOf(partition), payload }
 }
 
+const replicaOf = (engine: ShardEngineService, warn: (message: string) => void = expect.fail) =>
+  new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn })
+
 /** Each shard has one record. The openings of the partitions in `blocked` wait for the latch. */
 const restarted = async (blocked: ReadonlyArray<number>) => {
   const { close, engine } = await start(MemoryEngine.layer())
-  const replicaOf = (engine: ShardEngineService) =>
-    new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: expect.fail })
   const before = replicaOf(engine)
   await before.found(1)
   await before.admit(writerOf(1))
@@ -74,6 +77,21 @@ it("opens all shards in the background, and applies the trims that were reported
 it("names the shards that are not open in a copy", async () => {
   const { replica } = await restarted([])
   expect((await replica.shards.states()).map(({ end }) => end)).toEqual(Array(shardCount).fill(1))
+})
+
+it("counts as lost if the catalog of the shared tier is damaged", async () => {
+  const { close, engine } = await start(MemoryEngine.layer())
+  await run(engine.open({ tenant: "default", topic: sharedTierTopic, partition: 0 }, options))
+  const before = replicaOf(engine)
+  await before.found(1)
+  await before.close()
+  const open: ShardEngineService["open"] = (id, given) =>
+    id.topic === sharedTierTopic ? definiteError({ reason: "corrupt", message: "a bad segment" }) : engine.open(id, given)
+  const warn = vi.fn()
+  const replica = replicaOf({ ...engine, open }, warn)
+  onTestFinished(() => replica.close().then(close))
+  await replica.loaded()
+  expect([replica.isWhole, warn.mock.calls]).toEqual([false, [[expect.stringContaining("counts as lost")]]])
 })
 
 it("does not leave retention on a shard that was opening when the replica lost its owner", async () => {

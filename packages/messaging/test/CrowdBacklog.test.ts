@@ -158,6 +158,15 @@ it("new messages of QoS 0 are dropped at their limit, which is reported once a m
   expect(outcomes()).toEqual([9])
 })
 
+it("the limit of the queue also applies if the other limits are higher", () => {
+  const { world } = fleet(1100, false, { ...small, pauseBytes: 1024 * mebibyte, qos0BytesMax: 1024 * mebibyte })
+  const { space } = world
+  for (let number = 0; number < 40; number++) space.receive(messageOf(number, 0, large))
+  expect([space.isBroadcastQueueFull, space.live.congestion()]).toEqual([false, undefined])
+  for (let number = 0; number < 40; number++) space.receive(messageOf(number, 1, large))
+  expect(space.live.congestion()?.isCongested()).toBe(true)
+})
+
 it("a full queue keeps wills and forwarded messages, in order, and no turn has more deliveries than usual", () => {
   const { outcomes, world } = fleet(1100, false, small)
   const { space } = world

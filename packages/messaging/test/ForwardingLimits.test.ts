@@ -34,6 +34,14 @@ it("messages of the log wait there while the window is full", async () => {
   await eventually(() => expect(cluster.node(1).acknowledged).toHaveLength(7))
 })
 
+it("a low limit for QoS 0 does not hold back the log", async () => {
+  const { received } = await start({ qos0BytesMax: 500 }, true)
+  cluster.publish(1, "a", text, { qos: 0 })
+  await eventually(() => expect(received).toHaveLength(1))
+  cluster.publish(1, "a", text, { qos: 2 })
+  await eventually(() => expect(received).toHaveLength(2))
+})
+
 it("other messages are dropped or refused, in the name of their setting", async () => {
   const { noted, received } = await start({ bytesMax: 2500, qos0BytesMax: 2000 })
   for (let sent = 0; sent < 3; sent++) cluster.publish(1, "a", text)

@@ -26,6 +26,8 @@ export interface GroupTierOptions<Engine> {
   readonly engine: Engine
   /** The function returns undefined while the replica does not have the shard, or is being copied. */
   incarnationOf(id: ShardId): () => ShardIncarnation | undefined
+  /** Opens the shards that the replica has and has not opened yet. */
+  openAll?(): Promise<void>
 }
 
 export interface TierLeadOptions<Engine> {

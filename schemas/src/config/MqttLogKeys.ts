@@ -61,14 +61,14 @@ export const mqttLogKeys = {
     min: 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant and shard group",
-    doc: "Size of the queue of broadcasts above which their publishers are paused. A broadcast is a message for a filter with more than 1,024 subscribers."
+    doc: "Size of the queue of broadcasts above which their publishers are paused, as they also are while it is full. A broadcast is a message for a filter with more than 1,024 subscribers."
   }),
   "mqtt.broadcast.qos0BytesMax": integer({
     fallback: 256 * 1024 * 1024,
     min: 1024,
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant and shard group",
-    doc: "Size of the queue of broadcasts at which new QoS 0 broadcasts are dropped."
+    doc: "Size of the queue of broadcasts at which new QoS 0 broadcasts are dropped. At most half of `mqtt.broadcast.bytesMax` applies."
   }),
   "mqtt.broadcast.bytesMax": integer({
     fallback: 512 * 1024 * 1024,

@@ -10,6 +10,7 @@ import { type Catalogued, DropRange, OpenOptions, TrimOffset } from "@effectmq/s
 import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import { forEachInSteps, nextTurn, Steps, slicesOf } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
@@ -107,14 +108,17 @@ export class ShardSet {
     return compacted.concat(others)
   }
 
-  /** Holds the shards of the catalog. Those of the store's engine are opened later, because that engine cannot lose one without its journal. */
+  /**
+   * Holds the shards of the catalog. Those of the store's engine are opened later, because that engine cannot lose one without its journal.
+   * The exception is the catalog of the shared tier. It is read when it opens, and its damage must fail the load.
+   */
   async restore(catalog: ReadonlyMap<string, Catalogued>): Promise<void> {
     await this.openings.clear()
     const others: Array<readonly [string, Catalogued]> = []
     const prefix = `${this.storeEngine}/`
     const steps = new Steps()
     for (const [key, catalogued] of catalog) {
-      if (key.startsWith(prefix)) this.openings.add(key, catalogued)
+      if (key.startsWith(prefix) && !key.includes(`/${sharedTierTopic}/`)) this.openings.add(key, catalogued)
       else others.push([key, catalogued])
       if (steps.isDue()) await steps.pause()
     }

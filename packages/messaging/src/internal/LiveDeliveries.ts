@@ -78,7 +78,9 @@ export class LiveDeliveries {
     const memberCount = crowd.liveCount + (isForAll ? crowd.loggedCount : 0)
     const outsiderCount = this.now(message, outsiders)
     if (memberCount === 0) return outsiderCount
-    if (message.qos === 0 && this.sizeBytes >= this.limits().qos0BytesMax) this.drop()
+    const { bytesMax, qos0BytesMax } = this.limits()
+    // A flood of QoS 0 must not keep the queue full.
+    if (message.qos === 0 && this.sizeBytes >= Math.min(qos0BytesMax, bytesMax / 2)) this.drop()
     else this.enqueue(message, this.snapshots.limit(message.topic, crowd), isForAll)
     return memberCount + outsiderCount
   }
@@ -92,7 +94,7 @@ export class LiveDeliveries {
 
   /** Defined if publishers should wait. It lasts until the messages that wait now are delivered, so a flood of others starves no publisher. */
   congestion(): Congestion | undefined {
-    if (this.sizeBytes <= this.limits().pauseBytes) return undefined
+    if (!this.isFull && this.sizeBytes <= this.limits().pauseBytes) return undefined
     const last = this.queue.at(this.queue.size - 1) as Waiting
     return { isCongested: () => !last.isDelivered }
   }

@@ -200,7 +200,7 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
 
   get capacity(): number {
     const { group } = this
-    return group.takesMore && this.unacknowledgedBytes < group.limits().bytesMax
+    return group.takesMoreLogged && this.unacknowledgedBytes < group.limits().bytesMax
       ? unacknowledgedMax - this.unacknowledgedCount
       : 0
   }

@@ -121,6 +121,12 @@ export class PeerGroup {
     return this.queue.sizeBytes < this.limits().qos0BytesMax
   }
 
+  /** Forwarding from the log gives way to a long queue of other messages. A low limit for QoS 0 does not make a queue count as long. */
+  get takesMoreLogged(): boolean {
+    const bytesMax = Math.max(this.limits().qos0BytesMax, defaultForwardingLimits.qos0BytesMax)
+    return this.link !== undefined && !this.link.saturated && this.queue.sizeBytes < bytesMax
+  }
+
   get takesMore(): boolean {
     return this.link !== undefined && !this.link.saturated && this.hasRoomForQos0
   }

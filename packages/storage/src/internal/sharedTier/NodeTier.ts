@@ -91,6 +91,7 @@ export class NodeTier implements SharedTier<ShardEngineService> {
     const rewrite = async () => {
       const staleOf = ({ replica }: TierPrimary) =>
         [...replica.shardsByName.values()].flatMap(({ tiered }) => tiered.rows.filter((row) => row.generation < generation))
+      for (const { replica } of this.primaries) await replica.options.openAll?.()
       // An upload that is running may have the old key.
       if (!isRepeated) await this.uploads.take(() => {})
       const work = [...this.primaries].map((primary) => ({ primary, rows: staleOf(primary) }))
