@@ -55,6 +55,8 @@ export interface DefinitionsService {
   isCutOff?(): boolean
   /** The definition that is stored under the name of this one, with its id. */
   find?(tenant: string, definition: Definition): Definition | undefined
+  /** Whether every new exchange and queue gets an id, so that `expected` tells a successor from a missing object. */
+  assignsIds?(): boolean
   /** Whether the exchange is the source of a stored binding. */
   isSource?(tenant: string, exchange: string): boolean
   /** The exchange's stored bindings as they are now, in the order in which they are cheapest to delete. Each is decoded when it is read. */

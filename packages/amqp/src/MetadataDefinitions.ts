@@ -14,7 +14,7 @@ import { Controller } from "@effectmq/metadata/Controller"
 import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import { bindersSince } from "@effectmq/schemas/metadata/Forms"
+import { amqpIdsSince, bindersSince } from "@effectmq/schemas/metadata/Forms"
 import { partition } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -174,6 +174,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const stored = metadata.image().amqpByKey.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
+    assignsIds: () => isEveryNodeAtLeast(metadata.image(), amqpIdsSince),
     isSource: (tenant, exchange) => metadata.image().amqpByKey.withPrefix(bindingsPrefix(tenant, exchange)).next().done !== true,
     bindingsFrom: (tenant, exchange) => bindingsWith(metadata.image(), bindingsPrefix(tenant, exchange)),
     submit: (tenant, changes, objects = [], unusedExchange) =>

@@ -36,6 +36,7 @@ import { BinderCatchUp } from "./internal/BinderCatchUp.js"
 import { ChangeBacklog } from "./internal/ChangeBacklog.js"
 import { exchangeInUse } from "./internal/exchangeInUse.js"
 import { smallDeltaEntriesMax } from "./internal/largeChange.js"
+import { OrphanedBindings } from "./internal/OrphanedBindings.js"
 import { wakeInSteps, wakeQueues } from "./internal/wakeQueues.js"
 
 /** What joins a virtual host with the other protocols of its tenant. */
@@ -235,10 +236,12 @@ export class VirtualHosts implements SpaceHolder {
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
       if ((this.parts.definitions.count?.(tenant) ?? 0) > smallDeltaEntriesMax) host.setBehind(true)
+      const orphans = new OrphanedBindings(tenant, host.topology, this.parts.definitions)
       yield* Effect.ensuring(
-        this.restore(tenant, host),
+        this.restore(tenant, host, orphans),
         Effect.sync(() => this.updateBehind(host))
       )
+      yield* orphans.remove
       yield* this.expiry.restart(host.topology)
       host.topology.observer = (change, hosted) => this.parts.observe?.(host.name, change, hosted)
       host.isRestoring = false
@@ -272,14 +275,14 @@ export class VirtualHosts implements SpaceHolder {
    * The definitions can change between the steps. `applyStored` skips an exchange or queue that is gone. Changes of queues, bindings and
    * policies are applied last, so that the older state does not undo them, and a new binding finds both of its ends.
    */
-  private restore(tenant: string, host: VirtualHost): Effect.Effect<void> {
+  private restore(tenant: string, host: VirtualHost, orphans?: OrphanedBindings): Effect.Effect<void> {
     const { definitions } = this.parts
     host.isRestoring = true
     return Effect.gen(this, function* () {
       const late: Array<DefinitionChange> = []
       this.lateChangesByHost.set(host, late)
       const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
-      yield* applyStored(host, stored)
+      yield* applyStored(host, orphans?.noting(stored) ?? stored)
       while (late.length > 0 || this.backlog.isBehind(host)) {
         yield* this.backlog.whenApplied(host)
         // Policies come first, because a queue that is still opening misses a change of them.

@@ -398,8 +398,9 @@ it("keeps an auto-delete exchange that another node binds while its deletion is 
 it("deletes an exchange as unused, together with a stored binding whose queue is gone", async () => {
   const { definitions, open, write } = await start()
   const binding = { ...bindingOf("k"), source: "orders", destination: "gone" }
+  const host = await open()
   await write("put", [exchangeOf(false), { kind: "binding", binding }])
-  expect(await deleteIfUnused(await open())).toBeUndefined()
+  expect(await deleteIfUnused(host)).toBeUndefined()
   expect(definitions.count?.("default")).toBe(1)
 })
 
@@ -432,5 +433,22 @@ it("leaves that binding to an exchange that another node has declared and bound 
     beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
   })
   expect(await deleteOrders(host)).toBeUndefined()
+  expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
+})
+
+it("removes the bindings that a failed home has left without an end, apart from those of the broker's own exchanges", async () => {
+  const { definitions, open, write } = await start()
+  const ofEvents: Definition = { kind: "binding", binding: { ...bindingOf("k"), source: "amq.rabbitmq.event" } }
+  const toGone: Definition = { kind: "binding", binding: { ...bindingOf("k"), destination: "gone" } }
+  await write("put", [fromOrders, toOrders, toGone, ofEvents])
+  await open()
+  expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([ofEvents])
+})
+
+it("leaves such a binding to an exchange that another node declares and binds during the restore", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [fromOrders])
+  beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
+  const host = await open()
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
 })
