@@ -1,0 +1,59 @@
+import { emptyImage } from "@effectmq/metadata/core/Image"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
+import { NodeTransport } from "@effectmq/network/NodeTransport"
+import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as TestClock from "effect/TestClock"
+import * as TestContext from "effect/TestContext"
+import { expect, it } from "vitest"
+import { requestOf } from "../src/internal/forwardedHttp.js"
+import * as OtherNodes from "../src/OtherNodes.js"
+
+const transportOf = (nodeId: number) =>
+  SocketNodeTransport.layer({ nodeId, secret: "the secret of this test", listen: { host: "127.0.0.1", port: 0 } }).pipe(
+    Layer.provide(PrometheusMeters.layerMemory),
+    Layer.build,
+    Effect.map(Context.get(NodeTransport))
+  )
+
+const untilTimerAt = (atMs: number) =>
+  Effect.repeat(
+    Effect.zipRight(
+      Effect.promise(() => new Promise(setImmediate)),
+      TestClock.sleeps()
+    ),
+    {
+      until: (timers) => [...timers].includes(atMs)
+    }
+  )
+
+it("waits longer than ten seconds for an object of a node that gives signs of life", () =>
+  Effect.gen(function* () {
+    const [asking, owning] = [yield* transportOf(1), yield* transportOf(2)]
+    const owner = { nodeId: 2, version: "0.8.4", roles: ["broker"], rpcAddress: `${owning.host}:${owning.port}` }
+    const image = { ...emptyImage, nodesById: emptyImage.nodesById.set("2", owner as never) }
+    const metadata = { image: () => image } as MetadataService
+    const apiOf = (transport: typeof asking, app: Effect.Effect<HttpServerResponse.HttpServerResponse>) =>
+      OtherNodes.make(app, [{ lists: { things: {} } } as never], {}).pipe(
+        Effect.provideService(NodeTransport, transport),
+        Effect.provideService(Metadata, metadata)
+      )
+    const isFound = yield* Effect.makeLatch()
+    yield* apiOf(owning, Effect.as(isFound.await, HttpServerResponse.text("{}")))
+    const api = yield* apiOf(asking, Effect.succeed(HttpServerResponse.text("{}", { status: 404 })))
+    const request = requestOf("GET", "/api/v1/things/one", "")
+    const answer = yield* Effect.fork(Effect.provideService(api, HttpServerRequest.HttpServerRequest, request))
+    // The owner says every three seconds that its answer is pending, and is then asked again.
+    for (let atMs = 3000; atMs <= 12_000; atMs += 3000) {
+      yield* Effect.raceFirst(untilTimerAt(atMs), Fiber.join(answer))
+      yield* TestClock.setTime(atMs)
+    }
+    yield* isFound.open
+    expect((yield* Fiber.join(answer)).status).toBe(200)
+  }).pipe(Effect.scoped, Effect.provide(TestContext.TestContext), Effect.runPromise))
