@@ -220,7 +220,10 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         const logShards = yield* openLog(engine, tenant, sourceCount, forwarded)
         const routes = new RouteTable(sourceCount, routeTimer)
         const log: MessageLog = new MessageLog(logShards, time, run, (publish) => space.committed(publish), arrivals, forwarded)
-        const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, peers !== undefined)
+        const owner = { tenant, groupId: group.groupId, time, metadata }
+        const store = peers && (yield* openPeerStore(yield* shard(peersTopic), owner, () => options.willRecordsBytesMax))
+        const [hasPeers, outageSinceMs] = [store !== undefined, store?.incompleteSinceMs]
+        const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, hasPeers, outageSinceMs)
         const heap = yield* HeapWatch
         retained.isHeapFull = () => heap.nearlyFull() !== undefined
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
@@ -243,11 +246,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
           Math.random
         )
         space.pipeline = pipeline
-        if (peers !== undefined) {
-          const owner = { tenant, groupId: group.groupId, time, metadata }
-          const store = yield* openPeerStore(yield* shard(peersTopic), owner, () => options.willRecordsBytesMax)
-          peers.join(space, store, yield* heardSince(log, store))
-        }
+        if (store !== undefined) peers?.join(space, store, yield* heardSince(log, store))
         // A bound topic whose store is down must not hold up its tenant.
         run(followStreams(space))
         return space
@@ -475,7 +474,7 @@ const shardOptions = (topic: string, options: MessagingOptions): ShardOptions =>
     : {
         durability: options.durability,
         cleanup: "compact",
-        // A node that was away is to hear of what was removed.
+        // A group that was offline must learn of the removals. `Removals` writes them again if it needs them for longer.
         ...(topic === "__retained" ? { tombstoneRetentionMs: dayMs } : {})
       }
 

@@ -9,6 +9,7 @@ import { RetainedLayout } from "../src/internal/retained/RetainedLayout.js"
 import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
 import { Message } from "../src/Message.js"
 import { appendRemoval } from "../src/MessageRecord.js"
+import type { RetainedLimits } from "../src/retained/Retained.js"
 import { systemTime, type Time } from "../src/Time.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
@@ -26,6 +27,10 @@ const retainAll = async (on: PeerCluster, count: number, padding = "") => {
 }
 const counts = (on: PeerCluster, ...nodeIds: ReadonlyArray<number>) => nodeIds.map((nodeId) => on.space(nodeId).retained.count)
 const peersOf = (on: PeerCluster, nodeId: number) => (on.space(nodeId).peers as TenantPeers)["peers"] as PeerGroups
+const setLimits = (on: PeerCluster, nodeId: number, limits: Partial<RetainedLimits>) => {
+  const { retained } = on.space(nodeId)
+  retained.limits = { ...retained.limits, ...limits }
+}
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((total, number) => total + number, 0)
 
 it("have one holder among replicated groups, and only a new group's share of them moves", () => {
@@ -245,12 +250,15 @@ it("stay removed although more than 16 MiB of removals follow while their owner 
   expect(counts(on, 1, 2)).toEqual([0, 0])
 })
 
-it.each(["storeBytesMax", "bytesMax"] as const)("cannot be removed beyond %s until their owner is back", async (limit) => {
+it.each(["removalsBytesMax", "processRemovalsBytesMax"])("cannot be removed beyond %s during an outage", async (limit) => {
   const on = (cluster = await PeerCluster.start(1, 2, 3))
   await retainAll(on, 20)
   on.say(3, 1)
   await on.stop(3)
-  for (const nodeId of [1, 2]) Object.assign(peersOf(on, nodeId).router.removals, { [limit]: 1000, storeBytesMin: 0 })
+  for (const nodeId of [1, 2]) {
+    setLimits(on, nodeId, { [limit]: 1000 })
+    peersOf(on, nodeId).router.removals.storeBytesMin = 0
+  }
   const { acknowledged, failed } = on.node(1)
   const tokens = names(20).map((name) => on.publish(1, `devices/${name}/state`, "", { retain: true }))
   await eventually(() => expect(acknowledged.length + failed.length).toBe(40))
@@ -280,7 +288,7 @@ it("can be removed after a restart in an outage, which replays the removals from
   await on.stop(1)
   await on.start(1)
   const { retained } = on.space(1)
-  peersOf(on, 1).router.removals.storeBytesMax = 1000
+  setLimits(on, 1, { removalsBytesMax: 1000 })
   expect(retained.removals?.isFull).toBe(false)
   retained.sweep()
   await on.send(1, "after", "", { retain: true })
@@ -295,7 +303,7 @@ it("count the refused removals of wills and delayed messages, and can be removed
   await retainAll(on, 1)
   on.say(3, Date.now())
   await on.stop(3)
-  for (const nodeId of [1, 2]) peersOf(on, nodeId).router.removals.storeBytesMax = 0
+  for (const nodeId of [1, 2]) setLimits(on, nodeId, { removalsBytesMax: 0 })
   const topic = "devices/0000/state"
   const removal = new Message(topic, Buffer.alloc(0), 0, 0, 1, true, undefined, Date.now(), 0, "device", undefined)
   const acknowledged = vi.fn()

@@ -152,15 +152,19 @@ it("QoS 0 writes beyond the limit for an owner are counted, and logged once a mi
   const warn = vi.fn()
   const cluster = new ClusterRetained(peers as unknown as PeerGroups, time, [], warn)
   cluster.follow(new RetainedLayout([{ groupId: 2, replicas: [1, 2, 3] }]), false)
-  const owners = cluster.of({ space: { tenant: "default" } } as TenantPeers)
+  const owners = cluster.of({
+    space: { tenant: "default", retained: { limits: { waitingBytesMax: 4 * 1024 * 1024 } } }
+  } as TenantPeers)
   const payload = Buffer.alloc(1024 * 1024)
-  for (let count = 0; count < 66; count++) {
+  for (let count = 0; count < 6; count++) {
     owners?.write(messageOf("large", payload), undefined)
     time.endTick()
   }
   const done = vi.fn()
   owners?.write(messageOf("told", payload), done)
-  expect(done.mock.calls).toEqual([[expect.objectContaining({ reason: "full" }), false]])
+  expect(done.mock.calls).toEqual([
+    [expect.objectContaining({ reason: "full", message: expect.stringContaining("cluster.retained.waitingBytesMax") }), false]
+  ])
   cluster.tick()
   owners?.write(messageOf("removed", Buffer.alloc(0)), undefined)
   expect(counters.dropped).toBe(3)

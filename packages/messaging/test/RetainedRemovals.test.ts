@@ -3,13 +3,13 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { RemovalBudget, type RemovalNeed, Removals } from "../src/internal/Removals.js"
+import { RemovalBudget, type RemovalLimits, type RemovalNeed, type Removals } from "../src/internal/Removals.js"
 import { Message } from "../src/Message.js"
 import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
 
-const message = (payload: string, atMs: number) =>
-  new Message("t", Buffer.from(payload), 0, payload.length, 1, true, undefined, atMs, 0, "publisher", undefined)
+const message = (payload: string, atMs: number, topic = "t") =>
+  new Message(topic, Buffer.from(payload), 0, payload.length, 1, true, undefined, atMs, 0, "publisher", undefined)
 
 /** Changes of another node. */
 const changes = (...messages: ReadonlyArray<Message>) => {
@@ -21,10 +21,24 @@ const changes = (...messages: ReadonlyArray<Message>) => {
   return builder.finish()
 }
 
-const open = () =>
-  Effect.runSync(
-    Retained.open(new ManualShard(), new ManualTime(), { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true)
-  )
+const limits = { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }
+const hourMs = 3_600_000
+
+const open = (more: RemovalLimits = {}, shard = new ManualShard(), time = new ManualTime()) =>
+  Effect.runSync(Retained.open(shard, time, { ...limits, ...more }, true))
+
+/** Opens what the shard has from an offset on, as after a compaction. */
+const restart = async (
+  retained: Retained,
+  shard: ManualShard,
+  { from = 0, outageSinceMs }: { from?: number; outageSinceMs?: number } = {}
+) => {
+  retained.flush()
+  shard.commit()
+  const stored = shard.afterCrash(0)
+  await Effect.runPromise(stored.trim(from))
+  return Effect.runPromise(Retained.open(stored, new ManualTime(), retained.limits, true, outageSinceMs))
+}
 
 const valueOf = (retained: Retained) => retained.get("t")?.message.payload.toString()
 
@@ -59,7 +73,7 @@ it("a burst of publishes does not carry a topic's time into the future, where it
 it("the stores of a process share one limit, and forget removals only when no older copy can arrive", () => {
   const budget = new RemovalBudget()
   let need: RemovalNeed = "outage"
-  const stores = [new Removals(), new Removals(), new Removals(), new Removals()]
+  const stores = Array.from({ length: 4 }, () => open().removals as Removals)
   for (const store of stores) store.share(budget, () => need)
   const [first, second, third] = stores
   const fill = (store: Removals, mebibytes: number) => {
@@ -82,12 +96,12 @@ it("the stores of a process share one limit, and forget removals only when no ol
 })
 
 it.each([
-  { mebibytes: 128, budget: {} },
-  { mebibytes: 16, budget: { bytesMax: 1024 } }
-])("a removal that cannot be refused displaces the oldest ones beyond $mebibytes MiB", ({ budget, mebibytes }) => {
-  const retained = open()
+  { mebibytes: 128, more: {} },
+  { mebibytes: 16, more: { processRemovalsBytesMax: 1024 } }
+])("a removal that cannot be refused displaces the oldest ones beyond $mebibytes MiB", ({ mebibytes, more }) => {
+  const retained = open(more)
   const removals = retained.removals as Removals
-  removals.share(Object.assign(new RemovalBudget(), budget), () => "outage")
+  removals.share(new RemovalBudget(), () => "outage")
   removals.add("oldest", 1)
   for (let at = 0; at < mebibytes; at++) removals.add({ length: 1024 * 1024 } as string, 1)
   expect([retained.replace(message("", 20), () => {}), removals.atMs("oldest")]).toEqual([false, 1])
@@ -95,16 +109,61 @@ it.each([
   expect([removals.atMs("oldest"), removals.atMs("t")]).toEqual([undefined, 20])
 })
 
-it("the deletion of an old message is remembered through an outage, and removes no newer message", () => {
-  const retained = open()
-  const budget = Object.assign(new RemovalBudget(), { storeBytesMax: 0 })
-  const outageSinceMs = () => 15
-  retained.removals?.share(budget, () => "outage", outageSinceMs)
-  retained.publish(message("old", 10), undefined)
-  retained.delete("t")
-  retained.sweep()
-  retained.merge(changes(message("old", 10)), true)
-  expect(valueOf(retained)).toBeUndefined()
-  retained.merge(changes(message("of a new tenant", 20)), true)
-  expect(valueOf(retained)).toBe("of a new tenant")
+it.each([false, true])(
+  "the deletion of an old message outlasts an outage, and removes no newer message (restart: %s)",
+  async (restarts) => {
+    const [shard, time] = [new ManualShard(), new ManualTime()]
+    const outageSinceMs = time.nowMs()
+    let retained = open({ removalsBytesMax: 0 }, shard, time)
+    retained.publish(message("old", 10), undefined)
+    retained.delete("t")
+    if (restarts) retained = await restart(retained, shard)
+    retained.removals?.share(
+      new RemovalBudget(),
+      () => "outage",
+      () => outageSinceMs
+    )
+    retained.sweep()
+    retained.merge(changes(message("old", 10)), true)
+    expect(valueOf(retained)).toBeUndefined()
+    retained.merge(changes(message("of a new tenant", 20)), true)
+    expect(valueOf(retained)).toBe("of a new tenant")
+  }
+)
+
+it.each([
+  { need: "outage", kept: ["t"] },
+  { need: "handover", kept: ["before", "t"] },
+  { need: "none", kept: [] }
+] as const)("the removals that are needed are written again before their tombstones expire ($need)", async ({ kept, need }) => {
+  const [shard, time] = [new ManualShard(), new ManualTime()]
+  const retained = open({}, shard, time)
+  const sinceMs = time.nowMs()
+  retained.removals?.share(
+    new RemovalBudget(),
+    () => need,
+    () => (need === "outage" ? sinceMs : 0)
+  )
+  retained.publish(message("", sinceMs - 1, "before"), () => {})
+  retained.publish(message("", sinceMs), () => {})
+  let from = 0
+  for (let hours = 0; hours < 48; hours++) {
+    retained.sweep()
+    retained.flush()
+    shard.commit()
+    if (hours === 24) from = shard.endOffset()
+    time.advance(hourMs)
+  }
+  expect(shard.endOffset()).toBeLessThanOrEqual(2 + 8 * kept.length)
+  const restarted = await restart(retained, shard, { from })
+  expect([...restarted.contents()]).toEqual(kept.map((topic) => [topic, topic === "t" ? sinceMs : sinceMs - 1]))
+})
+
+it("a replay in an outage keeps all removals of the outage, and limits the earlier ones", async () => {
+  const shard = new ManualShard()
+  const retained = open({ removalsBytesMax: 0 }, shard)
+  const topicOf = (at: number) => String(at).padEnd(60_000 + at, "x")
+  for (let at = 0; at < 500; at++) retained.publish(message("", at < 200 ? 1 : hourMs, topicOf(at)), () => {})
+  const { removals } = await restart(retained, shard, { outageSinceMs: hourMs })
+  expect([removals?.atMs(topicOf(0)), removals?.atMs(topicOf(200))]).toEqual([undefined, hourMs])
 })

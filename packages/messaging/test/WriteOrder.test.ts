@@ -42,14 +42,19 @@ it("a will does not replace the later state of its device after the owner has ne
   expect(String(retained.get("state")?.message.payload)).toBe("online")
 })
 
-it("remembers as many topics as the tenant has stored", () => {
+it("remembers as many topics as the tenant has stored, and as many more as its limit says", () => {
   const order = new WriteOrder(new ManualTime())
-  const store = { count: 200_001, isTooLarge: () => false, refusesRemoval: () => false } as unknown as Retained
+  const store = {
+    count: 3,
+    limits: { orderedTopicsMax: 2 },
+    isTooLarge: () => false,
+    refusesRemoval: () => false
+  } as unknown as Retained
   const admit = (index: number, groupId: number, waitedMs: number) =>
     order.admit("", store, { topic: String(index) } as Message, { groupId, waitedMs })
   order.watch()
-  for (let index = 0; index < store.count; index++) admit(index, 2, 0)
-  expect(admit(store.count - 1, 3, 500)).toBe(false)
+  for (let index = 0; index < 6; index++) admit(index, 2, 0)
+  expect([admit(4, 3, 500), admit(5, 3, 500)]).toEqual([false, true])
 })
 
 it.each([
@@ -59,7 +64,8 @@ it.each([
   const time = new ManualTime()
   const shard = new ManualShard()
   const retained = Effect.runSync(Retained.open(shard, time, { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true))
-  retained.removals?.share(Object.assign(new RemovalBudget(), { storeBytesMax: 0 }), () => "outage")
+  retained.limits = { ...retained.limits, removalsBytesMax: 0 }
+  retained.removals?.share(new RemovalBudget(), () => "outage")
   const withStore = (_: string, use: (store: Retained) => void) => use(retained)
   const parts = { time, pages: new RetainedPages("start", time), order: new WriteOrder(time), layoutId: "", withStore }
   const answers: Array<unknown> = []

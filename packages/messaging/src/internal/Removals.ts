@@ -3,25 +3,33 @@
  *
  * Invariant: no removal is forgotten while an older copy may arrive. At a limit, clients' further removals are refused instead.
  * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused. See `makeRoom`.
+ * The shard keeps a tombstone for a day, so the removals that are still needed are written again before that. See `renew`.
  */
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 
 export const tooManyRemovals = definiteError({
   reason: "full",
-  message: "too many removals of retained messages are kept for a shard group that is offline or has not caught up"
+  message:
+    "too many removals of retained messages are kept for a shard group that is offline or has not caught up: " +
+    "see cluster.retained.removalsBytesMax and cluster.retained.processRemovalsBytesMax"
 })
 
 /** Why an older copy may arrive: a group is offline, or a handover is incomplete. */
 export type RemovalNeed = "outage" | "handover" | "none"
 
+export interface RemovalLimits {
+  readonly removalsBytesMax?: number | undefined
+  readonly processRemovalsBytesMax?: number | undefined
+}
+
 const mebibyte = 1024 * 1024
+
+/** Covers differences between clocks, and a handover that was incomplete before this group started. */
+export const outageMarginMs = 5 * 60_000
 
 /** The memory of the removals of all tenants and shard groups in one process. */
 export class RemovalBudget {
   sizeBytes = 0
-  /** The limits during an outage. */
-  bytesMax = 256 * mebibyte
-  storeBytesMax = 112 * mebibyte
   /** A store may always have this much, so that other tenants cannot block all its removals. */
   storeBytesMin = mebibyte / 4
 }
@@ -30,8 +38,6 @@ export class RemovalBudget {
 const handoverFactor = 2
 /** During an outage, a store that is above this share of a limit forgets the removals from before the outage. */
 const outageTrimFactor = 0.75
-/** A store keeps at most this many bytes of removals that are not needed. A replay is cut to this size, which is above the limit of an outage. */
-const unneededBytesMax = 128 * mebibyte
 /** Unneeded removals are trimmed to these sizes, for a store and for the process. */
 const usualBytesMax = 16 * mebibyte
 const usualBudgetBytesMax = 64 * mebibyte
@@ -39,6 +45,12 @@ const usualBudgetBytesMax = 64 * mebibyte
 const stepBytes = 8 * mebibyte
 /** Of an entry, beside its topic. */
 const entryBytes = 80
+/** A quarter of the time for which the shard keeps a tombstone. */
+const renewalMs = 6 * 3_600_000
+const renewalStepBytes = mebibyte / 4
+/** The time of a tombstone with such a key says when backdated removals were made. No message of `$SYS/` is stored, so it removes none. */
+const markerPrefix = "$SYS/backdated/"
+const markerGapMs = 1000
 
 export class Removals {
   private readonly atMsByTopic = new Map<string, number>()
@@ -49,6 +61,27 @@ export class Removals {
   /** No removal is older than this. */
   private atMsMin = Number.POSITIVE_INFINITY
   private lastBackdatedAtMs = Number.NEGATIVE_INFINITY
+  /** The size after `add` last looked for outdated removals. */
+  private cutToBytes = 0
+  /** Every needed removal has been written since this time, or is in `unrenewed`. */
+  private renewedAtMs: number | undefined
+  private unrenewed: Iterator<readonly [topic: string, atMs: number]> | undefined
+
+  constructor(
+    private readonly limits: () => RemovalLimits,
+    private readonly writeTombstone: (key: string, atMs: number) => void
+  ) {}
+
+  /** To be called before a replay, so that it keeps all removals that the outage needs. */
+  expectOutage(sinceMs: number): void {
+    this.need = () => "outage"
+    this.neededSinceMs = () => sinceMs - outageMarginMs
+  }
+
+  /** To be called for each tombstone of a replay. */
+  noteReplayed(key: string, atMs = 0): void {
+    if (key.startsWith(markerPrefix)) this.lastBackdatedAtMs = Math.max(this.lastBackdatedAtMs, atMs)
+  }
 
   /** Counts the removals against the budget of the process, until the result is called. An outage needs none from before `neededSinceMs`. */
   share(budget: RemovalBudget, need: () => RemovalNeed, neededSinceMs = () => 0): () => void {
@@ -78,23 +111,58 @@ export class Removals {
     this.atMsByTopic.set(topic, newestMs)
     this.atMsMin = Math.min(this.atMsMin, newestMs)
     this.count(entryBytes + topic.length)
-    if (this.sizeBytes > unneededBytesMax && this.need() === "none") this.makeRoom()
+    if (this.sizeBytes <= this.unneededBytesMax) return
+    if (this.need() === "none") this.makeRoom()
+    else if (this.sizeBytes >= this.cutToBytes + stepBytes && this.need() === "outage" && this.mayHaveOutdated()) {
+      this.forgetOutdated()
+      this.cutToBytes = this.sizeBytes
+    }
   }
 
   /** Forgets the oldest removals of a store that is too large for itself or for the process, even if they are needed. */
   makeRoom(): void {
-    const bytesMax = this.budget.sizeBytes > this.budget.bytesMax ? usualBytesMax : unneededBytesMax
+    const bytesMax = this.budget.sizeBytes > this.processBytesMax ? usualBytesMax : this.unneededBytesMax
     if (this.sizeBytes > bytesMax) this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
-  /** A removal that was made at `nowMs` has an earlier time. If an outage needs it, times no longer tell which removals are outdated. */
+  /** A removal that is about to be written has an earlier time than `nowMs`. If an outage needs it, times no longer tell which removals are outdated. */
   noteBackdated(nowMs: number): void {
+    if (nowMs < this.lastBackdatedAtMs + markerGapMs) return
     this.lastBackdatedAtMs = nowMs
+    this.writeTombstone(markerPrefix + nowMs, nowMs)
+  }
+
+  /** Takes one step in writing the needed removals again, if that is due. After a restart, the age of the outage decides. */
+  renew(nowMs: number): void {
+    if (this.need() === "none") {
+      this.renewedAtMs = this.unrenewed = undefined
+      return
+    }
+    const sinceMs = this.neededSinceMs()
+    const hasBackdated = this.lastBackdatedAtMs >= sinceMs
+    this.renewedAtMs ??= sinceMs > 0 ? sinceMs : nowMs
+    if (this.unrenewed === undefined) {
+      if (Math.abs(nowMs - this.renewedAtMs) < renewalMs) return
+      this.renewedAtMs = nowMs
+      this.unrenewed = this.entries()
+      if (hasBackdated) this.writeTombstone(markerPrefix + nowMs, this.lastBackdatedAtMs)
+    }
+    for (let bytes = 0; bytes < renewalStepBytes; ) {
+      const next = this.unrenewed.next()
+      if (next.done === true) {
+        this.unrenewed = undefined
+        return
+      }
+      const [topic, atMs] = next.value
+      if (hasBackdated || atMs >= sinceMs) this.writeTombstone(topic, atMs)
+      bytes += entryBytes + topic.length
+    }
   }
 
   /** Takes one step towards the usual size, unless the removals are still needed. */
   trim(): void {
     if (this.isOverLimit(outageTrimFactor) && this.need() === "outage" && this.mayHaveOutdated()) this.forgetOutdated()
+    this.cutToBytes = Math.min(this.cutToBytes, this.sizeBytes)
     const wantedBytes = this.budget.sizeBytes > usualBudgetBytesMax ? this.budget.storeBytesMin : usualBytesMax
     if (this.sizeBytes > wantedBytes && this.need() === "none") this.shrinkTo(Math.max(wantedBytes, this.sizeBytes - stepBytes))
   }
@@ -103,10 +171,23 @@ export class Removals {
     if (this.atMsByTopic.delete(topic)) this.count(-entryBytes - topic.length)
   }
 
+  private get storeBytesMax(): number {
+    return this.limits().removalsBytesMax ?? 112 * mebibyte
+  }
+
+  private get processBytesMax(): number {
+    return this.limits().processRemovalsBytesMax ?? 256 * mebibyte
+  }
+
+  /** Above this size, unneeded removals are forgotten at once. That also limits the memory of a replay. */
+  private get unneededBytesMax(): number {
+    return this.storeBytesMax + 2 * stepBytes
+  }
+
   private isOverLimit(factor: number): boolean {
     const { budget, sizeBytes } = this
-    if (sizeBytes >= factor * budget.storeBytesMax) return true
-    return sizeBytes >= budget.storeBytesMin && budget.sizeBytes >= factor * budget.bytesMax
+    if (sizeBytes >= factor * this.storeBytesMax) return true
+    return sizeBytes >= budget.storeBytesMin && budget.sizeBytes >= factor * this.processBytesMax
   }
 
   /** A replay or a handover also brings the removals from before the outage. */

@@ -23,20 +23,13 @@ import { Removals } from "../internal/Removals.js"
 import { KeptMessage } from "../internal/retained/KeptMessage.js"
 import type { Message } from "../Message.js"
 import type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
+import type { RetainedLimits } from "./RetainedLimits.js"
 import { type RetainedLookup, type RetainedRange, RetainedReplay } from "./RetainedReplay.js"
 import { appendMessage, messageAt, readMessages } from "../MessageRecord.js"
 import type { Time } from "../Time.js"
 
 export type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
-
-export interface RetainedLimits {
-  readonly messagesMax: number
-  /** Of all of them, topics and properties included. */
-  readonly bytesMax: number
-  readonly payloadBytesMax: number
-  /** Whether `bytesMax` also counts the memory that it takes to keep and index each message. Default false. */
-  readonly countsOverhead?: boolean
-}
+export type { RetainedLimits } from "./RetainedLimits.js"
 
 /** Of changes read at once. */
 const changesBytesMax = 256 * 1024
@@ -86,34 +79,42 @@ export class Retained {
   private refusedTopic = ""
   private toldCount = 0
   private toldAtMs = 0
+  /** Only among other nodes. */
+  readonly removals: Removals | undefined
 
   private constructor(
     private readonly shard: Shard,
     private readonly time: Time,
     /** May be replaced; what is over a bound that was lowered stays. */
     public limits: RetainedLimits,
-    /** Only among other nodes. */
-    readonly removals: Removals | undefined
+    hasPeers: boolean
   ) {
+    const writeTombstone = (key: string, atMs: number) => this.table.write({ key, value: undefined, atMs })
+    this.removals = hasPeers ? new Removals(() => this.limits, writeTombstone) : undefined
     this.table = new StateTable(shard, time, codec, {
       get: (topic) => this.entries.get(topic),
       set: (_topic, entry) => this.put(entry),
-      delete: (topic, atMs) => this.remove(topic, atMs),
+      delete: (topic, atMs) => {
+        this.removals?.noteReplayed(topic, atMs)
+        this.remove(topic, atMs)
+      },
       appended: (entry, offset) => {
         entry.offset = offset
       }
     })
   }
 
-  /** Replays the shard. */
+  /** Replays the shard. `outageSinceMs` says since when another shard group has been offline, if one was at the last stop. */
   static open(
     shard: Shard,
     time: Time,
     limits: RetainedLimits,
-    hasPeers = false
+    hasPeers = false,
+    outageSinceMs?: number
   ): Effect.Effect<Retained, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const retained = new Retained(shard, time, limits, hasPeers ? new Removals() : undefined)
+      const retained = new Retained(shard, time, limits, hasPeers)
+      if (outageSinceMs !== undefined) retained.removals?.expectOutage(outageSinceMs)
       yield* retained.table.replay()
       return retained
     })
@@ -203,9 +204,8 @@ export class Retained {
 
   /** Removes a topic's message by hand; answers whether there was one. */
   delete(topic: string): boolean {
-    if (!this.removeCurrent(topic)) return false
-    if (!isNodeFigure(topic)) this.removals?.noteBackdated(this.time.nowMs())
-    return true
+    if (this.entries.get(topic) !== undefined && !isNodeFigure(topic)) this.removals?.noteBackdated(this.time.nowMs())
+    return this.removeCurrent(topic)
   }
 
   // --- in a cluster
@@ -363,6 +363,7 @@ export class Retained {
   /** Removes what has expired, a part of them at a time. */
   sweep(): number {
     this.removals?.trim()
+    this.removals?.renew(this.time.nowMs())
     // An expired message is not served, and takes the place of its removal until there is room for that.
     if (this.expiringCount === 0 || this.removals?.isFull === true) return 0
     const nowMs = this.time.nowMs()
@@ -464,8 +465,9 @@ export class Retained {
 
   /** The removal gets the time of the message, because another group may have a newer one that must stay. */
   private removeCurrent(topic: string): boolean {
-    if (!this.remove(topic, this.entries.get(topic)?.publishedAtMs)) return false
-    if (!isNodeFigure(topic)) this.table.write({ key: topic, value: undefined, atMs: this.time.nowMs(), done: undefined })
+    const atMs = this.entries.get(topic)?.publishedAtMs
+    if (!this.remove(topic, atMs)) return false
+    if (!isNodeFigure(topic)) this.table.write({ key: topic, value: undefined, atMs })
     return true
   }
 

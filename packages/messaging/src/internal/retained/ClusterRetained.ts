@@ -17,7 +17,7 @@ import type { Time } from "../../Time.js"
 import type { PeerGroups } from "../peers/PeerGroups.js"
 import type { PeerGroupsParts } from "../peers/PeerGroupsParts.js"
 import type { TenantPeers } from "../peers/TenantPeers.js"
-import { tooManyRemovals } from "../Removals.js"
+import { outageMarginMs, tooManyRemovals } from "../Removals.js"
 import { type CursorHost, MergedCursor } from "./MergedCursor.js"
 import { RetainedCaller, type State, type Written } from "./RetainedCaller.js"
 import { RetainedHandover } from "./RetainedHandover.js"
@@ -42,17 +42,18 @@ interface Write {
 
 const keyOf = ({ message, tenant }: Write): string => `${tenant.space.tenant}\0${message.topic}`
 
-const waitingBytesMax = 64 * 1024 * 1024
+const defaultWaitingBytesMax = 64 * 1024 * 1024
 /** Reads wait about two seconds for a handover before they ask all groups, which could return a message that was removed meanwhile. */
 const settleTicks = 10
 /** Dropped writes are logged once a minute. */
 const warnTicks = 300
 /** A retained message that went to subscribers this recently may not have reached its owner. */
 const recentTicks = 300
-/** Covers differences between clocks, and a handover that was incomplete before this group started. */
-const outageMarginMs = 5 * 60_000
 
-const noRoom = definiteError({ reason: "full", message: "too many retained messages are waiting for another node" })
+const noRoom = definiteError({
+  reason: "full",
+  message: "too many retained messages are waiting for another node: see cluster.retained.waitingBytesMax"
+})
 const oversized = definiteError({ reason: "too-large", message: "the retained message is too large for the storage engine" })
 const stopped = new StorageError({ reason: "not-owner", message: "the shard group has moved", isOutcomeUnknown: true })
 
@@ -289,6 +290,7 @@ export class ClusterRetained {
     }
     this.writes.add(write)
     write.open = holders.length
+    const { waitingBytesMax = defaultWaitingBytesMax } = tenant.space.retained.limits
     for (const holder of holders) {
       const caller = callers.get(holder)
       if (caller === undefined) this.writeHere(write)

@@ -32,7 +32,7 @@ const watchMs = 30_000
 /** A publish that has waited this long is part of a backlog, of which more may follow. */
 const lateMs = 1000
 /** This many topics are remembered beyond the number that the tenant has stored. Publishes to further ones are applied as they arrive. */
-const topicsMax = 200_000
+const defaultTopicsMax = 200_000
 
 export const uptimeMsOf = (time: Time): number => time.uptimeMs?.() ?? time.nowMs()
 
@@ -61,7 +61,7 @@ export class WriteOrder {
     const last = lastByTopic.get(key)
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
-    const hasRoom = last !== undefined || lastByTopic.size < topicsMax + store.count
+    const hasRoom = last !== undefined || lastByTopic.size < (store.limits.orderedTopicsMax ?? defaultTopicsMax) + store.count
     if (hasRoom && !store.isTooLarge(message) && !(mayRefuse && store.refusesRemoval(message)))
       lastByTopic.set(key, { groupId, atMs })
     return true
