@@ -31,6 +31,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import { ClusterContext } from "./ClusterContext.js"
@@ -44,6 +45,7 @@ import { makeOwnershipHost } from "./internal/GroupOwnership.js"
 import { joinGroups } from "./internal/joinGroups.js"
 import { LocalGroup, storesOn } from "./internal/LocalGroup.js"
 import { namespace } from "./internal/namespace.js"
+import { ProgressDeadline } from "./internal/ProgressDeadline.js"
 import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
 import { RemoteGroups } from "./internal/RemoteGroups.js"
 import { repairGroups } from "./internal/repairGroups.js"
@@ -72,13 +74,16 @@ export interface MovingGroupsOptions {
   readonly groups?: number | undefined
   /** How long a node can stay fenced before its replicas are rebuilt on a spare node. Default 5 minutes. */
   readonly rebuildAfterMs?: number | undefined
+  /** How long a stop waits for groups that are still writing their state. Default 45 s. */
+  readonly stopTimeoutMs?: number | undefined
   /** The engines whose store all nodes use. */
   readonly stores?: SharedStores | undefined
   readonly balance?: Options<BalanceOptions> | undefined
 }
 
 const againMs = 50
-/** How long the start waits for other nodes, and the stop for its groups to be handed over. */
+const stopLookMs = 250
+/** How long the start waits for other nodes, and the stop for groups that write nothing. */
 const settleMsMax = 10_000
 
 const make = (options: MovingGroupsOptions) =>
@@ -109,6 +114,8 @@ const make = (options: MovingGroupsOptions) =>
       nodeId,
       meterOf: balancer.meterOf,
       turnToClose: makeOnePerTurn(),
+      closingWrites: { count: 0 },
+      stopTimeoutMs: options.stopTimeoutMs ?? 45_000,
       turnOf: (groupId) =>
         turns.get(groupId) ?? (turns.set(groupId, Effect.unsafeMakeSemaphore(1)).get(groupId) as Effect.Semaphore),
       metadata,
@@ -280,11 +287,14 @@ const make = (options: MovingGroupsOptions) =>
         return group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, group.target[0] as number))
       })
 
-    const stop = Effect.suspend(() => {
+    const stop = Effect.gen(function* () {
       phase = "stopping"
       follow(metadata.image())
-      const handedOver = Timeouts.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), settleMsMax)
-      return Effect.zipRight(handedOver, FiberSet.clear(running))
+      const limits = { stallMsMax: settleMsMax, totalMsMax: host.stopTimeoutMs }
+      const deadline = new ProgressDeadline(() => host.closingWrites.count, limits)
+      const handedOver = Timeouts.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), stopLookMs)
+      while (Option.isNone(yield* handedOver) && !deadline.hasPassed());
+      yield* FiberSet.clear(running)
     })
 
     const service: ShardGroupsService = {

@@ -46,6 +46,8 @@ export interface ActivationHost {
   turnOf(groupId: number): Effect.Semaphore
   /** Closing a group takes tens of milliseconds, so groups that end together begin to close in different turns of the event loop. */
   readonly turnToClose: Effect.Effect<void>
+  /** Counts the appends that groups have stored while they closed. A stop waits while it grows. */
+  readonly closingWrites: { count: number }
   meterOf(groupId: number): TrafficMeter
 }
 
@@ -150,8 +152,9 @@ export class Activation implements ActiveGroup, LinkOwner {
   }
 
   private leave(): void {
-    const { active } = this.host
+    const { active, closingWrites } = this.host
     this.isLeaving = true
+    this.gate.onStored = () => closingWrites.count++
     if (active.includes(this)) active.splice(active.indexOf(this), 1)
     for (const listener of this.leaveListeners.splice(0).reverse()) listener()
   }

@@ -5,10 +5,17 @@ import { ShardServer, type ShardServerOptions } from "@effectmq/journal/ShardSer
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
+import { ProgressDeadline } from "./ProgressDeadline.js"
 import { WriteGate } from "./WriteGate.js"
 
-/** How long the owner has to store what its controllers know. */
-const leaveMsMax = 5_000
+/** An owner that stores nothing for this long while it leaves is given up. */
+const stallMsMax = 5_000
+
+export interface LeaveHost {
+  readonly closingWrites: { count: number }
+  /** How long a group may take to store its state as it closes. */
+  readonly stopTimeoutMs: number
+}
 
 export class RemoteActivation {
   readonly gate = new WriteGate()
@@ -19,7 +26,8 @@ export class RemoteActivation {
 
   constructor(
     private readonly options: Omit<ShardServerOptions, "engines">,
-    private readonly connect: (acceptor: NodeLinkAcceptor) => Promise<unknown>
+    private readonly connect: (acceptor: NodeLinkAcceptor) => Promise<unknown>,
+    private readonly host: LeaveHost
   ) {}
 
   get isServing(): boolean {
@@ -52,9 +60,14 @@ export class RemoteActivation {
 
   private readonly leave = Effect.gen(this, function* () {
     const link = this.server?.link
+    let storedCount = 0
+    this.gate.onStored = () => {
+      storedCount++
+      this.host.closingWrites.count++
+    }
+    const deadline = new ProgressDeadline(() => storedCount, { stallMsMax, totalMsMax: this.host.stopTimeoutMs })
     link?.send({ is: "leave" })
-    for (const untilMs = performance.now() + leaveMsMax; link?.isClosed === false && performance.now() < untilMs; )
-      yield* Effect.sleep(2)
+    while (link?.isClosed === false && !deadline.hasPassed()) yield* Effect.sleep(2)
     this.end()
   })
 }

@@ -25,10 +25,10 @@ import { isSameSet, Layout } from "../core/Layout.js"
 import { isDirect, type OwnerStep, ownerStep } from "../core/ownerStep.js"
 import { Activation, type ActivationHost } from "./Activation.js"
 import { OwnerSearch } from "./OwnerSearch.js"
-import { RemoteActivation } from "./RemoteActivation.js"
+import { type LeaveHost, RemoteActivation } from "./RemoteActivation.js"
 import type { Wakeup } from "./Wakeup.js"
 
-export interface TenureHost extends ActivationHost {
+export interface TenureHost extends ActivationHost, LeaveHost {
   readonly connect: (channel: string) => (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
   isStopping(): boolean
 }
@@ -85,8 +85,10 @@ export class Tenure {
     this.activation =
       owner === host.nodeId && !isJournalNode(host)
         ? new Activation(groupId, epoch, host, readBarrier)
-        : new RemoteActivation({ groupId, epoch, run: replica.options.run, changed: wakeup.wake, readBarrier }, (acceptor) =>
-            connect(owner, acceptor)
+        : new RemoteActivation(
+            { groupId, epoch, run: replica.options.run, changed: wakeup.wake, readBarrier },
+            (acceptor) => connect(owner, acceptor),
+            host
           )
   }
 

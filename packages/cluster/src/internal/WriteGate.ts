@@ -82,6 +82,7 @@ class GatedShard extends ForwardingShard {
     this.writes.open++
     return (error, baseOffset) => {
       this.writes.open--
+      if (error === undefined) this.gate.onStored?.()
       done(error, baseOffset)
     }
   }
@@ -99,6 +100,8 @@ export class WriteGate {
   readonly listening = new Set<() => void>()
   /** Called with the bytes of each append and each read. */
   onTraffic: ((bytes: number) => void) | undefined
+  /** Called for each append that has succeeded. */
+  onStored: (() => void) | undefined
   private readonly localWrites = { open: 0 }
   private readonly gated = new LargeWeakMap<Shard, Shard>(byShardId)
 
