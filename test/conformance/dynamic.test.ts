@@ -62,6 +62,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     ]
     // These keys are tested in their packages: see RecordedWills.test.ts and MosquittoHash.test.ts.
     const ofPackages = ["cluster.willRecordsBytesMax", "auth.cachedPasswordsMax"]
+    // See RetainedOwners.test.ts and WriteOrder.test.ts.
+    const ofRetained = ["orderedTopicsMax", "processRemovalsBytesMax", "removalsBytesMax", "waitingBytesMax"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(
       [
@@ -71,6 +73,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
         ...ofLargeNodes,
         ...ofLimits,
         ...ofPackages,
+        ...ofRetained.map((name) => `cluster.retained.${name}`),
         "node.clockGraceMinutes"
       ].sort()
     ).toEqual([...dynamic].sort())

@@ -37,6 +37,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "cluster.heartbeatMs",
       "cluster.electionTimeoutMs",
       "cluster.nodeTimeoutSeconds",
+      "cluster.stopTimeoutSeconds",
       "cluster.commandTimeoutSeconds"
     ]
   },

@@ -95,6 +95,41 @@ export const clusterKeys = {
     unit: "bytes per tenant and shard group",
     doc: "Maximum memory for the records of wills that a shard group has published for an offline one. A record takes about 140 bytes plus its client id. Further wills are published without a record and with a warning, and can arrive twice if this group restarts too."
   }),
+  "cluster.retained.removalsBytesMax": integer({
+    fallback: 112 * 1024 * 1024,
+    min: 1024 * 1024,
+    // Twice as many bytes of the shortest removals must fit into one `Map`, which has at most 2^24 entries.
+    max: 512 * 1024 * 1024,
+    unit: "bytes per tenant and shard group",
+    doc: "Maximum memory for the removals of retained messages that are kept while a shard group is offline. A removal takes 80 bytes plus its topic. Further removals are refused. The limit is twice as high until a group that has returned has caught up."
+  }),
+  "cluster.retained.processRemovalsBytesMax": integer({
+    fallback: 256 * 1024 * 1024,
+    min: 1024 * 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "The same limit as `cluster.retained.removalsBytesMax`, for all tenants and shard groups of a process together."
+  }),
+  "cluster.retained.waitingBytesMax": integer({
+    fallback: 64 * 1024 * 1024,
+    min: 1024 * 1024,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "Maximum size of the retained messages that wait in one shard group for another that stores them, for example during its failover. Further ones are refused."
+  }),
+  "cluster.retained.orderedTopicsMax": integer({
+    fallback: 200_000,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    doc: "For how many topics, beyond the number that a tenant has stored, a shard group remembers the last retained publish after a failover. For a further topic, a publish that has waited can replace a later one."
+  }),
+  "cluster.stopTimeoutSeconds": integer({
+    fallback: 45,
+    min: 10,
+    max: 3600,
+    unit: "seconds",
+    doc: "Maximum time that a node waits for its shard groups to write their state when it stops, and for a broker that leaves a shard group that this node stores. The wait ends earlier if the writes stall. MQTT sessions that are unwritten by then are recovered as after a crash. Keep it 15 s below the time after which your service manager kills the process."
+  }),
   "cluster.commandTimeoutSeconds": integer({
     fallback: 10,
     min: 1,

@@ -41,11 +41,11 @@ const freePort = (): Promise<number> =>
 const againMs = 1_000
 /** A process that fails within this time could not start. It includes the longest warm-up. */
 const startMsMax = 20_000
-/** How long they may take to stop. */
-const stopMsMax = 30_000
+/** How long they may take to stop, beyond the wait for their shard groups. */
+const stopMarginMs = 10_000
 
 /** Runs them until it is interrupted, or one of them cannot start. */
-export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
+export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effect<never, CliFailure> =>
   Effect.gen(function* () {
     const secret = randomBytes(32).toString("hex")
     const reservedPorts = new Set<number>()
@@ -80,7 +80,7 @@ export const runProcesses = (count: number): Effect.Effect<never, CliFailure> =>
             Effect.suspend(() =>
               stopChildren(
                 Array.from(workers, ([index, worker]) => [`process ${index}`, worker.process]),
-                stopMsMax
+                stopTimeoutMs + stopMarginMs
               )
             )
           )

@@ -37,6 +37,7 @@ export const layer = (
         replicas: isFounder ? settings["cluster.replicas"] : 1,
         groups: isProcess ? 1 : settings["cluster.groupsPerNode"],
         rebuildAfterMs: settings["cluster.rebuildAfterSeconds"] * 1000,
+        stopTimeoutMs: settings["cluster.stopTimeoutSeconds"] * 1000,
         stores,
         balance: liveOf(live).map((now) => ({
           isAutomatic: now["cluster.balance.auto"],

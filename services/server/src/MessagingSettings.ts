@@ -21,6 +21,10 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
       messagesMax: settings["mqtt.retained.messagesMax"],
       bytesMax: settings["mqtt.retained.bytesMax"],
       payloadBytesMax: settings["mqtt.retained.payloadBytesMax"],
+      removalsBytesMax: settings["cluster.retained.removalsBytesMax"],
+      processRemovalsBytesMax: settings["cluster.retained.processRemovalsBytesMax"],
+      waitingBytesMax: settings["cluster.retained.waitingBytesMax"],
+      orderedTopicsMax: settings["cluster.retained.orderedTopicsMax"],
       countsOverhead
     },
     delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"], countsOverhead },

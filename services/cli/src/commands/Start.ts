@@ -44,7 +44,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
         return yield* Effect.fail(usage(`--processes must be a number from 1 to ${processesMax}, or auto`))
       const problem = misfit(settings.settings, count, inDataDir)
       if (problem !== undefined) return yield* Effect.fail(failed(problem))
-      if (count > 1) return yield* runProcesses(count)
+      if (count > 1) return yield* runProcesses(count, settings.settings["cluster.stopTimeoutSeconds"] * 1000)
     }
     const { run } = yield* Effect.promise(() => import("@effectmq/server/Main"))
     const ownOf = (resolved: typeof settings) => (part === undefined ? resolved : settingsOfPart(resolved, part))
