@@ -70,6 +70,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
     const ofCapacities = ["admin.signIn.countMax", "rocketmq.connection.clientsMax"]
     // These keys are tested in their packages: see RunningRule.test.ts and RocketMQ's unacknowledged.test.ts.
     const ofBacklogs = ["limits.rules.eventBytesMax", "limits.rules.outputBytesMax", "rocketmq.groups.unacknowledgedMax"]
+    // See RetainedOwners.test.ts and WriteOrder.test.ts.
+    const ofRetained = ["orderedTopicsMax", "processRemovalsBytesMax", "removalsBytesMax", "waitingBytesMax"]
     // This key acts only after a jump of the clock: see test/chaos/clocks.test.ts.
     expect(
       [
@@ -82,6 +84,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
         ...ofPackages,
         ...ofCapacities,
         ...ofBacklogs,
+        ...ofRetained.map((name) => `cluster.retained.${name}`),
         "node.clockGraceMinutes"
       ].sort()
     ).toEqual([...dynamic].sort())
