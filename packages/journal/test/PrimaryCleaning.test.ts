@@ -139,11 +139,11 @@ it("a follower copies thousands of shards, and learns the start of each", { time
   await until(() => primary.replica.tail.base === primary.replica.tail.last)
   owner.configure([[1, 2]], [])
   const offsetsOf = ({ shards }: Replica) =>
-    Array.from(shards.held, ([key, { shard }]) => `${key} ${shard.startOffset()} ${shard.committedOffset()}`).sort()
+    Array.from(shards.held, ([key, { shard }]) => `${key} ${shard?.startOffset()} ${shard?.committedOffset()}`).sort()
   const isEqual = () => offsetsOf(follower.replica).join() === offsetsOf(primary.replica).join()
   await until(isEqual)
   // As retention does it, without an entry.
-  for (const { shard } of primary.replica.shards.held.values()) await run(shard.trim(1))
+  for (const { shard } of primary.replica.shards.held.values()) await run(shard?.trim(1) ?? Effect.die("the shard is not open"))
   await until(isEqual)
   expect(follower.replica.shards.held.size).toBe(2501)
 })

@@ -125,7 +125,7 @@ export class ShardSet {
     await this.load(others)
   }
 
-  private async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
+  async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
     const hold = ([key, { born, options }]: readonly [string, Catalogued]) =>
       Effect.map(this.opening(key, options), (shard) => this.held.set(key, { born, options, shard }))
     await this.run(forEachInSteps(catalog, hold))
