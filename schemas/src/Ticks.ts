@@ -216,7 +216,7 @@ export const slicesOf = <A>(items: ReadonlyArray<A>, length: number): Array<Arra
 /** Paces one long job that is written with promises or callbacks: `if (steps.isDue()) await steps.pause()` between its items. */
 export class Steps {
   private count = 0
-  private untilMs = performance.now() + stepMsMax
+  protected untilMs = performance.now() + stepMsMax
 
   isDue(): boolean {
     return ++this.count > unpausedSteps && performance.now() >= this.untilMs
@@ -233,6 +233,30 @@ export class Steps {
 
   pause(): Promise<void> {
     return new Promise((resolve) => this.resume(resolve))
+  }
+}
+
+/** Until when the jobs of `SharedSteps` that begin now may run, and when the last of them began. */
+const sharedStep = { untilMs: 0, begunAtMs: Number.NEGATIVE_INFINITY }
+
+/**
+ * `Steps` for a job that each shard group begins again and again, so that many begin in the same turn. Those share the time of one first step.
+ * The start of a turn cannot be observed for free. So the time is renewed when such a job has paused, or when none has begun for a while.
+ */
+export class SharedSteps extends Steps {
+  constructor() {
+    super()
+    const nowMs = this.untilMs - stepMsMax
+    if (Math.abs(nowMs - sharedStep.begunAtMs) > turnMsMax) sharedStep.untilMs = this.untilMs
+    sharedStep.begunAtMs = nowMs
+    this.untilMs = Math.max(nowMs + stepMsMin, Math.min(this.untilMs, sharedStep.untilMs))
+  }
+
+  override resume(task: () => void): void {
+    super.resume(() => {
+      sharedStep.untilMs = this.untilMs
+      task()
+    })
   }
 }
 

@@ -10,6 +10,8 @@ import {
   makeRatePause,
   msUntilTick,
   repeatOnTicks,
+  runInSteps,
+  SharedSteps,
   sleepUntilDue,
   slicesOf,
   Ticker,
@@ -107,6 +109,21 @@ it("shares the time of a turn among the jobs that continue in it", async () => {
   await jobs
   clock.mockRestore()
   expect(Math.max(...turnsMs)).toBe(20)
+})
+
+it("shares the first step among the shared jobs that begin in one turn", async () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+  let endedCount = 0
+  function* job(): Generator<void> {
+    for (let item = 0; item < 1024; item++) yield void (nowMs += 1 / 64)
+    endedCount++
+  }
+  for (let count = 0; count < 6; count++) runInSteps(job(), new SharedSteps())
+  const firstTurnMs = nowMs
+  while (endedCount < 6) await new Promise((resolve) => setImmediate(resolve))
+  clock.mockRestore()
+  expect(firstTurnMs).toBe(10 + 5 * 1)
 })
 
 it("lets one fiber pass in each turn, and the first at once", async () => {

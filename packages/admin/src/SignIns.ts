@@ -38,8 +38,9 @@ export class SignIns {
     this.byKey.set(key, { ...signedIn, tenant })
     this.keysByTenant.set(tenant, own.add(key))
     if (this.byKey.size > countMax) {
-      let largest = own
-      for (const keys of this.keysByTenant.values()) if (keys.size > largest.size) largest = keys
+      // The new sign-in must not end itself, so a tenant without another one is never chosen.
+      let largest = own.size > 1 ? own : new Set<string>()
+      for (const keys of this.keysByTenant.values()) if (keys !== own && keys.size > largest.size) largest = keys
       const [oldest] = largest
       const evicted = this.byKey.get(oldest)
       this.remove(oldest)

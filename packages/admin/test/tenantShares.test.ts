@@ -20,6 +20,12 @@ it("many sign-ins of a tenant end only that tenant's oldest ones", () => {
   expect(many.filter(isValid)).toEqual(many.slice(-997))
 })
 
+it("a new sign-in never ends itself", () => {
+  const signIns = new SignIns()
+  const open = (tenant: string | undefined) => signIns.open({ caller: () => viewerOf(tenant), endsAtMs: 1 }, { countMax: 1 })
+  expect([open("acme"), open(undefined)].map((token) => signIns.find(token, 0) !== undefined)).toEqual([false, true])
+})
+
 it("tenants get a share of the watches, and leave some to the cluster", () =>
   Effect.gen(function* () {
     const watches = yield* Watches.make(() => Effect.never)

@@ -1,6 +1,8 @@
 /** What a channel remembers, beside plain models: confirms and deliveries that wait. */
 import * as fc from "fast-check"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
+import { Channel } from "../src/connection/Channel.js"
+import type { ChannelConsumer } from "../src/connection/ChannelConsumer.js"
 import { Confirms } from "../src/connection/Confirms.js"
 import { type Holder, Unacked } from "../src/connection/Unacked.js"
 import type { Delivery } from "../src/queue/Queue.js"
@@ -93,4 +95,18 @@ describe("deliveries that wait for an acknowledgement", () => {
       { numRuns: 300 }
     )
   })
+})
+
+it("a consumer of a queue in another shard group gets no credit beyond amqp.unacknowledgedMax", () => {
+  const connection = { context: { options: { unacknowledgedMax: 2 } }, isFull: () => false }
+  const channel = new Channel(connection as never, 1, {} as never, {} as never)
+  const consumer = { noAck: false, isConsumer: true, subscription: { resume: vi.fn() } } as unknown as ChannelConsumer
+  const credits = [1, 2].map((tag) => {
+    channel.unacked.add(tag, { deliveryCount: 0 }, consumer)
+    return channel.creditLeft(consumer)
+  })
+  expect(credits).toEqual([1, 0])
+  channel.unacked.takeUpTo(1, () => {})
+  channel.resumeConsumers()
+  expect(consumer.subscription?.resume).toHaveBeenCalledOnce()
 })

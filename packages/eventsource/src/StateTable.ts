@@ -138,6 +138,11 @@ export class StateTable<V> {
     else this.waiters.push({ count, done })
   }
 
+  /** Whether refused changes wait to be written again. */
+  get isRetrying(): boolean {
+    return this.refusedAtMsByKey.size > 0
+  }
+
   /** Whether every change is written and answered. */
   get isIdle(): boolean {
     return this.changes.length === 0 && this.writer.isIdle

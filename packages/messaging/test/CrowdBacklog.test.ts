@@ -162,9 +162,13 @@ it("the limit of the queue also applies if the other limits are higher", () => {
   const { world } = fleet(1100, false, { ...small, pauseBytes: 1024 * mebibyte, qos0BytesMax: 1024 * mebibyte })
   const { space } = world
   for (let number = 0; number < 40; number++) space.receive(messageOf(number, 0, large))
-  expect([space.isBroadcastQueueFull, space.live.congestion()]).toEqual([false, undefined])
-  for (let number = 0; number < 40; number++) space.receive(messageOf(number, 1, large))
-  expect(space.live.congestion()?.isCongested()).toBe(true)
+  expect([space.isBroadcastQueueFull, space.counters.reachedLimits.take(0)]).toEqual([
+    false,
+    [{ setting: "mqtt.broadcast.bytesMax", count: 32 }]
+  ])
+  const paused = vi.spyOn(space.streams, "noteCongested")
+  for (let number = 0; number < 40; number++) space.publish(messageOf(number, 1, large), { acknowledged() {} }, number)
+  expect(paused).toHaveBeenCalled()
 })
 
 it("a full queue keeps wills and forwarded messages, in order, and no turn has more deliveries than usual", () => {

@@ -1,8 +1,9 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { StateTable } from "@effectmq/eventsource/StateTable"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { RemovalBudget, type RemovalLimits, type RemovalNeed, type Removals } from "../src/internal/Removals.js"
 import { Message } from "../src/Message.js"
 import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
@@ -161,9 +162,37 @@ it.each([
 
 it("a replay in an outage keeps all removals of the outage, and limits the earlier ones", async () => {
   const shard = new ManualShard()
-  const retained = open({ removalsBytesMax: 0 }, shard)
+  const retained = open({ removalsBytesMax: 2 * 1024 * 1024 }, shard)
   const topicOf = (at: number) => String(at).padEnd(60_000 + at, "x")
   for (let at = 0; at < 500; at++) retained.publish(message("", at < 200 ? 1 : hourMs, topicOf(at)), () => {})
   const { removals } = await restart(retained, shard, { outageSinceMs: hourMs })
   expect([removals?.atMs(topicOf(0)), removals?.atMs(topicOf(200))]).toEqual([undefined, hourMs])
+  expect(removals?.forgottenCount).toBe(0)
+  const beyondLimit = (await restart(retained, shard, { outageSinceMs: 1 })).removals
+  expect([0, 499].map((at) => beyondLimit?.atMs(topicOf(at)))).toEqual([undefined, hourMs])
+  expect(beyondLimit?.forgottenCount).toBeGreaterThan(0)
+})
+
+it("the stores of a process share one allowance for renewals, and a store whose writes are refused renews nothing", () => {
+  const [budget, time] = [new RemovalBudget(), new ManualTime()]
+  const shards = [new ManualShard(), new ManualShard(), new ManualShard()]
+  const stores = shards.map((shard) => open({}, shard, time))
+  const sweep = () =>
+    stores.map((store, at) => {
+      const before = shards[at].endOffset()
+      store.sweep()
+      store.flush()
+      shards[at].commit()
+      return shards[at].endOffset() - before
+    })
+  for (const { removals } of stores) {
+    removals?.share(budget, () => "handover")
+    for (let at = 0; at < 8; at++) removals?.add(String(at).padEnd(65_535, "x"), 1)
+  }
+  sweep()
+  vi.spyOn(StateTable.prototype, "isRetrying", "get").mockReturnValueOnce(true)
+  time.advance(7 * hourMs)
+  expect(sweep()).toEqual([0, 8, 0])
+  time.advance(2000)
+  expect(sweep()).toEqual([8, 0, 0])
 })

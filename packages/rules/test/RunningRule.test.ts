@@ -1,5 +1,6 @@
-import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { expect, it, vi } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import { Tally } from "../src/core/Tally.js"
@@ -79,4 +80,31 @@ it("events beyond limits.rules.eventBytesMax are skipped, and the rule's errors 
   for (let count = 0; count < 3; count++) queue.add("acked", () => ({ name: "acked", sizeBytes: 1, input: () => ({}) }) as never)
   await vi.waitFor(() => expect(evaluate).toHaveBeenCalledOnce())
   expect([job.tally.skipped, job.note.mock.calls]).toEqual([2, [[expect.stringContaining("see limits.rules.eventBytesMax")]]])
+})
+
+it("the backlog of a queue waits for room, and no message of it is published twice", async () => {
+  const acknowledged: Array<number> = []
+  const published: Array<string> = []
+  const consume = (_tenant: string, _queue: string, { deliver }: QueueConsumer) => {
+    for (let at = 0; at < 20; at++) {
+      const content = { payload: Buffer.from(`{"at":${at}}`), headers: [], isDurable: true }
+      deliver({ exchange: "", routingKey: "in", content, acknowledge: () => void acknowledged.push(at) })
+    }
+    return () => {}
+  }
+  const job = {
+    host: { ...hostWith(1024), publisher: { exchanges: { consume } } },
+    settings: { run: "a" },
+    tally: new Tally(),
+    environment: {},
+    chainOf: () => [],
+    refusalOfQueue: () => undefined,
+    publish: async (_: unknown, { payload }: Content) => void published.push(String(payload))
+  } as unknown as Job
+  const actions = [{ to: "topic", topic: "out" }] as const
+  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
+  const feeding = Effect.runFork(rule.connector(["in"], () => false).feed?.(() => {}) ?? Effect.void)
+  await vi.waitUntil(() => acknowledged.length === 20 || feeding.unsafePoll() !== null)
+  expect(published).toEqual(Array.from({ length: 20 }, (_, at) => `{"at":${at}}`))
+  await Effect.runPromise(Fiber.interrupt(feeding))
 })

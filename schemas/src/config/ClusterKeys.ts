@@ -98,8 +98,7 @@ export const clusterKeys = {
   "cluster.retained.removalsBytesMax": integer({
     fallback: 112 * 1024 * 1024,
     min: 1024 * 1024,
-    // Twice as many bytes of the shortest removals must fit into one `Map`, which has at most 2^24 entries.
-    max: 512 * 1024 * 1024,
+    max: 1024 * 1024 * 1024,
     unit: "bytes per tenant and shard group",
     doc: "Maximum memory for the removals of retained messages that are kept while a shard group is offline. A removal takes 80 bytes plus its topic. Further removals are refused. The limit is twice as high until a group that has returned has caught up."
   }),

@@ -70,8 +70,8 @@ export const rocketMqKeys = {
   "rocketmq.client.subscriptionsMax": integer({
     fallback: 10_000,
     min: 1,
-    max: 100_000,
-    doc: "Maximum number of subscriptions of one remoting client. A higher value raises the limits on the body of a heartbeat or a lock request in proportion."
+    max: 40_000,
+    doc: "Maximum number of subscriptions of one remoting client. A higher value raises the limits on the body of a heartbeat or a lock request in proportion, up to the 16 MiB of a frame."
   }),
   "rocketmq.client.producersMax": integer({
     fallback: 10_000,

@@ -119,8 +119,8 @@ const printed = (node: LocalNode, child: ChildProcess) => {
   }
 }
 
-/** How long the nodes may take to stop. */
-const stopTimeoutMs = 15_000
+/** How long the nodes may take to stop. It is 15 s more than the default of `cluster.stopTimeoutSeconds`. */
+const stopTimeoutMs = 60_000
 
 const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: LocalNodes) =>
   Effect.acquireRelease(

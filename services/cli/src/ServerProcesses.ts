@@ -43,6 +43,7 @@ const againMs = 1_000
 const startMsMax = 20_000
 /** How long they may take to stop, beyond the wait for their shard groups. */
 const stopMarginMs = 10_000
+const stopMsMin = 30_000
 
 /** Runs them until it is interrupted, or one of them cannot start. */
 export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effect<never, CliFailure> =>
@@ -80,7 +81,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
             Effect.suspend(() =>
               stopChildren(
                 Array.from(workers, ([index, worker]) => [`process ${index}`, worker.process]),
-                stopTimeoutMs + stopMarginMs
+                Math.max(stopMsMin, stopTimeoutMs + stopMarginMs)
               )
             )
           )

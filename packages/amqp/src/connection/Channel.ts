@@ -151,11 +151,12 @@ export class Channel {
     return this.sharedRoom > 0 && (consumer === undefined || this.rounds?.allows(consumer) !== false)
   }
 
-  /** For a consumer whose queue is elsewhere. Under the channel's prefetch it is resumed when that has room. */
+  /** For a consumer whose queue is elsewhere. At the channel's prefetch or its limit, the consumer is resumed when there is room. */
   creditLeft(consumer: ChannelConsumer): number {
-    if (this.prefetchShared === 0 || consumer.noAck) return Number.POSITIVE_INFINITY
-    if (this.sharedRoom <= 0) this.stalled.add(consumer)
-    return this.sharedRoom
+    if (consumer.noAck) return Number.POSITIVE_INFINITY
+    const room = Math.min(this.unackedMax - this.unacked.size, this.prefetchShared === 0 ? this.unackedMax : this.sharedRoom)
+    if (room <= 0) this.stalled.add(consumer)
+    return room
   }
 
   private get sharedRoom(): number {

@@ -11,7 +11,7 @@ import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/j
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
-import { forEachInSteps, nextTurn, Steps, slicesOf } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn, SharedSteps, Steps, slicesOf } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
@@ -316,7 +316,7 @@ export class ShardSet {
     removesEarly?: IsRemovedLater
   ): Promise<void> {
     const writes = new Writes()
-    const steps = new Steps()
+    const steps = new SharedSteps()
     try {
       for (const { bytes, isOwn, logged } of entries) {
         const index = entryIndex(bytes) || Number.POSITIVE_INFINITY

@@ -144,7 +144,9 @@ export class LiveDeliveries {
 
   private drop(): void {
     this.counters.broadcastDropped++
-    this.counters.reachedLimits.note("mqtt.broadcast.qos0BytesMax")
+    const { bytesMax, qos0BytesMax } = this.limits()
+    if (qos0BytesMax <= bytesMax / 2) this.counters.reachedLimits.note("mqtt.broadcast.qos0BytesMax")
+    else this.counters.reachedLimits.note("mqtt.broadcast.bytesMax")
   }
 
   private enqueue(given: Message, crowd: Crowd, isForAll: boolean): void {

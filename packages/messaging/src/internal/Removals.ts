@@ -2,10 +2,11 @@
  * When retained messages were removed. Without it, an older copy that a returning shard group sends would bring one back.
  *
  * Invariant: no removal is forgotten while an older copy may arrive. At a limit, clients' further removals are refused instead.
- * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused. See `makeRoom`.
+ * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused (see `makeRoom`), and a replay beyond its limit.
  * The shard keeps a tombstone for a day, so the removals that are still needed are written again before that. See `renew`.
  */
 import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { AgedMap } from "./AgedMap.js"
 
 export const tooManyRemovals = definiteError({
   reason: "full",
@@ -32,6 +33,8 @@ export class RemovalBudget {
   sizeBytes = 0
   /** A store may always have this much, so that other tenants cannot block all its removals. */
   storeBytesMin = mebibyte / 4
+  /** All stores renew their removals at the same time, so they share an allowance for each second. */
+  renewal = { second: 0, bytesLeft: renewalStepBytes }
 }
 
 /** A restart hands over all removals that are on disk. They are forgotten soon, and should not cause refusals. */
@@ -47,13 +50,16 @@ const stepBytes = 8 * mebibyte
 const entryBytes = 80
 /** A quarter of the time for which the shard keeps a tombstone. */
 const renewalMs = 6 * 3_600_000
-const renewalStepBytes = mebibyte / 4
+const renewalStepBytes = mebibyte / 2
 /** The time of a tombstone with such a key says when backdated removals were made. No message of `$SYS/` is stored, so it removes none. */
 const markerPrefix = "$SYS/backdated/"
 const markerGapMs = 1000
 
 export class Removals {
-  private readonly atMsByTopic = new Map<string, number>()
+  private readonly atMsByTopic = new AgedMap<string, number>()
+  /** The removals that a replay has forgotten at its limit, although an outage may need them. */
+  forgottenCount = 0
+  private isShared = false
   private sizeBytes = 0
   private budget = new RemovalBudget()
   private need: () => RemovalNeed = () => "none"
@@ -86,6 +92,7 @@ export class Removals {
   /** Counts the removals against the budget of the process, until the result is called. An outage needs none from before `neededSinceMs`. */
   share(budget: RemovalBudget, need: () => RemovalNeed, neededSinceMs = () => 0): () => void {
     this.moveTo(budget)
+    this.isShared = true
     this.need = need
     this.neededSinceMs = neededSinceMs
     return () => this.moveTo(new RemovalBudget())
@@ -108,7 +115,7 @@ export class Removals {
   add(topic: string, atMs: number): void {
     const newestMs = Math.max(atMs, this.atMs(topic) ?? atMs)
     this.forget(topic)
-    this.atMsByTopic.set(topic, newestMs)
+    this.atMsByTopic.append(topic, newestMs)
     this.atMsMin = Math.min(this.atMsMin, newestMs)
     this.count(entryBytes + topic.length)
     if (this.sizeBytes <= this.unneededBytesMax) return
@@ -117,6 +124,9 @@ export class Removals {
       this.forgetOutdated()
       this.cutToBytes = this.sizeBytes
     }
+    // No limit applied while the group that is now offline still had its quorum, so a replay can find any number of removals.
+    if (!this.isShared && this.sizeBytes > handoverFactor * this.storeBytesMax + 2 * stepBytes)
+      this.forgottenCount += this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
   /** Forgets the oldest removals of a store that is too large for itself or for the process, even if they are needed. */
@@ -147,7 +157,10 @@ export class Removals {
       this.unrenewed = this.entries()
       if (hasBackdated) this.writeTombstone(markerPrefix + nowMs, this.lastBackdatedAtMs)
     }
-    for (let bytes = 0; bytes < renewalStepBytes; ) {
+    const { budget } = this
+    const second = Math.floor(nowMs / 1000)
+    if (budget.renewal.second !== second) budget.renewal = { second, bytesLeft: renewalStepBytes }
+    while (budget.renewal.bytesLeft > 0) {
       const next = this.unrenewed.next()
       if (next.done === true) {
         this.unrenewed = undefined
@@ -155,7 +168,7 @@ export class Removals {
       }
       const [topic, atMs] = next.value
       if (hasBackdated || atMs >= sinceMs) this.writeTombstone(topic, atMs)
-      bytes += entryBytes + topic.length
+      budget.renewal.bytesLeft -= entryBytes + topic.length
     }
   }
 
@@ -200,7 +213,7 @@ export class Removals {
     const sinceMs = this.neededSinceMs()
     const wantedBytes = this.sizeBytes - stepBytes
     let atMsMin = Number.POSITIVE_INFINITY
-    for (const [topic, atMs] of this.atMsByTopic) {
+    for (const [topic, atMs] of this.entries()) {
       if (this.sizeBytes <= wantedBytes) return
       if (atMs < sinceMs) this.forget(topic)
       else atMsMin = Math.min(atMsMin, atMs)
@@ -208,11 +221,15 @@ export class Removals {
     this.atMsMin = atMsMin
   }
 
-  private shrinkTo(sizeBytes: number): void {
-    for (const oldest of this.atMsByTopic.keys()) {
-      if (this.sizeBytes <= sizeBytes) return
+  /** Returns the number of removals that it has forgotten. */
+  private shrinkTo(sizeBytes: number): number {
+    let count = 0
+    for (const [oldest] of this.entries()) {
+      if (this.sizeBytes <= sizeBytes) break
       this.forget(oldest)
+      count++
     }
+    return count
   }
 
   private count(bytes: number): void {

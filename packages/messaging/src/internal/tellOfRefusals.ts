@@ -15,6 +15,15 @@ const tellOfRetained = ({ retained, tenant }: TenantSpace): Effect.Effect<void> 
     )
   })
 
+const tellOfRemovals = ({ retained: { removals }, tenant }: TenantSpace): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    if (removals === undefined || removals.forgottenCount === 0) return Effect.void
+    const count = removals.forgottenCount
+    removals.forgottenCount = 0
+    const text = "the oldest removals of retained messages were forgotten at the start: see cluster.retained.removalsBytesMax"
+    return Effect.annotateLogs(Effect.logWarning(text), { tenant, count })
+  })
+
 const tellOfBuffers = ({ counters, tenant, time }: TenantSpace): Effect.Effect<void> =>
   Effect.suspend(() =>
     Effect.forEach(
@@ -26,4 +35,4 @@ const tellOfBuffers = ({ counters, tenant, time }: TenantSpace): Effect.Effect<v
   )
 
 export const tellOfRefusals = (space: TenantSpace): Effect.Effect<void> =>
-  Effect.zipRight(tellOfRetained(space), tellOfBuffers(space))
+  Effect.all([tellOfRetained(space), tellOfRemovals(space), tellOfBuffers(space)], { discard: true })

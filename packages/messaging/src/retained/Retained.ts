@@ -363,7 +363,7 @@ export class Retained {
   /** Removes what has expired, a part of them at a time. */
   sweep(): number {
     this.removals?.trim()
-    this.removals?.renew(this.time.nowMs())
+    if (!this.table.isRetrying) this.removals?.renew(this.time.nowMs())
     // An expired message is not served, and takes the place of its removal until there is room for that.
     if (this.expiringCount === 0 || this.removals?.isFull === true) return 0
     const nowMs = this.time.nowMs()

@@ -9,7 +9,7 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
-import type { PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
@@ -141,11 +141,13 @@ export class RunningRule {
       const recordId = place && `${this.job.settings.run}/${place}/${letter.value === undefined ? "" : crc32c(letter.value)}`
       return this.act(frame, evaluated, { letter, source, recordId, chain, isAccepted: true, isAbandoned })
     }
-    const consume = (queue: string) =>
-      consumeQueue(this.job, queue, 256, async ({ content: { headers, payload }, exchange, routingKey }) => {
+    const consume = (queue: string) => {
+      const takeDelivery = async ({ content: { headers, payload }, exchange, routingKey }: QueueDelivery) => {
         const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: agreedNowMs() }
         await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`)
-      })
+      }
+      return consumeQueue(this.job, queue, 256, takeDelivery, () => this.isCongested())
+    }
     return {
       sink: {
         recordsMax: 1000,

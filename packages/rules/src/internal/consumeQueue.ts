@@ -1,5 +1,6 @@
 /**
  * Consumes a queue of this broker until something fails. A message is acknowledged once `take` has it; all others return to the queue.
+ * While the taker is congested, the next message waits for those that are under way. A failure there would return all of them, again and again.
  */
 import type { QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
@@ -10,7 +11,8 @@ export const consumeQueue = (
   job: Job,
   queue: string,
   prefetch: number,
-  take: (delivery: QueueDelivery) => Promise<void>
+  take: (delivery: QueueDelivery) => Promise<void>,
+  isCongested: () => boolean = () => false
 ): Effect.Effect<never, Outage> =>
   Effect.async<never, Outage>((resume) => {
     const { exchanges } = job.host.publisher
@@ -27,13 +29,27 @@ export const consumeQueue = (
     }
     const refusal = job.refusalOfQueue(queue)
     if (refusal !== undefined || exchanges === undefined) return failed(new Outage(refusal ?? "AMQP does not run on this node"))
+    const waiting: Array<QueueDelivery> = []
+    let takingCount = 0
+    const takeWaiting = (): void => {
+      while (!isOver && waiting.length > 0 && (takingCount === 0 || !isCongested())) {
+        const delivery = waiting.shift() as QueueDelivery
+        const refusal = job.refusalOfQueue(queue)
+        takingCount++
+        const taken = refusal === undefined ? take(delivery) : Promise.reject(refusal)
+        taken.then(() => {
+          takingCount--
+          delivery.acknowledge()
+          takeWaiting()
+        }, failed)
+      }
+    }
     cancel = exchanges.consume(job.tenant, queue, {
       prefetch,
       ended: failed,
       deliver: (delivery) => {
-        const refusal = job.refusalOfQueue(queue)
-        const taken = refusal === undefined ? take(delivery) : Promise.reject(refusal)
-        taken.then(() => delivery.acknowledge(), failed)
+        waiting.push(delivery)
+        takeWaiting()
       }
     })
     return Effect.sync(stop)

@@ -23,6 +23,8 @@ const syncBytesMax = 32 * 1024 * 1024
 /** A short tail costs little but the wait for its sync, and there may be thousands: several wait together. */
 const shortTailBytesMax = 1024 * 1024
 const shortTailsAtOnce = 8
+/** The tails that are flushed together are indexed in one turn, so they have at most one chunk of batches in total. */
+const shortTailBatchesMax = chunkBatchesMax / shortTailsAtOnce
 
 /** How long a checkpoint waits for a journal to be trimmed, which saves writing its entries a second time. */
 const trimWaitMs = 25
@@ -54,7 +56,7 @@ export class WriteBehind {
     const journalEnds = new Map<FileShard, number>()
     for (const shard of shards) {
       if (shard.options.syncsAlone === true) journalEnds.set(shard, shard.committed)
-      else (shard.tail.sizeBytes <= shortTailBytesMax ? short : long).push(shard)
+      else (shard.tail.sizeBytes <= shortTailBytesMax && shard.tail.count <= shortTailBatchesMax ? short : long).push(shard)
     }
     await this.#flushEach(short, shortTailsAtOnce)
     await this.#flushEach(long, 1)
