@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { unreadKeys } from "./unreadKeys.js"
 
-const sliceLength = 1000
+const sliceLength = 250
 
 /** `unread`: see `unreadKeys`. */
 export const readDefinitions = (file: unknown) =>

@@ -16,6 +16,8 @@ import type { SegmentTables } from "./SegmentTables.js"
 import { SegmentGrowth, type SegmentWriter } from "./SegmentWriter.js"
 
 const chunkBytes = 4 * 1024 * 1024
+/** A chunk is indexed in one turn when it is written, and read in one turn by the next compaction. */
+const chunkBatchesMax = 4096
 
 export interface CompactionOptions {
   readonly segmentBytes: number
@@ -154,7 +156,7 @@ export class Compaction {
         if (kept === undefined) return
         run.push(runMemory.copy(kept))
         runBytes += kept.length
-        if (runBytes >= chunkBytes) await flush()
+        if (runBytes >= chunkBytes || run.length >= chunkBatchesMax) await flush()
       })
       await flush()
       await finish()
