@@ -311,4 +311,14 @@ describe("long work of the file engine", () => {
     expect((await fileLog.tables.get(segments[0])).chunks.map(({ endOffset }) => endOffset)).toEqual([8192, 9000])
     await close()
   })
+
+  it("compacts very many small batches in several chunks", async () => {
+    const settings = { ...options, compactSegmentBytes: 2 ** 20 }
+    const { close, fileLog } = await startBare(new SimulatedDisk(seeded(1)), settings)
+    const shard = fileLog.open({ tenant: "default", topic: "small", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+    await Promise.all(Array.from({ length: 5001 }, (_, at) => append(shard, [{ key: `k${at % 5000}`, value: "v" }])))
+    await fileLog.clean("all")
+    expect((await fileLog.tables.get(shard.segments[0])).chunks.map(({ endOffset }) => endOffset)).toEqual([4097, 5001])
+    await close()
+  })
 })
