@@ -98,7 +98,8 @@ describe("deliveries that wait for an acknowledgement", () => {
 })
 
 it("a consumer of a queue in another shard group gets no credit beyond amqp.unacknowledgedMax", () => {
-  const connection = { context: { options: { unacknowledgedMax: 2 } }, isFull: () => false }
+  const log = vi.fn()
+  const connection = { context: { log, options: { unacknowledgedMax: 2 } }, isFull: () => false, output: {} }
   const channel = new Channel(connection as never, 1, {} as never, {} as never)
   const consumer = { noAck: false, isConsumer: true, subscription: { resume: vi.fn() } } as unknown as ChannelConsumer
   const credits = [1, 2].map((tag) => {
@@ -106,6 +107,7 @@ it("a consumer of a queue in another shard group gets no credit beyond amqp.unac
     return channel.creditLeft(consumer)
   })
   expect(credits).toEqual([1, 0])
+  expect(log.mock.calls).toEqual([["info", expect.stringContaining("see amqp.unacknowledgedMax"), {}]])
   channel.unacked.takeUpTo(1, () => {})
   channel.resumeConsumers()
   expect(consumer.subscription?.resume).toHaveBeenCalledOnce()

@@ -4,7 +4,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { RemovalBudget, type RemovalLimits, type RemovalNeed, type Removals } from "../src/internal/Removals.js"
+import { RemovalBudget, type RemovalLimits, type RemovalNeed, Removals } from "../src/internal/Removals.js"
 import { Message } from "../src/Message.js"
 import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
@@ -195,4 +195,28 @@ it("the stores of a process share one allowance for renewals, and a store whose 
   expect(sweep()).toEqual([0, 8, 0])
   time.advance(2000)
   expect(sweep()).toEqual([8, 0, 0])
+})
+
+it("a renewal ends although the same topics are removed again and again", () => {
+  const written = vi.fn()
+  const removals = new Removals(() => ({}), written)
+  removals.share(new RemovalBudget(), () => "handover")
+  for (let step = 0; step < 10; step++) {
+    for (let at = 0; at < 16; at++) removals.add(String(at).padEnd(65_535, "x"), 1)
+    removals.renew(step === 0 ? 0 : 7 * hourMs + step * 2000)
+  }
+  expect(written).toHaveBeenCalledTimes(16)
+})
+
+it("the search for outdated removals goes in steps", () => {
+  const removals = new Removals(() => ({ removalsBytesMax: 1 }), vi.fn())
+  const sinceMs = () => 10
+  removals.share(new RemovalBudget(), () => "outage", sinceMs)
+  for (let at = 0; at < 160_000; at++) removals.add(String(at), 10)
+  removals.add("outdated", 1)
+  const found = [1, 2].map(() => {
+    removals.trim()
+    return removals.atMs("outdated")
+  })
+  expect(found).toEqual([1, undefined])
 })

@@ -82,7 +82,7 @@ it("events beyond limits.rules.eventBytesMax are skipped, and the rule's errors 
   expect([job.tally.skipped, job.note.mock.calls]).toEqual([2, [[expect.stringContaining("see limits.rules.eventBytesMax")]]])
 })
 
-it("the backlog of a queue waits for room, and no message of it is published twice", async () => {
+it.each([1, 3])("the backlogs of %i queues wait for room, and no message is published twice", async (queueCount) => {
   const acknowledged: Array<number> = []
   const published: Array<string> = []
   const consume = (_tenant: string, _queue: string, { deliver }: QueueConsumer) => {
@@ -93,7 +93,7 @@ it("the backlog of a queue waits for room, and no message of it is published twi
     return () => {}
   }
   const job = {
-    host: { ...hostWith(1024), publisher: { exchanges: { consume } } },
+    host: { ...hostWith(1), publisher: { exchanges: { consume } } },
     settings: { run: "a" },
     tally: new Tally(),
     environment: {},
@@ -103,8 +103,8 @@ it("the backlog of a queue waits for room, and no message of it is published twi
   } as unknown as Job
   const actions = [{ to: "topic", topic: "out" }] as const
   const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
-  const feeding = Effect.runFork(rule.connector(["in"], () => false).feed?.(() => {}) ?? Effect.void)
-  await vi.waitUntil(() => acknowledged.length === 20 || feeding.unsafePoll() !== null)
-  expect(published).toEqual(Array.from({ length: 20 }, (_, at) => `{"at":${at}}`))
+  const feeding = Effect.runFork(rule.connector(Array(queueCount).fill("in"), () => false).feed?.(() => {}) ?? Effect.void)
+  await vi.waitUntil(() => acknowledged.length === 20 * queueCount || feeding.unsafePoll() !== null)
+  expect(published).toEqual(Array.from({ length: 20 * queueCount }, (_, at) => `{"at":${Math.floor(at / queueCount)}}`))
   await Effect.runPromise(Fiber.interrupt(feeding))
 })

@@ -142,11 +142,7 @@ export class Channel {
 
   /** The channel's prefetch does not hold back consumers that acknowledge nothing. */
   hasRoom(consumer?: ChannelConsumer): boolean {
-    if (this.connection.isFull()) return false
-    if (this.unacked.size >= this.unackedMax) {
-      this.connection.context.log("info", tooManyUnacknowledged, { address: this.connection.output.remoteAddress })
-      return false
-    }
+    if (this.connection.isFull() || this.roomForUnacked() <= 0) return false
     if (this.prefetchShared === 0 || consumer?.noAck === true) return true
     return this.sharedRoom > 0 && (consumer === undefined || this.rounds?.allows(consumer) !== false)
   }
@@ -154,8 +150,15 @@ export class Channel {
   /** For a consumer whose queue is elsewhere. At the channel's prefetch or its limit, the consumer is resumed when there is room. */
   creditLeft(consumer: ChannelConsumer): number {
     if (consumer.noAck) return Number.POSITIVE_INFINITY
-    const room = Math.min(this.unackedMax - this.unacked.size, this.prefetchShared === 0 ? this.unackedMax : this.sharedRoom)
+    const room = Math.min(this.roomForUnacked(), this.prefetchShared === 0 ? this.unackedMax : this.sharedRoom)
     if (room <= 0) this.stalled.add(consumer)
+    return room
+  }
+
+  /** Logs the limit if it is reached. */
+  private roomForUnacked(): number {
+    const room = this.unackedMax - this.unacked.size
+    if (room <= 0) this.connection.context.log("info", tooManyUnacknowledged, { address: this.connection.output.remoteAddress })
     return room
   }
 

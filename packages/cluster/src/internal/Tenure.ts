@@ -106,6 +106,7 @@ export class Tenure {
       groupId: group.groupId,
       // The metrics read the progress often, and do not need this sum over all shards.
       get sizeBytes() {
+        if (replica.shards.openings.hasUnopened) return undefined
         let bytes = 0
         for (const { shard } of replica.shards.held.values()) bytes += shard?.sizeBytes() ?? 0
         return bytes

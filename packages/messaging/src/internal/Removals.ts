@@ -46,6 +46,8 @@ const usualBytesMax = 16 * mebibyte
 const usualBudgetBytesMax = 64 * mebibyte
 /** Many are forgotten at once, because a map is slow to find its first entry behind deleted ones. */
 const stepBytes = 8 * mebibyte
+/** This is more than the entries in `stepBytes`, so the search keeps up with a replay. */
+const searchVisitsMax = 150_000
 /** Of an entry, beside its topic. */
 const entryBytes = 80
 /** A quarter of the time for which the shard keeps a tombstone. */
@@ -72,6 +74,10 @@ export class Removals {
   /** Every needed removal has been written since this time, or is in `unrenewed`. */
   private renewedAtMs: number | undefined
   private unrenewed: Iterator<readonly [topic: string, atMs: number]> | undefined
+  /** A renewal ends after the size that it began with, because later removals have new tombstones. */
+  private unrenewedBytes = 0
+  /** The search for outdated removals that is under way, with the oldest time that it has kept. */
+  private search: { readonly entries: Iterator<readonly [topic: string, atMs: number]>; atMsMin: number } | undefined
 
   constructor(
     private readonly limits: () => RemovalLimits,
@@ -145,7 +151,7 @@ export class Removals {
   /** Takes one step in writing the needed removals again, if that is due. After a restart, the age of the outage decides. */
   renew(nowMs: number): void {
     if (this.need() === "none") {
-      this.renewedAtMs = this.unrenewed = undefined
+      this.renewedAtMs = this.unrenewed = this.search = undefined
       return
     }
     const sinceMs = this.neededSinceMs()
@@ -155,6 +161,7 @@ export class Removals {
       if (Math.abs(nowMs - this.renewedAtMs) < renewalMs) return
       this.renewedAtMs = nowMs
       this.unrenewed = this.entries()
+      this.unrenewedBytes = this.sizeBytes
       if (hasBackdated) this.writeTombstone(markerPrefix + nowMs, this.lastBackdatedAtMs)
     }
     const { budget } = this
@@ -162,13 +169,14 @@ export class Removals {
     if (budget.renewal.second !== second) budget.renewal = { second, bytesLeft: renewalStepBytes }
     while (budget.renewal.bytesLeft > 0) {
       const next = this.unrenewed.next()
-      if (next.done === true) {
+      if (next.done === true || this.unrenewedBytes <= 0) {
         this.unrenewed = undefined
         return
       }
       const [topic, atMs] = next.value
       if (hasBackdated || atMs >= sinceMs) this.writeTombstone(topic, atMs)
       budget.renewal.bytesLeft -= entryBytes + topic.length
+      this.unrenewedBytes -= entryBytes + topic.length
     }
   }
 
@@ -212,13 +220,18 @@ export class Removals {
   private forgetOutdated(): void {
     const sinceMs = this.neededSinceMs()
     const wantedBytes = this.sizeBytes - stepBytes
-    let atMsMin = Number.POSITIVE_INFINITY
-    for (const [topic, atMs] of this.entries()) {
-      if (this.sizeBytes <= wantedBytes) return
+    const search = (this.search ??= { entries: this.entries(), atMsMin: Number.POSITIVE_INFINITY })
+    for (let visits = 0; visits < searchVisitsMax && this.sizeBytes > wantedBytes; visits++) {
+      const next = search.entries.next()
+      if (next.done === true) {
+        this.atMsMin = search.atMsMin
+        this.search = undefined
+        return
+      }
+      const [topic, atMs] = next.value
       if (atMs < sinceMs) this.forget(topic)
-      else atMsMin = Math.min(atMsMin, atMs)
+      else search.atMsMin = Math.min(search.atMsMin, atMs)
     }
-    this.atMsMin = atMsMin
   }
 
   /** Returns the number of removals that it has forgotten. */

@@ -22,6 +22,7 @@ import type { Fields } from "../core/Values.js"
 import { attempt, type Connector, fieldsOf, type Letter, Outage } from "./Connector.js"
 import { consumeQueue } from "./consumeQueue.js"
 import type { Job } from "./Job.js"
+import { OutputRoom } from "./OutputRoom.js"
 import { runJq } from "./jq/runJq.js"
 
 /** What is known of a message once the rule has something to do with it. */
@@ -34,6 +35,8 @@ export interface Origin {
   readonly chain: Chain
   /** It is stored, and nobody can be refused any more. */
   readonly isAccepted: boolean
+  /** Its source limits how many messages are under way, so it waits for room. A refusal would make the source repeat the others too. */
+  readonly waitsForRoom?: boolean
   /** The node has stopped reading there: nobody waits. */
   isAbandoned(): boolean
 }
@@ -56,7 +59,7 @@ const notEvaluated = "the SQL or a template failed on a message"
 const notAccepted = "the destination rejected an output"
 
 export class RunningRule {
-  private waitingBytes = 0
+  private readonly room = new OutputRoom(() => this.job.host.currentSettings()[outputSetting])
   /** Messages pass through jq in their order. */
   private jqTurn: Promise<unknown> = Promise.resolve()
 
@@ -65,12 +68,8 @@ export class RunningRule {
     readonly compiled: CompiledRule
   ) {}
 
-  private get waitingBytesMax(): number {
-    return this.job.host.currentSettings()[outputSetting]
-  }
-
   isCongested(): boolean {
-    return this.waitingBytes > this.waitingBytesMax / 4
+    return this.room.isCongested
   }
 
   /** undefined: there is nothing more to do. */
@@ -95,28 +94,33 @@ export class RunningRule {
     const outgoing = typeof rendered === "string" ? [] : rendered
     const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
     const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
-    if (this.waitingBytes > this.waitingBytesMax)
-      throw new Outage(`too many outputs wait for their destinations: see ${outputSetting}`)
-    this.waitingBytes += bytes
+    if (!this.room.tryTake(bytes)) await this.awaitRoom(bytes, origin, "too many outputs wait for their destinations")
     try {
       const refusals =
         typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
       const refusal = refusals.find((one) => one !== undefined)
       if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
     } finally {
-      this.waitingBytes -= bytes
+      this.room.giveBack(bytes)
     }
+  }
+
+  private async awaitRoom(bytes: number, origin: Origin, cause: string): Promise<void> {
+    if (origin.waitsForRoom !== true) throw new Outage(`${cause}: see ${outputSetting}`)
+    await this.room.takeLater(bytes)
+    if (!this.job.isStopped && !origin.isAbandoned()) return
+    this.room.giveBack(bytes)
+    throw new Outage("the rule has stopped")
   }
 
   private async actAfterJq(frame: Frame, origin: Origin): Promise<void> {
     const { compiled, job } = this
-    if (this.waitingBytes > this.waitingBytesMax) throw new Outage(`too many messages wait for jq: see ${outputSetting}`)
     const bytes = (origin.letter.value?.length ?? 0) + jqOverheadBytes
+    if (!this.room.tryTake(bytes)) await this.awaitRoom(bytes, origin, "too many messages wait for jq")
     const run = (call: JqCall) =>
       job.isStopped || origin.isAbandoned() ? Promise.reject(new Outage("the rule has stopped")) : runJq(job.tenant, call)
     const turn = this.jqTurn.then(() => evaluateWithJq(frame, run, (round) => compiled.query.run(round)))
     this.jqTurn = turn.catch(() => undefined)
-    this.waitingBytes += bytes
     let evaluated: Evaluated
     try {
       evaluated = await turn
@@ -124,7 +128,7 @@ export class RunningRule {
       if (error instanceof Outage) throw error
       evaluated = messageOf(error)
     } finally {
-      this.waitingBytes -= bytes
+      this.room.giveBack(bytes)
     }
     if (evaluated.length === 0) job.tally.filtered++
     else await this.act(frame, evaluated, origin)
@@ -139,7 +143,7 @@ export class RunningRule {
       if (evaluated === undefined) return undefined
       const chain = this.job.chainOf(input.header(chainHeader), letter.value)
       const recordId = place && `${this.job.settings.run}/${place}/${letter.value === undefined ? "" : crc32c(letter.value)}`
-      return this.act(frame, evaluated, { letter, source, recordId, chain, isAccepted: true, isAbandoned })
+      return this.act(frame, evaluated, { letter, source, recordId, chain, isAccepted: true, waitsForRoom: true, isAbandoned })
     }
     const consume = (queue: string) => {
       const takeDelivery = async ({ content: { headers, payload }, exchange, routingKey }: QueueDelivery) => {

@@ -1,6 +1,6 @@
 /**
  * Consumes a queue of this broker until something fails. A message is acknowledged once `take` has it; all others return to the queue.
- * While the taker is congested, the next message waits for those that are under way. A failure there would return all of them, again and again.
+ * While the taker is congested, the next message waits for those that are under way.
  */
 import type { QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
