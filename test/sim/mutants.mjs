@@ -461,7 +461,7 @@ export const mutants = {
     path: "packages/eventsource/src/DestinationSources.ts",
     find: "return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)",
     replace: "return false",
-    seed: 2
+    seed: 1
   },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
