@@ -52,7 +52,8 @@ export class RetainedSearches {
     private readonly onResult: (name: string) => void,
     private readonly resultBytesMax = 64 * 1024 * 1024
   ) {
-    this.slices = makeSlices(time, 10_000)
+    // The first turn of a search is limited only by this count, and all shard groups of a node begin a search in the same turn.
+    this.slices = makeSlices(time, 2000)
   }
 
   has(name: string): boolean {
