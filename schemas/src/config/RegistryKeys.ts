@@ -18,7 +18,7 @@ export const registryKeys = {
     min: 1,
     max: 2 ** 32,
     unit: "bytes",
-    doc: "Maximum size of the invalid messages that wait on one node to be stored in dead-letter topics. Beyond it, publishers are told that their message was not stored."
+    doc: "Maximum size of the invalid messages that wait on one node to be stored in dead-letter topics. At this limit, further invalid messages are refused with an error."
   }),
   "registry.https.port": port({
     fallback: 8481,

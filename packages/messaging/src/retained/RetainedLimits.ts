@@ -3,7 +3,7 @@
  */
 export interface RetainedLimits {
   readonly messagesMax: number
-  /** Of all of them, topics and properties included. */
+  /** The total size of the messages, including their topics and properties. */
   readonly bytesMax: number
   readonly payloadBytesMax: number
   /** Whether `bytesMax` also counts the memory that it takes to keep and index each message. Default false. */

@@ -18,7 +18,7 @@ const deadLetterIdOf = ({ destination }: MessageSource, { sourceId }: MessageVie
 export class DeadLetters {
   /** Set while the node can publish. */
   publisher: BrokerPublisherService | undefined
-  /** Past it, publishers are told that their message was not stored. */
+  /** At this size of the waiting messages, further ones are refused with an error. */
   waitingBytesMax = (): number => 64 * 1024 * 1024
   private waitingBytes = 0
 
