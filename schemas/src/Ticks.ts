@@ -6,6 +6,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
+import { inTurnWithRoom, turnMsMax } from "./internal/inTurnWithRoom.js"
+
+export { inTurnWithRoom }
 
 /** A timer may fire slightly before its tick, and must not then fire again for the same tick. */
 const gapShareMin = 0.2
@@ -83,11 +86,14 @@ export const repeatEvery =
   <E, R>(task: Effect.Effect<unknown, E, R>): Effect.Effect<never, E, R> =>
     Effect.forever(Effect.zipRight(task, Effect.sleep(pauseMs)))
 
-/** Lets the event loop turn, so that sockets and timers are served between the steps of long work. `Effect.yieldNow` lets only other fibers run. */
-export const nextTurn: Effect.Effect<void> = Effect.async((resume) => {
-  const turn = setImmediate(() => resume(Effect.void))
-  return Effect.sync(() => clearImmediate(turn))
-})
+/**
+ * Lets the event loop turn, so that sockets and timers are served between the steps of long work. It waits for further turns while other
+ * long work fills them. `Effect.yieldNow` lets only other fibers run.
+ */
+export const nextTurn: Effect.Effect<void> = Effect.async((resume) => inTurnWithRoom(() => resume(Effect.void)))
+
+/** The same as a promise. */
+export const untilNextTurn = (): Promise<void> => new Promise((resolve) => inTurnWithRoom(resolve))
 
 /** Makes a wait that lets one fiber pass in each turn of the event loop, for work that cannot be divided. A lone fiber does not wait. */
 export const makeOnePerTurn = (): Effect.Effect<void> => {
@@ -128,8 +134,6 @@ export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Eff
 
 const stepMsMax = 10
 const stepMsMin = 1
-/** The jobs that continue in one turn share this time. A node that starts runs the same job for each of its shard groups. */
-const turnMsMax = 20
 
 const shortTurnTriesMax = 8
 
@@ -142,7 +146,7 @@ export const untilShortTurn = async (): Promise<void> => {
   }
 }
 
-/** The jobs that wait for the same turn of the event loop. */
+/** The jobs that wait for the same turn of the event loop, and divide its time. */
 let waiting: { count: number } | undefined
 
 /** Registers a job that pauses now. The result is called when the job continues, and returns the time until which its step may run. */
@@ -225,7 +229,7 @@ export class Steps {
   /** Calls back after a turn of the event loop. */
   resume(task: () => void): void {
     const endPause = beginPause()
-    setImmediate(() => {
+    inTurnWithRoom(() => {
       this.untilMs = endPause()
       task()
     })

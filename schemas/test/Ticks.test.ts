@@ -6,6 +6,7 @@ import { sortInSteps } from "../src/sortInSteps.js"
 import {
   finishAtOnce,
   finishInSteps,
+  inTurnWithRoom,
   makeOnePerTurn,
   makeRatePause,
   msUntilTick,
@@ -109,6 +110,48 @@ it("shares the time of a turn among the jobs that continue in it", async () => {
   await jobs
   clock.mockRestore()
   expect(Math.max(...turnsMs)).toBe(20)
+})
+
+it("puts off the steps that do not fit into a turn, and lets all jobs advance alike", async () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+  const stepCounts = [0, 0, 0, 0, 0, 0, 0]
+  let isOver = false
+  const step = (job: number) => () => {
+    if (isOver) return
+    nowMs += 15
+    stepCounts[job]++
+    inTurnWithRoom(step(job))
+  }
+  for (const job of stepCounts.keys()) inTurnWithRoom(step(job))
+  const turnsMs: Array<number> = []
+  for (let fromMs = nowMs; nowMs < 70 * 15; fromMs = nowMs) {
+    await new Promise((resolve) => setImmediate(resolve))
+    turnsMs.push(nowMs - fromMs)
+  }
+  isOver = true
+  clock.mockRestore()
+  expect([Math.min(...turnsMs) > 0, Math.max(...turnsMs)]).toEqual([true, 30])
+  expect(Math.max(...stepCounts) - Math.min(...stepCounts)).toBeLessThanOrEqual(1)
+})
+
+it("goes on with other steps if a step's callback never runs, as after the end of a simulated process", async () => {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
+  let isAlive = true
+  const schedule = (task: () => void) => void (isAlive && setImmediate(task))
+  const hasContinued = new Promise<void>((resolve) =>
+    inTurnWithRoom(() => {
+      nowMs += 50
+      isAlive = false
+      inTurnWithRoom(resolve)
+    })
+  )
+  const lostStep = vi.fn()
+  inTurnWithRoom(lostStep, schedule)
+  await hasContinued
+  clock.mockRestore()
+  expect(lostStep).not.toHaveBeenCalled()
 })
 
 it("shares the first step among the shared jobs that begin in one turn", async () => {

@@ -2,9 +2,9 @@
  * Makes `Slices` that share the time of a turn with all other long jobs of the process. Every tenant and shard group has its own `Slices`,
  * so a limit of steps for each would not limit the turn.
  */
-import { shareNextTurn } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom, shareNextTurn } from "@effectmq/schemas/Ticks"
 import { Slices } from "./core/Slices.js"
 import type { Time } from "./Time.js"
 
 export const makeSlices = (time: Pick<Time, "afterTick">, stepsPerTurn?: number): Slices =>
-  new Slices((task) => time.afterTick(task), stepsPerTurn, shareNextTurn)
+  new Slices((step) => inTurnWithRoom(step, (task) => time.afterTick(task)), stepsPerTurn, shareNextTurn)

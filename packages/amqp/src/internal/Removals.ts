@@ -7,7 +7,7 @@
  * - If a deleted tenant has very many transient exchanges or bindings, those exchanges are abandoned at once, and their names are reserved. Until
  *   the steps have ended, no object takes its bindings with it, because thousands of durable objects may be removed in one turn.
  */
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
@@ -143,7 +143,7 @@ export class Removals {
   }
 
   private schedule(): void {
-    if (!this.isScheduled) setImmediate(() => this.step())
+    if (!this.isScheduled) inTurnWithRoom(() => this.step())
     this.isScheduled = true
   }
 

@@ -6,9 +6,10 @@
  *   rest. `dispatched(source)` is one past the last offset that was told.
  * - Nothing at or past the lowest offset that a holder needs is trimmed.
  */
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/replayShard"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Slices } from "../core/Slices.js"
 import { makeSlices } from "../makeSlices.js"
@@ -72,6 +73,11 @@ export interface FoundOrigin {
 }
 
 const retryMs = 1000
+/** Decoding a larger piece takes milliseconds. The reads of many shard groups can end in the same turn. */
+const shortPieceBytesMax = 32 * 1024
+
+const waitIfLong = ({ batches }: ReadResult): Effect.Effect<void> =>
+  batches.reduce((bytes, { length }) => bytes + length, 0) > shortPieceBytesMax ? nextTurn : Effect.void
 
 export class MessageLog {
   private readonly sources: ReadonlyArray<LogSource>
@@ -205,6 +211,7 @@ export class MessageLog {
       const start = Math.max(from, shard.startOffset())
       const options = isSearched ? { bytesMax, keyFilter: (key: Uint8Array) => wants(keyToTopic(key)) } : { bytesMax }
       return shard.read(start, options).pipe(
+        Effect.tap(waitIfLong),
         Effect.andThen(({ batches, nextOffset }) => {
           const entries: Array<LogEntry> = []
           for (const batch of batches) {

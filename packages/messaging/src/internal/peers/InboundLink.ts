@@ -3,7 +3,7 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { Fifo } from "@effectmq/queues/core/Fifo"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom, runInSteps } from "@effectmq/schemas/Ticks"
 import { forwardTenant, isForwardFrame } from "./ForwardFrame.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerGroups } from "./PeerGroups.js"
@@ -159,10 +159,11 @@ export class InboundLink implements NodeLinkHandler {
 
   private pause(): void {
     this.isPaused = true
-    this.peers.afterTick(() => {
+    const resume = () => {
       this.isPaused = false
       this.onDrain()
-    })
+    }
+    inTurnWithRoom(resume, (task) => this.peers.afterTick(task))
   }
 
   /** At the end of a tick, tells the other group what it need not keep any more. */

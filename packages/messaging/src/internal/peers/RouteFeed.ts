@@ -9,7 +9,7 @@ export interface RouteCarrier {
   sendAll(words: Iterator<PeerMessage>): void
 }
 
-const changesPerMessage = 2_000
+const changesPerMessage = 500
 
 /** All routes of a group up to the change with this number. */
 export function* wholeTable(

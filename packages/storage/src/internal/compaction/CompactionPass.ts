@@ -15,6 +15,7 @@
  *   They stay for a day after they were emptied. That time is the broker's and is stored in the header, so it holds for any timestamps.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
+import { untilNextTurn } from "@effectmq/schemas/Ticks"
 import { createHash } from "node:crypto"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
@@ -303,7 +304,7 @@ export class CompactionPass {
 
   private nextTurn(): Promise<void> {
     this.work = 0
-    return new Promise((resolve) => setImmediate(resolve))
+    return untilNextTurn()
   }
 
   /** False where the records cannot be read. */

@@ -2,9 +2,9 @@
  * The keys of a chunk, batch by batch. A reader's filter is asked only about the batches that its read gets to, and about each key once: a
  * chunk may hold tens of thousands of keys.
  */
+import { untilNextTurn } from "@effectmq/schemas/Ticks"
 import type { KeyFilter } from "../BatchTail.js"
-import { keysPerTurn, nextTurn } from "./KeyTurns.js"
-import type { ChunkBatch, ChunkDetails } from "./SegmentIndex.js"
+import { type ChunkBatch, type ChunkDetails, keysPerTurn } from "./SegmentIndex.js"
 
 const verdict = { unknown: 0, passes: 1, fails: 2 } as const
 
@@ -33,6 +33,7 @@ export const matchingBatches = async (
   filter: KeyFilter
 ): Promise<Array<ChunkBatch>> => {
   const { batches, keys } = details
+  if (keys.length > keysPerTurn) await untilNextTurn()
   const keysOf = keysOfBatches(details)
   const verdicts = new Uint8Array(keys.length)
   let seen = 0
@@ -49,7 +50,7 @@ export const matchingBatches = async (
     if (matching.length > 0 && bytes + batch.sizeBytes > bytesMax) break
     if (seen >= keysPerTurn) {
       seen = 0
-      await nextTurn()
+      await untilNextTurn()
     }
     if (keysOf[ordinal]?.some(passes) === false) continue
     matching.push(batch)

@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
+import { untilNextTurn } from "@effectmq/schemas/Ticks"
 import { withChecked } from "../../CheckedBatch.js"
 import type { Reserve } from "../../DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
@@ -27,6 +28,9 @@ import type { SegmentReader } from "./SegmentReader.js"
 import { toReadError, toStorageError } from "./StorageFailure.js"
 import type { FrameKind } from "./WalFrame.js"
 import { frameKind } from "./WalFrame.js"
+
+/** A search for keys in a longer tail can take milliseconds, so it waits for a turn with room. */
+const shortSearchBytesMax = 64 * 1024
 
 /** An entry of the write-ahead log and whom to tell. */
 export class LogEntry {
@@ -185,6 +189,11 @@ export class FileShard extends BaseShard implements Shard {
   /** Goes through segments, then the tail, until there is something or nothing is left. */
   async #read(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
     let offset = fromOffset
+    if (offset >= this.stored && this.tail.sizeBytes > shortSearchBytesMax) {
+      await untilNextTurn()
+      const refusal = this.readRefusal(offset)
+      if (refusal !== undefined) throw refusal
+    }
     for (;;) {
       if (offset >= this.committed) return { batches: [], nextOffset: offset }
       const segment = this.segments[this.segmentIndexOf(offset)]
@@ -205,7 +214,7 @@ export class FileShard extends BaseShard implements Shard {
       }
       if (result.batches.length > 0) return result
       offset = result.nextOffset
-      await new Promise<void>((resolve) => setImmediate(resolve))
+      await untilNextTurn()
     }
   }
 

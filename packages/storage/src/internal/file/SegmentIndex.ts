@@ -31,6 +31,12 @@ import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchBaseOffset, batchCompression, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
+
+/** A chunk may hold tens of thousands of keys. Work on more than these lets the event loop turn. */
+export const keysPerTurn = 2048
+/** The jobs that encode and decode details yield after so many items. */
+const itemsPerYield = 64
 
 const blockHeaderSizeBytes = 56
 const markBytes = 65536
@@ -185,6 +191,10 @@ export class ChunkBuilder {
 
   /** The block for the index file. */
   encode(): Buffer {
+    return finishAtOnce(this.encodeInSteps())
+  }
+
+  *encodeInSteps(): Generator<void, Buffer> {
     const writer = this.#writer
     writer.reset(1 << 20)
     writer.zeros(8)
@@ -205,7 +215,7 @@ export class ChunkBuilder {
       position = this.#positions[index]
     }
     const detailsAt = writer.position
-    this.#encodeDetails()
+    yield* this.#encodeDetails()
     const sizeBytes = writer.position
     writer.setUint32(4, sizeBytes)
     writer.setUint32(48, detailsAt - blockHeaderSizeBytes)
@@ -214,7 +224,7 @@ export class ChunkBuilder {
     return writer.copy()
   }
 
-  #encodeDetails(): void {
+  *#encodeDetails(): Generator<void> {
     const writer = this.#writer
     writer.unsignedVarint(this.#count)
     for (let index = 0; index < this.#batches.length; index += 3) {
@@ -224,7 +234,9 @@ export class ChunkBuilder {
     }
     this.#encodeOrdinals(this.#unreadable)
     writer.unsignedVarint(this.#ordinalsByKey.size)
+    let count = 0
     for (const [key, ordinals] of this.#ordinalsByKey) {
+      if (++count % itemsPerYield === 0) yield
       writer.unsignedVarint(key.length)
       const at = writer.ensure(key.length)
       writer.position = at + writer.buffer.write(key, at, "latin1")
@@ -280,7 +292,10 @@ export const decodeChunk = (bytes: Buffer, at: number): { readonly chunk: Chunk;
 }
 
 /** The details of a chunk out of their bytes; undefined where they are damaged. */
-export const decodeDetails = (chunk: Chunk, bytes: Buffer): ChunkDetails | undefined => {
+export const decodeDetails = (chunk: Chunk, bytes: Buffer): ChunkDetails | undefined =>
+  finishAtOnce(decodeDetailsInSteps(chunk, bytes))
+
+export function* decodeDetailsInSteps(chunk: Chunk, bytes: Buffer): Generator<void, ChunkDetails | undefined> {
   if (chunk.details === undefined || bytes.length !== chunk.details.sizeBytes || crc32c(bytes) !== chunk.details.crc)
     return undefined
   const reader = new ByteReader(bytes)
@@ -293,6 +308,7 @@ export const decodeDetails = (chunk: Chunk, bytes: Buffer): ChunkDetails | undef
     offset = baseOffset + reader.unsignedVarint()
     batches.push({ position, sizeBytes, baseOffset, endOffset: offset })
     position += sizeBytes
+    if (count % itemsPerYield === 0) yield
   }
   const ordinals = (): Array<number> => {
     const list: Array<number> = []
@@ -302,7 +318,9 @@ export const decodeDetails = (chunk: Chunk, bytes: Buffer): ChunkDetails | undef
   }
   const unreadable = ordinals()
   const keys: Array<{ key: Buffer; ordinals: Array<number> }> = []
-  for (let count = reader.unsignedVarint(); count > 0; count--)
+  for (let count = reader.unsignedVarint(); count > 0; count--) {
     keys.push({ key: reader.bytes(reader.unsignedVarint()), ordinals: ordinals() })
+    if (count % itemsPerYield === 0) yield
+  }
   return { batches, unreadable, keys }
 }

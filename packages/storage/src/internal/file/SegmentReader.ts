@@ -12,12 +12,13 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { finishInSteps, untilNextTurn } from "@effectmq/schemas/Ticks"
 import { readFully } from "../../Disk.js"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../BatchTail.js"
 import { matchingBatches } from "./BatchKeys.js"
 import type { Segment } from "./Segment.js"
-import { type Chunk, type ChunkDetails, decodeDetails } from "./SegmentIndex.js"
+import { type Chunk, type ChunkDetails, decodeDetailsInSteps } from "./SegmentIndex.js"
 import { type Allocate, chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
 
 const pieceBytesMin = 64 * 1024
@@ -26,6 +27,8 @@ const pieceBytesMax = 4 * 1024 * 1024
 const gapBytesMax = 32 * 1024
 /** Chunks whose details are kept: each may come to a few megabytes. */
 const detailsMax = 4
+/** Decoding larger details takes milliseconds, so it waits for a turn with room. */
+const shortDetailsBytesMax = 64 * 1024
 
 /** How many bytes to read from a mark on. The read does not end inside a large batch, whose beginning would be read in vain. */
 const readBytesAt = (chunk: Chunk, mark: number, bytesMax: number): number => {
@@ -83,7 +86,8 @@ export class SegmentReader {
     const count = await this.tables.handles
       .use(path, "read", (file) => readFully(this.tables.disk, file, bytes, place.position))
       .catch(() => 0)
-    const details = decodeDetails(chunk, bytes.subarray(0, count))
+    if (count > shortDetailsBytesMax) await untilNextTurn()
+    const details = await finishInSteps(decodeDetailsInSteps(chunk, bytes.subarray(0, count)))
     if (details === undefined) return undefined
     for (const oldest of this.#detailsByChunk.keys()) {
       if (this.#detailsByChunk.size < detailsMax) break

@@ -4,14 +4,14 @@
 import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { finishInSteps, untilNextTurn } from "@effectmq/schemas/Ticks"
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../Disk.js"
 import { baseOffsetOf } from "./BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"
-import { keysPerTurn, nextTurn } from "./KeyTurns.js"
 import type { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
-import { type Chunk, ChunkBuilder } from "./SegmentIndex.js"
+import { type Chunk, ChunkBuilder, keysPerTurn } from "./SegmentIndex.js"
 import type { SegmentTables } from "./SegmentTables.js"
 
 /** Batches of this size are written from where they are, smaller ones together. */
@@ -67,9 +67,9 @@ export class SegmentWriter {
       builder.add(batch, 0, batch.length, keys)
       if (builder.keyCount - keysBefore < keysPerTurn) continue
       keysBefore = builder.keyCount
-      await nextTurn()
+      await untilNextTurn()
     }
-    const block = builder.encode()
+    const block = builder.keyCount > keysPerTurn ? await finishInSteps(builder.encodeInSteps()) : builder.encode()
     const chunk = builder.chunk(growth.indexBytes, block)
     this.#freeBuilders.push(builder)
     const { segment } = growth

@@ -1,6 +1,7 @@
 /**
  * Reads a shard's batches out of its runs. Whoever reads on where his last read ended finds the next blocks on their way.
  */
+import { untilNextTurn } from "@effectmq/schemas/Ticks"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -20,8 +21,6 @@ interface StoredRuns {
 const turnBytes = 1024 * 1024
 /** Readers of a shard whose positions are remembered. */
 const readersMax = 32
-
-const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 export class ShardReader {
   private readonly cursor = new RecordCursor()
@@ -89,7 +88,7 @@ export class ShardReader {
         nextOffset = Math.max(nextOffset, block.endOffset)
         if (seenBytes < turnBytes) continue
         seenBytes = 0
-        await nextTurn()
+        await untilNextTurn()
       }
     }
     return { batches, nextOffset: Math.max(nextOffset, limitOffset) }

@@ -5,7 +5,7 @@
  * - New segments are stored before a manifest names them, and the old are removed after. A crash in between leaves objects to sweep.
  * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps, untilNextTurn } from "@effectmq/schemas/Ticks"
 import type { Rewrite } from "../../Rewrite.js"
 import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
@@ -263,7 +263,7 @@ export class Upkeep {
         const waiting = visit(tail.at(at))
         if (waiting !== undefined) await waiting
       }
-      await new Promise<void>((resolve) => setImmediate(resolve))
+      await untilNextTurn()
     }
   }
 }
