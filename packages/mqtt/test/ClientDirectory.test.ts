@@ -2,7 +2,7 @@
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import type { DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
 import { ManualTime } from "@effectmq/testing/ManualTime"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import type { Granted } from "../src/cluster/ClaimWords.js"
 import { ClientDirectory } from "../src/internal/ClientDirectory.js"
 import { DirectoryCaller } from "../src/internal/DirectoryCaller.js"
@@ -51,6 +51,21 @@ const owning = () => {
 it("asks no group about a new id, and afterwards the group that was granted it", () => {
   const { claim } = owning()
   expect([claim(2), claim(3)]).toEqual([[], [2]])
+})
+
+it("decides a storm of claims in several turns, and keeps the order of later requests", async () => {
+  const { listed, send, view } = owning()
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  const keys = Array.from({ length: 200 }, (_, at) => `${key}-${at}`)
+  send(2, ...keys.map((one, at): DirectoryRequest => ["claim", at, one, false, view.version]))
+  send(2, ["gone", keys[199]], ["has", key])
+  const grantedCount = () => keys.filter((one) => listed(one).length > 0).length
+  const firstCount = grantedCount()
+  while (listed().length === 0) await new Promise((resolve) => setImmediate(resolve))
+  clock.mockRestore()
+  expect(firstCount).toBeLessThan(100)
+  expect([grantedCount(), listed(keys[199])]).toEqual([199, []])
 })
 
 it("lists a group until it reports the end of the session, or answers that it has none", () => {

@@ -4,10 +4,12 @@
  * Invariant: a group that has a session for an owned id is listed for it, or its list does not count as complete. A list stays complete
  * while its group fails over, because a group gets a persistent session only by a grant, which lists it.
  */
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
-import { type DirectoryGrant, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
+import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
+import { runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
 import type { Claim, Granted } from "../cluster/ClaimWords.js"
 
 export interface DirectoryParts {
@@ -72,12 +74,14 @@ export class ClientDirectory {
       const mayHave = isCurrent ? (groupId: number) => this.mayHave(groupId, key) : undefined
       parts.claim(from, { is: "claim", tenant: key.slice(0, at), clientId: key.slice(at + 1), isClean }, answer, mayHave)
     }
-    linksByGroup.get(from)?.close("the other group has a newer link")
-    linksByGroup.set(from, link)
-    return {
-      onFrame: (frame) => {
-        if (linksByGroup.get(from) !== link) return
-        for (const request of parseChecked(DirectoryRequests, frame)) {
+    /** The first frame is being handled. If the link ends, the rest is dropped like frames that were still on their way. */
+    const frames = new Fifo<ReadonlyArray<DirectoryRequest>>()
+    /** Only claims yield. They are slow, and their number is bounded by the clients that wait, so the frames cannot pile up. */
+    function* handleFrames(): Generator<void> {
+      for (let frame = frames.peek(); frame !== undefined; frames.shift(), frame = frames.peek()) {
+        for (const request of frame) {
+          if (request[0] === "claim") yield
+          if (linksByGroup.get(from) !== link) return
           const list = listsByGroup.get(from)
           if (request[0] === "claim") claim(request[1], request[2], request[3], request[4])
           else if (request[0] === "settled") parts.settled(request[1])
@@ -87,6 +91,15 @@ export class ClientDirectory {
           else if (request[0] === "begin") listsByGroup.set(from, { keys: new LargeSet(), layout: request[1], isComplete: false })
           else if (list !== undefined) list.isComplete = true
         }
+      }
+    }
+    linksByGroup.get(from)?.close("the other group has a newer link")
+    linksByGroup.set(from, link)
+    return {
+      onFrame: (frame) => {
+        if (linksByGroup.get(from) !== link) return
+        frames.push(parseChecked(DirectoryRequests, frame))
+        if (frames.size === 1) runInSteps(handleFrames(), new SharedSteps())
       },
       onClose: () => {
         if (linksByGroup.get(from) === link) linksByGroup.delete(from)
