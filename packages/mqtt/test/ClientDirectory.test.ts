@@ -68,6 +68,17 @@ it("decides a storm of claims in several turns, and keeps the order of later req
   expect([grantedCount(), listed(keys[199])]).toEqual([199, []])
 })
 
+it("decides all waiting claims at once when they have waited too long", () => {
+  const { listed, send, view } = owning()
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  send(2, ...Array.from({ length: 200 }, (_, at): DirectoryRequest => ["claim", at, `${key}-${at}`, false, view.version]))
+  nowMs += 2000
+  send(2, ["has", key])
+  clock.mockRestore()
+  expect([listed(`${key}-199`), listed()]).toEqual([[2], [2]])
+})
+
 it("lists a group until it reports the end of the session, or answers that it has none", () => {
   const { directory, listed, send } = owning()
   for (const groupId of groupIds) send(groupId, ["has", key])

@@ -12,6 +12,8 @@ export const turnMsMax = 20
 
 /** The steps that wait for the same turn. */
 interface Turn {
+  /** Each simulation has its own, and must not inherit the steps that an earlier one has left behind. */
+  readonly clock: () => number
   /** When the first of them ran. */
   fromMs: number | undefined
   /** The most often that one of them has been put off. */
@@ -23,7 +25,9 @@ interface Turn {
 let comingTurn: Turn | undefined
 
 const joinComingTurn = (delays: number): Turn => {
-  const turn = (comingTurn ??= { fromMs: undefined, delaysMax: 0, overdueCount: 0 })
+  const clock = performance.now
+  if (comingTurn?.clock !== clock) comingTurn = { clock, fromMs: undefined, delaysMax: 0, overdueCount: 0 }
+  const turn = comingTurn
   if (delays > turn.delaysMax) {
     turn.delaysMax = delays
     turn.overdueCount = 0

@@ -2,6 +2,7 @@
  * Counts, after a restart, what waits in the log for subscribers that are away: one pass over each source for all of them, a piece at a
  * time, beside other work. Whoever comes back before it is done gets all that waits, and its count is of no use any more.
  */
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import { isForPublisherItself } from "../core/Match.js"
 import type { RouteTable } from "../core/RouteTable.js"
 import { CrowdPass, deliverIfDue } from "../internal/CrowdPass.js"
@@ -59,7 +60,8 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
         // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
         if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
         const next = Math.max(from + 1, nextOffset)
-        const goOn = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
+        const countNext = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
+        const goOn = next >= until ? countNext : () => inTurnWithRoom(countNext, (task) => time.afterTick(task))
         if (log.arrivals.isFleet) log.arrivals.rest(goOn)
         else time.after(restMs, goOn)
       })

@@ -8,6 +8,7 @@
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
  */
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import type { Arrivals } from "./Arrivals.js"
 import type { LogEntry, Subscriber } from "../Subscriber.js"
 import type { Time } from "../Time.js"
@@ -103,7 +104,11 @@ export class LogReplay {
     this.moving = true
     const { arrivals } = this
     if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(() => this.nextPiece())
-    else this.time.afterTick(() => this.nextPiece())
+    else
+      inTurnWithRoom(
+        () => this.nextPiece(),
+        (task) => this.time.afterTick(task)
+      )
     this.arrivedCount = arrivals?.count ?? 0
   }
 

@@ -73,11 +73,16 @@ export interface FoundOrigin {
 }
 
 const retryMs = 1000
-/** Decoding a larger piece takes milliseconds. The reads of many shard groups can end in the same turn. */
 const shortPieceBytesMax = 32 * 1024
+const nearPiecesMax = 8
 
-const waitIfLong = ({ batches }: ReadResult): Effect.Effect<void> =>
-  batches.reduce((bytes, { length }) => bytes + length, 0) > shortPieceBytesMax ? nextTurn : Effect.void
+/**
+ * Decoding a long piece takes milliseconds, and the disk reads of many shard groups can end in the same turn, so such a piece waits for a turn
+ * with room. A piece near the end of the log does not wait, because its reader would then never catch up with a busy log.
+ */
+const mustWait = ({ batches, nextOffset }: ReadResult, start: number, end: number): boolean =>
+  end - nextOffset > nearPiecesMax * (nextOffset - start) &&
+  batches.reduce((bytes, { length }) => bytes + length, 0) > shortPieceBytesMax
 
 export class MessageLog {
   private readonly sources: ReadonlyArray<LogSource>
@@ -211,7 +216,7 @@ export class MessageLog {
       const start = Math.max(from, shard.startOffset())
       const options = isSearched ? { bytesMax, keyFilter: (key: Uint8Array) => wants(keyToTopic(key)) } : { bytesMax }
       return shard.read(start, options).pipe(
-        Effect.tap(waitIfLong),
+        Effect.tap((piece) => (mustWait(piece, start, this.dispatched(source)) ? nextTurn : Effect.void)),
         Effect.andThen(({ batches, nextOffset }) => {
           const entries: Array<LogEntry> = []
           for (const batch of batches) {
@@ -221,7 +226,9 @@ export class MessageLog {
           }
           callback(entries, nextOffset, start - from)
         }),
-        Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], shard.startOffset(), 0)))
+        Effect.catchTag("OffsetOutOfRange", () =>
+          Effect.sync(() => callback([], shard.startOffset(), Math.max(0, shard.startOffset() - from)))
+        )
       )
     })
   }

@@ -39,6 +39,9 @@ const pauseMsMin = 50
 const pauseMsMax = 300
 const itemBytesMax = 256 * 1024
 
+/** Unlike `nextTurn`, it does not wait behind other long work, because proofs of ownership and revoked rights arrive with the log. */
+const afterPoll = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+
 /** It was stopped from elsewhere while it followed. */
 const over = new FollowRefused({ reason: "fenced", message: "this node has stopped following" })
 
@@ -100,7 +103,7 @@ export class Following {
       if (item._tag !== "SnapshotChunk")
         return Effect.zipRight(
           Effect.suspend(() => this.take(item, source)),
-          nextTurn
+          afterPoll
         )
       reader ??= new SnapshotReader()
       const reading = reader

@@ -9,7 +9,7 @@ import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
-import { runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
 import type { Claim, Granted } from "../cluster/ClaimWords.js"
 
 export interface DirectoryParts {
@@ -29,6 +29,9 @@ interface SessionList {
   readonly layout: string
   isComplete: boolean
 }
+
+/** Requests that have waited this long are handled without a pause. That slows their sender, and no claim outlives its caller's patience. */
+const waitMsMax = 1000
 
 export class ClientDirectory {
   private readonly listsByGroup = new Map<number, SessionList>()
@@ -76,7 +79,8 @@ export class ClientDirectory {
     }
     /** The first frame is being handled. If the link ends, the rest is dropped like frames that were still on their way. */
     const frames = new Fifo<ReadonlyArray<DirectoryRequest>>()
-    /** Only claims yield. They are slow, and their number is bounded by the clients that wait, so the frames cannot pile up. */
+    let handling: { readonly job: Generator<void>; readonly fromMs: number } | undefined
+    /** Only claims yield, because the other requests are quick. */
     function* handleFrames(): Generator<void> {
       for (let frame = frames.peek(); frame !== undefined; frames.shift(), frame = frames.peek()) {
         for (const request of frame) {
@@ -99,7 +103,10 @@ export class ClientDirectory {
       onFrame: (frame) => {
         if (linksByGroup.get(from) !== link) return
         frames.push(parseChecked(DirectoryRequests, frame))
-        if (frames.size === 1) runInSteps(handleFrames(), new SharedSteps())
+        if (frames.size === 1) {
+          handling = { job: handleFrames(), fromMs: performance.now() }
+          runInSteps(handling.job, new SharedSteps())
+        } else if (handling !== undefined && performance.now() - handling.fromMs > waitMsMax) finishAtOnce(handling.job)
       },
       onClose: () => {
         if (linksByGroup.get(from) === link) linksByGroup.delete(from)

@@ -29,9 +29,6 @@ import { toReadError, toStorageError } from "./StorageFailure.js"
 import type { FrameKind } from "./WalFrame.js"
 import { frameKind } from "./WalFrame.js"
 
-/** A search for keys in a longer tail can take milliseconds, so it waits for a turn with room. */
-const shortSearchBytesMax = 64 * 1024
-
 /** An entry of the write-ahead log and whom to tell. */
 export class LogEntry {
   /** By the clock that only goes forward. */
@@ -189,11 +186,6 @@ export class FileShard extends BaseShard implements Shard {
   /** Goes through segments, then the tail, until there is something or nothing is left. */
   async #read(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
     let offset = fromOffset
-    if (offset >= this.stored && this.tail.sizeBytes > shortSearchBytesMax) {
-      await untilNextTurn()
-      const refusal = this.readRefusal(offset)
-      if (refusal !== undefined) throw refusal
-    }
     for (;;) {
       if (offset >= this.committed) return { batches: [], nextOffset: offset }
       const segment = this.segments[this.segmentIndexOf(offset)]
