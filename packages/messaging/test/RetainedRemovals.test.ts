@@ -208,6 +208,21 @@ it("a renewal ends although the same topics are removed again and again", () => 
   expect(written).toHaveBeenCalledTimes(16)
 })
 
+it("a renewal reaches a removal that is repeated before its turn", () => {
+  const written = new Set<string>()
+  const removals = new Removals(
+    () => ({}),
+    (topic) => written.add(topic.trim())
+  )
+  removals.share(new RemovalBudget(), () => "handover")
+  const add = (name: number) => removals.add(String(name).padEnd(65_535), 1)
+  for (let name = 0; name < 10; name++) add(name)
+  for (const nowMs of [0, 7 * hourMs]) removals.renew(nowMs)
+  for (const name of [0, 1, 9]) add(name)
+  removals.renew(7 * hourMs + 2000)
+  expect(written.size).toBe(10)
+})
+
 it("the search for outdated removals goes in steps", () => {
   const removals = new Removals(() => ({ removalsBytesMax: 1 }), vi.fn())
   const sinceMs = () => 10
@@ -219,4 +234,15 @@ it("the search for outdated removals goes in steps", () => {
     return removals.atMs("outdated")
   })
   expect(found).toEqual([1, undefined])
+})
+
+it("a search that has made enough room does not keep its iterator", () => {
+  const removals = new Removals(() => ({ removalsBytesMax: 8 * 1024 * 1024 }), vi.fn())
+  const sinceMs = () => 10
+  removals.share(new RemovalBudget(), () => "outage", sinceMs)
+  for (let at = 0; at < 150; at++) removals.add(String(at).padEnd(65_535), 1)
+  removals.trim()
+  expect(removals["search"]).toBeDefined()
+  removals.trim()
+  expect(removals["search"]).toBeUndefined()
 })

@@ -29,6 +29,16 @@ export class AgedMap<K, V> {
     this.newest.set(key, value)
   }
 
+  /** Changes a value and keeps its place. Returns false if the key is absent. */
+  replace(key: K, value: V): boolean {
+    for (const generation of this.generations) {
+      if (!generation.has(key)) continue
+      generation.set(key, value)
+      return true
+    }
+    return false
+  }
+
   delete(key: K): boolean {
     for (const generation of this.generations) {
       if (!generation.delete(key)) continue

@@ -120,6 +120,8 @@ export class Removals {
 
   add(topic: string, atMs: number): void {
     const newestMs = Math.max(atMs, this.atMs(topic) ?? atMs)
+    // A repeated removal may write no tombstone, so it must not move behind the end of a renewal.
+    if (this.unrenewed !== undefined && this.atMsByTopic.replace(topic, newestMs)) return
     this.forget(topic)
     this.atMsByTopic.append(topic, newestMs)
     this.atMsMin = Math.min(this.atMsMin, newestMs)
@@ -183,6 +185,8 @@ export class Removals {
   /** Takes one step towards the usual size, unless the removals are still needed. */
   trim(): void {
     if (this.isOverLimit(outageTrimFactor) && this.need() === "outage" && this.mayHaveOutdated()) this.forgetOutdated()
+    // An iterator that rests keeps every table that its map has replaced since, so it would grow with each further removal.
+    else this.search = undefined
     this.cutToBytes = Math.min(this.cutToBytes, this.sizeBytes)
     const wantedBytes = this.budget.sizeBytes > usualBudgetBytesMax ? this.budget.storeBytesMin : usualBytesMax
     if (this.sizeBytes > wantedBytes && this.need() === "none") this.shrinkTo(Math.max(wantedBytes, this.sizeBytes - stepBytes))
