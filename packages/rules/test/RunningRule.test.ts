@@ -1,8 +1,9 @@
 import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { expect, it, vi } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
+import { StoredInput } from "../src/core/Inputs.js"
 import { Tally } from "../src/core/Tally.js"
 import type { LogRecord, Outcomes } from "../src/internal/Connector.js"
 import { EventQueue } from "../src/internal/EventQueue.js"
@@ -107,4 +108,75 @@ it.each([1, 3])("the backlogs of %i queues wait for room, and no message is publ
   await vi.waitUntil(() => acknowledged.length === 20 * queueCount || feeding.unsafePoll() !== null)
   expect(published).toEqual(Array.from({ length: 20 * queueCount }, (_, at) => `{"at":${Math.floor(at / queueCount)}}`))
   await Effect.runPromise(Fiber.interrupt(feeding))
+})
+
+/** A rule with a queue, whose outputs stay under way until the test finishes them. */
+const slowRule = (bytesMax: number) => {
+  const limit = { bytesMax }
+  const published: Array<{ readonly payload: string; readonly finish: () => void }> = []
+  const consumers: Array<QueueConsumer> = []
+  const consume = (_tenant: string, _queue: string, consumer: QueueConsumer) => {
+    consumers.push(consumer)
+    return () => {}
+  }
+  const job = {
+    host: { currentSettings: () => hostWith(limit.bytesMax).currentSettings(), publisher: { exchanges: { consume } } },
+    settings: { run: "a" },
+    tally: new Tally(),
+    environment: {},
+    chainOf: () => [],
+    refusalOfQueue: () => undefined,
+    publish: (_: unknown, { payload }: Content) =>
+      new Promise<void>((finish) => published.push({ payload: String(payload), finish }))
+  } as unknown as Job
+  const actions = [{ to: "topic", topic: "out" }] as const
+  const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
+  /** Each call consumes the queue anew, and gets one message. */
+  const feed = (at: number) => {
+    const feeding = Effect.runFork(rule.connector(["in"], () => false).feed?.(() => {}) ?? Effect.void)
+    onTestFinished(() => void Effect.runFork(Fiber.interrupt(feeding)))
+    const content = { payload: Buffer.from(`{"at":${at}}`), headers: [], isDurable: true }
+    return vi
+      .waitUntil(() => consumers.shift(), { interval: 1 })
+      .then((consumer) => {
+        consumer.deliver({ exchange: "", routingKey: "in", content, acknowledge: () => {} })
+        return consumer
+      })
+  }
+  const payloads = async () => {
+    await new Promise((resolve) => setImmediate(resolve))
+    return published.map(({ payload }) => JSON.parse(payload).at)
+  }
+  return { feed, limit, payloads, published, rule }
+}
+
+it("a message that has returned to its queue stops waiting for room, and is not published", async () => {
+  const { feed, payloads, published, rule } = slowRule(1)
+  await feed(0)
+  for (let count = 0; count < 5; count++) (await feed(1)).ended("the queue has moved")
+  await feed(1)
+  expect(rule["room"]["waiters"]).toHaveLength(1)
+  for (let at = 0; at < (await payloads()).length; at++) published[at]?.finish()
+  expect(await payloads()).toEqual([0, 1])
+})
+
+it("a raised limits.rules.outputBytesMax applies although messages wait for room", async () => {
+  const { feed, limit, payloads } = slowRule(1)
+  await feed(0)
+  await feed(1)
+  limit.bytesMax = 1_000_000
+  await feed(2)
+  expect(await payloads()).toEqual([0, 1, 2])
+})
+
+it("a message does not overtake one that has just been given room", async () => {
+  const { payloads, rule } = slowRule(10_000)
+  const origin = { letter: {}, chain: [], waitsForRoom: true, isAbandoned: () => false } as unknown as Origin
+  const act = (at: number) => void rule.act(rule.frameOf(new StoredInput(undefined, [], {})), [{ at }], origin)
+  rule["room"].tryTake(20_000)
+  act(0)
+  // This is how a message continues after jq.
+  rule["room"].giveBack(20_000)
+  act(1)
+  expect(await payloads()).toEqual([0, 1])
 })

@@ -1,9 +1,17 @@
 /**
  * The memory that the messages and outputs of one rule take while they are under way. The last one to be admitted may exceed the limit.
  */
+import { partition } from "effect/Array"
+
+interface Waiter {
+  readonly bytes: number
+  readonly isAbandoned: () => boolean
+  readonly answer: (isAdmitted: boolean) => void
+}
+
 export class OutputRoom {
   private usedBytes = 0
-  private readonly waiters: Array<{ readonly bytes: number; readonly admit: () => void }> = []
+  private waiters: Array<Waiter> = []
 
   constructor(private readonly bytesMax: () => number) {}
 
@@ -13,23 +21,35 @@ export class OutputRoom {
 
   /** Returns false if there is no room now. */
   tryTake(bytes: number): boolean {
-    if (this.waiters.length > 0 || this.usedBytes > this.bytesMax()) return false
+    // The limit may have been raised.
+    this.admitWaiters()
+    if (this.usedBytes > this.bytesMax()) return false
     this.usedBytes += bytes
     return true
   }
 
-  /** For a caller whose `tryTake` has failed. Callers are admitted in their order. */
-  takeLater(bytes: number): Promise<void> {
-    return new Promise((admit) => this.waiters.push({ bytes, admit }))
+  /** Callers are admitted in their order. Resolves to false for an abandoned caller, so that a source that restarts does not pile up waiters. */
+  takeLater(bytes: number, isAbandoned: () => boolean): Promise<boolean> {
+    const [wanted, abandoned] = partition(this.waiters, (waiter) => waiter.isAbandoned())
+    this.waiters = wanted
+    for (const { answer } of abandoned) answer(false)
+    return new Promise((answer) => {
+      this.waiters.push({ bytes, isAbandoned, answer })
+      this.admitWaiters()
+    })
   }
 
   giveBack(bytes: number): void {
     this.usedBytes -= bytes
-    while (this.usedBytes <= this.bytesMax()) {
-      const waiter = this.waiters.shift()
-      if (waiter === undefined) return
-      this.usedBytes += waiter.bytes
-      waiter.admit()
+    this.admitWaiters()
+  }
+
+  private admitWaiters(): void {
+    while (this.waiters.length > 0 && this.usedBytes <= this.bytesMax()) {
+      const { answer, bytes, isAbandoned } = this.waiters.shift() as Waiter
+      const isAdmitted = !isAbandoned()
+      if (isAdmitted) this.usedBytes += bytes
+      answer(isAdmitted)
     }
   }
 }

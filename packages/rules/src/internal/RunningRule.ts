@@ -60,6 +60,8 @@ const notAccepted = "the destination rejected an output"
 
 export class RunningRule {
   private readonly room = new OutputRoom(() => this.job.host.currentSettings()[outputSetting])
+  /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
+  private waitingCount = 0
   /** Messages pass through jq in their order. */
   private jqTurn: Promise<unknown> = Promise.resolve()
 
@@ -94,61 +96,71 @@ export class RunningRule {
     const outgoing = typeof rendered === "string" ? [] : rendered
     const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
     const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
-    if (!this.room.tryTake(bytes)) await this.awaitRoom(bytes, origin, "too many outputs wait for their destinations")
-    try {
+    await this.withRoom(bytes, origin, "too many outputs wait for their destinations", async () => {
       const refusals =
         typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
       const refusal = refusals.find((one) => one !== undefined)
       if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
+    })
+  }
+
+  private async withRoom<A>(bytes: number, origin: Origin, cause: string, work: () => Promise<A>): Promise<A> {
+    const mustQueue = origin.waitsForRoom === true && this.waitingCount > 0
+    if (mustQueue || !this.room.tryTake(bytes)) {
+      if (origin.waitsForRoom !== true) throw new Outage(`${cause}: see ${outputSetting}`)
+      this.waitingCount++
+      const isAdmitted = await this.room.takeLater(bytes, () => this.job.isStopped || origin.isAbandoned())
+      this.waitingCount--
+      if (!isAdmitted) throw new Outage("the rule has stopped")
+    }
+    try {
+      return await work()
     } finally {
       this.room.giveBack(bytes)
     }
-  }
-
-  private async awaitRoom(bytes: number, origin: Origin, cause: string): Promise<void> {
-    if (origin.waitsForRoom !== true) throw new Outage(`${cause}: see ${outputSetting}`)
-    await this.room.takeLater(bytes)
-    if (!this.job.isStopped && !origin.isAbandoned()) return
-    this.room.giveBack(bytes)
-    throw new Outage("the rule has stopped")
   }
 
   private async actAfterJq(frame: Frame, origin: Origin): Promise<void> {
     const { compiled, job } = this
     const bytes = (origin.letter.value?.length ?? 0) + jqOverheadBytes
-    if (!this.room.tryTake(bytes)) await this.awaitRoom(bytes, origin, "too many messages wait for jq")
     const run = (call: JqCall) =>
       job.isStopped || origin.isAbandoned() ? Promise.reject(new Outage("the rule has stopped")) : runJq(job.tenant, call)
-    const turn = this.jqTurn.then(() => evaluateWithJq(frame, run, (round) => compiled.query.run(round)))
-    this.jqTurn = turn.catch(() => undefined)
-    let evaluated: Evaluated
-    try {
-      evaluated = await turn
-    } catch (error) {
-      if (error instanceof Outage) throw error
-      evaluated = messageOf(error)
-    } finally {
-      this.room.giveBack(bytes)
-    }
+    const evaluated = await this.withRoom(bytes, origin, "too many messages wait for jq", () => {
+      const turn = this.jqTurn.then(() => evaluateWithJq(frame, run, (round) => compiled.query.run(round)))
+      this.jqTurn = turn.catch(() => undefined)
+      return turn.catch((error) => (error instanceof Outage ? Promise.reject(error) : messageOf(error)))
+    })
     if (evaluated.length === 0) job.tally.filtered++
     else await this.act(frame, evaluated, origin)
   }
 
   /** For its stored topics, and for its queues. */
   connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean): Connector {
-    const take = (letter: Letter, fields: Fields, source: string, place?: string): Promise<void> | undefined => {
+    const take = (letter: Letter, fields: Fields, source: string, isOver: () => boolean, place?: string) => {
       const input = new StoredInput(letter.value, letter.headers, fields)
       const frame = this.frameOf(input)
       const evaluated = this.evaluate(frame)
       if (evaluated === undefined) return undefined
       const chain = this.job.chainOf(input.header(chainHeader), letter.value)
       const recordId = place && `${this.job.settings.run}/${place}/${letter.value === undefined ? "" : crc32c(letter.value)}`
-      return this.act(frame, evaluated, { letter, source, recordId, chain, isAccepted: true, waitsForRoom: true, isAbandoned })
+      return this.act(frame, evaluated, {
+        letter,
+        source,
+        recordId,
+        chain,
+        isAccepted: true,
+        waitsForRoom: true,
+        isAbandoned: isOver
+      })
     }
     const consume = (queue: string) => {
-      const takeDelivery = async ({ content: { headers, payload }, exchange, routingKey }: QueueDelivery) => {
+      const takeDelivery = async (
+        { content: { headers, payload }, exchange, routingKey }: QueueDelivery,
+        hasReturned: () => boolean
+      ) => {
         const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: agreedNowMs() }
-        await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`)
+        const isOver = () => hasReturned() || isAbandoned()
+        await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`, isOver)
       }
       return consumeQueue(this.job, queue, 256, takeDelivery, () => this.isCongested())
     }
@@ -164,7 +176,7 @@ export class RunningRule {
             for (const record of records) {
               const source = `${name}/${record.partition}/${record.offset}`
               // An offset is used again if its record was lost, for example by a restore.
-              const taken = take(record, fieldsOf(record), source, `${logId}/${source}/${record.timestampMs}`)
+              const taken = take(record, fieldsOf(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
               if (taken !== undefined) open.push(taken)
               if (!this.isCongested() && performance.now() - sinceMs < turnMsMax) continue
               await Promise.all([...open, new Promise((resolve) => setImmediate(resolve))])

@@ -11,12 +11,13 @@ export const consumeQueue = (
   job: Job,
   queue: string,
   prefetch: number,
-  take: (delivery: QueueDelivery) => Promise<void>,
+  take: (delivery: QueueDelivery, hasReturned: () => boolean) => Promise<void>,
   isCongested: () => boolean = () => false
 ): Effect.Effect<never, Outage> =>
   Effect.async<never, Outage>((resume) => {
     const { exchanges } = job.host.publisher
     let isOver = false
+    const hasReturned = () => isOver
     let cancel = () => {}
     const stop = () => {
       isOver = true
@@ -36,7 +37,7 @@ export const consumeQueue = (
         const delivery = waiting.shift() as QueueDelivery
         const refusal = job.refusalOfQueue(queue)
         takingCount++
-        const taken = refusal === undefined ? take(delivery) : Promise.reject(refusal)
+        const taken = refusal === undefined ? take(delivery, hasReturned) : Promise.reject(refusal)
         taken.then(() => {
           takingCount--
           delivery.acknowledge()
