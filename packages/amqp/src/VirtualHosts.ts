@@ -120,6 +120,7 @@ export class VirtualHosts implements SpaceHolder {
   protected readonly wasAskedFor = new Set<string>()
   /** For each virtual host that is being restored, the changes of queues, bindings and policies since the restore began. */
   private readonly lateChangesByHost = new Map<VirtualHost, Array<DefinitionChange>>()
+  private readonly orphansByHost = new WeakMap<VirtualHost, OrphanedBindings>()
   private readonly lines = new ClientLines(() => performance.now())
   private readonly backlog = new ChangeBacklog<VirtualHost>(
     (host, change, done) => {
@@ -236,9 +237,8 @@ export class VirtualHosts implements SpaceHolder {
       // From here on changes are taken as they come; what was read before is made in its order.
       this.hostsByTenant.set(tenant, host)
       if ((this.parts.definitions.count?.(tenant) ?? 0) > smallDeltaEntriesMax) host.setBehind(true)
-      const orphans = new OrphanedBindings(tenant, host.topology, this.parts.definitions)
-      yield* Effect.ensuring(
-        this.restore(tenant, host, orphans),
+      const orphans = yield* Effect.ensuring(
+        this.restore(tenant, host),
         Effect.sync(() => this.updateBehind(host))
       )
       yield* orphans.remove
@@ -275,14 +275,16 @@ export class VirtualHosts implements SpaceHolder {
    * The definitions can change between the steps. `applyStored` skips an exchange or queue that is gone. Changes of queues, bindings and
    * policies are applied last, so that the older state does not undo them, and a new binding finds both of its ends.
    */
-  private restore(tenant: string, host: VirtualHost, orphans?: OrphanedBindings): Effect.Effect<void> {
+  private restore(tenant: string, host: VirtualHost): Effect.Effect<OrphanedBindings> {
     const { definitions } = this.parts
+    const orphans = new OrphanedBindings(tenant, host.topology, definitions)
+    this.orphansByHost.set(host, orphans)
     host.isRestoring = true
     return Effect.gen(this, function* () {
       const late: Array<DefinitionChange> = []
       this.lateChangesByHost.set(host, late)
       const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
-      yield* applyStored(host, orphans?.noting(stored) ?? stored)
+      yield* applyStored(host, orphans.noting(stored))
       while (late.length > 0 || this.backlog.isBehind(host)) {
         yield* this.backlog.whenApplied(host)
         // Policies come first, because a queue that is still opening misses a change of them.
@@ -292,6 +294,7 @@ export class VirtualHosts implements SpaceHolder {
         })
       }
       this.lateChangesByHost.delete(host)
+      return orphans
     }).pipe(Effect.ensuring(Effect.sync(() => this.lateChangesByHost.delete(host))))
   }
 
@@ -310,8 +313,11 @@ export class VirtualHosts implements SpaceHolder {
         return declarationOf(definition, policy?.definition)
       }
     }
-    const prepare = ({ change, definition }: DefinitionChange) =>
-      (change === "put" && definition.kind === "queue" && queues.prepare?.(tenant, definition.queue.name)) || Effect.void
+    const prepare = (given: DefinitionChange) => {
+      const { change, definition } = given
+      const ofQueue = change === "put" && definition.kind === "queue" && queues.prepare?.(tenant, definition.queue.name)
+      return Effect.zipRight(this.orphansByHost.get(host)?.removeBefore(given) ?? Effect.void, ofQueue || Effect.void)
+    }
     const quota = new QueueQuota(() => definitions.queuesMax?.(tenant))
     const rights = authorizer && absentRights(authorizer, admission, tenant)
     const catchUp = (done: () => void) =>

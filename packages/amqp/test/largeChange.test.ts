@@ -436,10 +436,11 @@ it("leaves that binding to an exchange that another node has declared and bound 
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
 })
 
+const toGone: Definition = { kind: "binding", binding: { ...bindingOf("k"), destination: "gone" } }
+
 it("removes the bindings that a failed home has left without an end, apart from those of the broker's own exchanges", async () => {
   const { definitions, open, write } = await start()
   const ofEvents: Definition = { kind: "binding", binding: { ...bindingOf("k"), source: "amq.rabbitmq.event" } }
-  const toGone: Definition = { kind: "binding", binding: { ...bindingOf("k"), destination: "gone" } }
   await write("put", [fromOrders, toOrders, toGone, ofEvents])
   await open()
   expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([ofEvents])
@@ -451,4 +452,36 @@ it("leaves such a binding to an exchange that another node declares and binds du
   beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
   const host = await open()
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
+})
+
+const declareGone = (host: VirtualHost) =>
+  new Promise((done) =>
+    host.declareQueue({ name: "gone", durable: true, autoDelete: false, arguments: emptyTable }, undefined, {}, done)
+  )
+
+it("gives no such binding to an exchange or queue that another node declares before the restore", async () => {
+  const { definitions, hosts, write } = await start()
+  await write("put", [fromOrders, toOrders, toGone])
+  const host = await Effect.runPromise(hosts.detached("default"))
+  const exchange = {
+    name: "orders",
+    type: "direct",
+    durable: true,
+    autoDelete: false,
+    internal: false,
+    arguments: emptyTable
+  } as const
+  expect([await new Promise((done) => host.declareExchange(exchange, done)), await declareGone(host)]).toEqual([
+    undefined,
+    undefined
+  ])
+  expect(definitions.of("default")?.map(({ kind }) => kind)).toEqual(["exchange", "queue", "queue"])
+})
+
+it("gives a successor no such binding whose removal the store has ignored during the restore", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [fromOrders, toGone])
+  beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
+  expect(await declareGone(await open())).toBeUndefined()
+  expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([fromOrders])
 })

@@ -1,13 +1,13 @@
 /**
- * Removes the stored bindings whose exchange or queue is no longer stored, before a virtual host opens. A home that fails during a deletion can
- * leave such bindings (see `Deletions`), and a successor of the name would inherit them.
+ * Removes the stored bindings whose exchange or queue is no longer stored: when a virtual host opens, and before any node declares the name again.
+ * A home that fails during a deletion can leave such bindings (see `Deletions`), and a successor of the name would inherit them.
  */
 import { slicesOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { emptyTable } from "../codec/FieldTable.js"
-import type { DefinitionsService } from "../Definitions.js"
+import { type DefinitionsError, type DefinitionsService, definitionKey } from "../Definitions.js"
 import type { Binding } from "../exchanges/Binding.js"
-import type { Definition } from "../exchanges/Definitions.js"
+import type { Definition, DefinitionChange } from "../exchanges/Definitions.js"
 import type { Topology } from "../exchanges/Topology.js"
 
 const bindingsPerWriteMax = 50
@@ -18,8 +18,14 @@ const objectNamed = (kind: Binding["destinationKind"], name: string): Definition
   return kind === "queue" ? { kind, queue: common } : { kind, exchange: { ...common, type: "direct", internal: false } }
 }
 
+interface Orphan {
+  readonly definition: Definition
+  readonly missing: Definition
+}
+
 export class OrphanedBindings {
-  private readonly found: Array<{ readonly definition: Definition; readonly missing: Definition }> = []
+  /** By the key of the missing exchange or queue. A binding that lacks both is listed twice, because neither successor may get it. */
+  private readonly foundByName = new Map<string, Array<Orphan>>()
 
   constructor(
     private readonly tenant: string,
@@ -32,21 +38,15 @@ export class OrphanedBindings {
     for (const definition of stored) {
       if (definition.kind === "binding") {
         const { destination, destinationKind, source } = definition.binding
-        const missing = this.missing("exchange", source) ?? this.missing(destinationKind, destination)
-        if (missing !== undefined) this.found.push({ definition, missing })
+        this.note(definition, this.missing("exchange", source))
+        this.note(definition, this.missing(destinationKind, destination))
       }
       yield definition
     }
   }
 
-  readonly remove: Effect.Effect<void> = Effect.gen(this, function* () {
-    if (this.definitions.assignsIds?.() !== true) return
-    for (const some of slicesOf(this.found, bindingsPerWriteMax)) {
-      const changes = some.map(({ definition }) => ({ change: "deleted", definition }) as const)
-      const expected = some.map(({ missing }) => missing)
-      yield* this.definitions.submit(this.tenant, changes, expected)
-    }
-  }).pipe(
+  /** Tries to remove all of them. The store ignores a whole write if one of its names has a successor, so some can remain. */
+  readonly remove: Effect.Effect<void> = Effect.suspend(() => this.removeSome([...this.foundByName.values()].flat())).pipe(
     Effect.catchAll(({ message }) =>
       Effect.annotateLogs(Effect.logWarning("bindings of deleted exchanges or queues remain stored"), {
         tenant: this.tenant,
@@ -54,6 +54,35 @@ export class OrphanedBindings {
       })
     )
   )
+
+  /** Must succeed before the change is stored, because a declaration would otherwise inherit the remaining bindings of its name. */
+  removeBefore({ change, definition }: DefinitionChange): Effect.Effect<void, DefinitionsError> {
+    if (this.foundByName.size === 0 || change !== "put") return Effect.void
+    const name = definitionKey(definition)
+    const found = this.foundByName.get(name)
+    if (found === undefined) return Effect.void
+    return Effect.map(this.removeSome(found), () => void this.foundByName.delete(name))
+  }
+
+  private removeSome(found: ReadonlyArray<Orphan>): Effect.Effect<void, DefinitionsError> {
+    const { definitions, tenant } = this
+    return Effect.gen(function* () {
+      if (definitions.assignsIds?.() !== true) return
+      for (const some of slicesOf(found, bindingsPerWriteMax)) {
+        const changes = some.map(({ definition }) => ({ change: "deleted", definition }) as const)
+        const expected = some.map(({ missing }) => missing)
+        yield* definitions.submit(tenant, changes, expected)
+      }
+    })
+  }
+
+  private note(definition: Definition, missing: Definition | undefined): void {
+    if (missing === undefined) return
+    const name = definitionKey(missing)
+    const found = this.foundByName.get(name) ?? []
+    this.foundByName.set(name, found)
+    found.push({ definition, missing })
+  }
 
   private missing(kind: Binding["destinationKind"], name: string): Definition | undefined {
     const { definitions, tenant, topology } = this
