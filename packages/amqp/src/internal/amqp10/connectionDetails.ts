@@ -26,7 +26,7 @@ const sessionSummary = ({ channel, links, sent }: Session): AmqpChannelSummary =
       queue: link.queue.name,
       acknowledges: !link.source.options.noAck,
       exclusive: false,
-      prefetch: link.creditLeft(),
+      prefetch: link.unusedCredit,
       priority: link.source.options.priority,
       timeoutMs: link.source.options.timeoutMs ?? link.queue.settings.consumerTimeoutMs
     }))

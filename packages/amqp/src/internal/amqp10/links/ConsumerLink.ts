@@ -54,8 +54,17 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
     this.announce("created")
   }
 
-  creditLeft(): number {
+  get unusedCredit(): number {
     return Math.max(0, this.credit - this.waiting.size)
+  }
+
+  /** For a queue that is elsewhere. At the connection's limit, the session resumes the link when there is room. */
+  creditLeft(): number {
+    const { session, source, unusedCredit } = this
+    if (source.options.noAck || unusedCredit === 0) return unusedCredit
+    const room = session.peer.unsettledMax - session.peer.unsettledCount
+    if (room <= 0 && !session.hasRoom(this)) return 0
+    return Math.max(0, Math.min(unusedCredit, room - this.waiting.size))
   }
 
   deliver(message: AmqpMessage, redelivered: boolean, delivery: Delivery | undefined): void {
@@ -103,7 +112,8 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
   }
 
   protected whenDrained(callback: () => void): void {
-    if (this.subscription.whenDrained === undefined) callback()
+    // A queue that gets no credit seems to be empty. The drain begins again when the link is resumed.
+    if (this.subscription.whenDrained === undefined || this.creditLeft() === 0) callback()
     else this.subscription.whenDrained(callback)
   }
 
