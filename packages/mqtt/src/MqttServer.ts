@@ -247,9 +247,9 @@ const make = (given: MqttServerOptions) =>
     }
     yield* every(droppedIntervalMs, () => {
       for (const tenants of tables()) {
-        tenants.tellDropped(clientLines, (fields, tenant) => {
+        tenants.tellDropped(clientLines, (fields, tenant, line) => {
           noteError(tenant, "messages dropped", fields)
-          context.log("warn", "messages dropped", fields)
+          context.log("warn", line, fields)
         })
       }
     })

@@ -24,6 +24,7 @@ import { ClockWatch, type TenantClocks } from "./core/ClockWatch.js"
 import { noClientEvents } from "./core/ClientEvents.js"
 import type { TenantSessions } from "./core/ConnectionContext.js"
 import type { MqttOptions } from "./core/MqttOptions.js"
+import { droppedLine } from "./core/Outcomes.js"
 import type { Session } from "./core/Session.js"
 import { ExclusiveFilters } from "./core/ExclusiveFilters.js"
 import { SessionCounters, type SessionContext } from "./core/SessionPorts.js"
@@ -222,15 +223,16 @@ export class TenantTable {
   }
 
   /** Tells of clients that did not get all their messages, each once a minute. */
-  tellDropped(lines: ClientLines, tell: (fields: Readonly<Record<string, unknown>>, tenant: string) => void): void {
+  tellDropped(lines: ClientLines, tell: (fields: Readonly<Record<string, unknown>>, tenant: string, line: string) => void): void {
     for (const session of this.dropping) {
       const { clientId, context, droppedCount, outbound } = session
       if (lines.take("messages dropped", clientId) === 0) continue
       this.dropping.delete(session)
       const isStuck = outbound.output?.saturated === true
       const fields = { clientId, count: droppedCount - session.droppedTold, queued: outbound.queuedCount }
-      tell({ ...fields, ...(isStuck ? { reads: "too slowly" } : {}) }, context.space.tenant)
+      tell({ ...fields, ...(isStuck ? { reads: "too slowly" } : {}) }, context.space.tenant, droppedLine(session.untoldCauseBits))
       session.droppedTold = droppedCount
+      session.untoldCauseBits = 0
     }
   }
 

@@ -72,4 +72,24 @@ describe("messages that do not reach a client", () => {
     tell()
     expect(told.slice(1)).toEqual([{ clientId: "slow", count: 1, queued: 2 }])
   })
+
+  it.each([
+    [{ queueMax: 2 }, "mqtt.session.queueMax"],
+    [{ queueBytesMax: 1024 }, "mqtt.session.queueBytesMax"],
+    [{ waitingBytesMax: 1024 }, "mqtt.unacknowledged.bytesMax"]
+  ])("are logged with the setting that has dropped them since the last line: %o", async (mqtt, setting) => {
+    const world = await MqttWorld.make({ mqtt })
+    world.connect("slow", { properties: { receiveMaximum: 1 } }).subscribe("a", { qos: 1 })
+    const publisher = world.connect("p")
+    for (let messageId = 1; messageId <= 5; messageId++) publisher.publish("a", "x".repeat(40_000), { qos: 1, messageId })
+    const told: Array<string> = []
+    const tell = () => world.tenants.tellDropped(new ClientLines(() => 0), (_fields, _tenant, line) => void told.push(line))
+    tell()
+    for (const reason of ["offline-max", "retention"] as const) world.tenant.registry.get("slow")?.lost(1, reason)
+    tell()
+    expect(told).toEqual([
+      `messages dropped: see ${setting}`,
+      "messages dropped: see mqtt.session.offlineMax; see mqtt.log.retentionSeconds and mqtt.log.retentionBytes"
+    ])
+  })
 })

@@ -4,6 +4,7 @@
 import type { Delivery } from "./Delivery.js"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { allowedBytes, type DeliveryOwner, overheadBytesOf } from "./Inflight.js"
+import type { QueueLimit } from "./Receiver.js"
 import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
 
 export class DeliveryQueue {
@@ -27,6 +28,12 @@ export class DeliveryQueue {
   isFull(options: SessionOptions): boolean {
     if (this.size === 0) return options.queueMax === 0
     return this.size >= options.queueMax || this.sizeBytes >= allowedBytes(options.queueBytesMax, this.all, options)
+  }
+
+  /** For a queue that is full. */
+  reachedLimit({ queueBytesMax, queueMax }: SessionOptions): QueueLimit {
+    if (this.size >= queueMax) return "queueMax"
+    return this.sizeBytes >= queueBytesMax ? "queueBytesMax" : "waitingBytesMax"
   }
 
   push(delivery: Delivery): void {

@@ -111,10 +111,10 @@ export class Outbound implements SlicedWork {
 
   private enqueue(delivery: Delivery): void {
     const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context))
-    const { options } = this.context
-    while (queue.isFull(options)) {
-      const dropped = options.queueDrop === "newest" ? delivery : queue.shift()
-      drop(this.context, this.session, dropped.message, dropped.qos, "queue_full")
+    while (queue.isFull(this.context.options)) {
+      const limit = queue.reachedLimit(this.context.options)
+      const dropped = this.context.options.queueDrop === "newest" ? delivery : queue.shift()
+      drop(this.context, this.session, dropped.message, dropped.qos, "queue_full", limit)
       this.settle(dropped)
       if (dropped === delivery) return
     }

@@ -3,7 +3,7 @@
  */
 import type { MessageEvent } from "@effectmq/messaging/core/MessageEvent"
 import type { Message, QoS } from "@effectmq/messaging/Message"
-import type { Receiver } from "./Receiver.js"
+import type { QueueLimit, Receiver } from "./Receiver.js"
 import type { DeliveryContext, SessionOutput } from "./SessionPorts.js"
 
 const counterByReason = {
@@ -12,6 +12,26 @@ const counterByReason = {
   frame_too_large: "droppedTooLarge"
 } as const
 
+/** What the log says about each cause of a drop. A session keeps its causes as bits in this order. */
+const textsByCause = {
+  queueMax: "see mqtt.session.queueMax",
+  queueBytesMax: "see mqtt.session.queueBytesMax",
+  waitingBytesMax: "see mqtt.unacknowledged.bytesMax",
+  droppedQueueFull: "see mqtt.session.queueMax and mqtt.session.queueBytesMax",
+  droppedOffline: "see mqtt.session.offlineMax",
+  droppedLost: "see mqtt.log.retentionSeconds and mqtt.log.retentionBytes",
+  droppedQos0Saturated: "the client reads too slowly for QoS 0",
+  droppedTooLarge: "they exceed the client's Maximum Packet Size"
+}
+const causes = Object.keys(textsByCause) as ReadonlyArray<keyof typeof textsByCause>
+
+export const bitOfCause = (cause: keyof typeof textsByCause): number => 1 << causes.indexOf(cause)
+
+export const droppedLine = (causeBits: number): string => {
+  const texts = causes.filter((cause) => (causeBits & bitOfCause(cause)) !== 0).map((cause) => textsByCause[cause])
+  return `messages dropped: ${texts.join("; ")}`
+}
+
 type DropReason = Exclude<MessageEvent["reason"], "no_subscribers" | undefined>
 
 export const drop = (
@@ -19,10 +39,11 @@ export const drop = (
   client: Receiver,
   message: Message | undefined,
   qos: QoS,
-  reason: DropReason
+  reason: DropReason,
+  limit?: QueueLimit
 ): void => {
   if (reason === "expired") context.counters.droppedExpired++
-  else client.drop(counterByReason[reason])
+  else client.drop(counterByReason[reason], 1, limit)
   if (message !== undefined) context.space.onMessageEvent?.({ event: "delivery.dropped", message, client, qos, reason })
 }
 

@@ -2,6 +2,11 @@
 import type { Delivery } from "./Delivery.js"
 import type { SessionCounters } from "./SessionPorts.js"
 
+export type DropCounter = Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">
+
+/** The option by which a session's queue is full. */
+export type QueueLimit = "queueMax" | "queueBytesMax" | "waitingBytesMax"
+
 /** The session that the messages are for. */
 export interface Receiver {
   readonly clientId: string
@@ -10,8 +15,8 @@ export interface Receiver {
   readonly incarnation: number
   readonly durable: boolean
   nextHandOut: number
-  /** Messages that will not reach the client. */
-  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">, count?: number): void
+  /** Messages that will not reach the client, for other reasons than their expiry. */
+  drop(counter: DropCounter, count?: number, limit?: QueueLimit): void
   observeLatency(topic: string, latencyMs: number): void
   /** It goes on when its progress is durable. */
   whenDurable(delivery: Delivery): void

@@ -20,10 +20,11 @@ import type { ProtocolVersion, Will } from "../codec/Packets.js"
 import { Delivery, type Gate } from "./Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
 import { type Kept, requestOf, sameAs, storedOf } from "./KeptSubscription.js"
-import { Outbound, type Receiver } from "./Outbound.js"
-import { drop } from "./Outcomes.js"
+import { Outbound } from "./Outbound.js"
+import { bitOfCause, drop } from "./Outcomes.js"
+import type { DropCounter, QueueLimit, Receiver } from "./Receiver.js"
 import { Replay, type ReplayStart } from "./Replay.js"
-import { droppingMax, type SessionContext, type SessionCounters, type SessionOutput } from "./SessionPorts.js"
+import { droppingMax, type SessionContext, type SessionOutput } from "./SessionPorts.js"
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { SessionIdentity, StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
 import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./SubscribeTarget.js"
@@ -72,6 +73,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   droppedCount = 0
   droppedTold = 0
   refusedCount = 0
+  untoldCauseBits = 0
   /** Number of the next message that a shared group gives it at QoS 2. */
   nextHandOut = 1
   readonly outbound: Outbound
@@ -149,12 +151,11 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.drop(reason === "retention" ? "droppedLost" : "droppedOffline", count)
   }
 
-  /** Messages that were for the client will not reach it, for other reasons than their expiry. */
-  drop(counter: Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">, count = 1): void {
+  drop(counter: DropCounter, count = 1, limit?: QueueLimit): void {
     this.context.counters[counter] += count
     this.droppedCount += count
-    const { dropping } = this.context
-    if (dropping !== undefined && dropping.size < droppingMax) dropping.add(this)
+    this.untoldCauseBits |= bitOfCause(limit ?? counter)
+    if ((this.context.dropping?.size ?? 0) < droppingMax) this.context.dropping?.add(this)
   }
 
   lowestHeld(source: number): number {
