@@ -6,7 +6,7 @@
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { watchQueue, watchTopics } from "../queue/Progress.js"
 import type { DeadLetter, Progress, Publisher, Queue } from "../queue/Queue.js"
-import type { Binder } from "./Binding.js"
+import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Exchange } from "./Exchange.js"
 import { Gathering } from "./Gathering.js"
 import { admitsQueue, findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
@@ -14,6 +14,7 @@ import { RoutedMessage } from "./RoutedMessage.js"
 import { work, workUnits } from "../internal/Work.js"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Forwarding, type ForwardingPorts, type Origin } from "../internal/Forwarding.js"
+import { HistoryReplays } from "../internal/HistoryReplays.js"
 import { PacedTasks } from "../internal/PacedTasks.js"
 import { RoutingGate } from "../internal/RoutingGate.js"
 
@@ -44,6 +45,7 @@ export interface RouterPorts {
   readonly anybody?: TopicRights | undefined
   /** Absent: messages that the broker passes on are not checked. */
   readonly forwarding?: ForwardingPorts | undefined
+  readonly topicsLoad?: { isFull?(): boolean } | undefined
 }
 
 /** About 8 bytes each: what the kept routes of a virtual host may weigh before all are forgotten. */
@@ -56,6 +58,7 @@ export class Router {
   private readonly keepers = new Set<Exchange>()
   private keptWeight = 0
   private readonly replays = new PacedTasks(systemTime)
+  private readonly histories = new HistoryReplays(this.replays, systemTime)
 
   constructor(
     private readonly topology: Topology,
@@ -186,28 +189,53 @@ export class Router {
     return forwarding && Forwarding.of(forwarding, message, origin)
   }
 
-  /** A message that an exchange has remembered goes to one that is bound to it now. */
+  /** Routes a message that has no publisher. The caller must not give more of them while the queue of broadcasts is full. */
   replay(exchange: Exchange, remembered: AmqpMessage): void {
     const message = remembered.withoutSourceId()
-    this.replays.run(() => {
-      const admission = this.forwarding(message)
-      const options = { admission, rights: this.ports.anybody }
-      const route = findRoute(this.topology, exchange, new RoutedMessage(message, message.routingKey), options)
-      admission?.finish()
-      this.deliver(message, this.forAnybody(route), undefined, 0)
+    this.replays.run(() => void this.deliver(message, this.replayRoute(exchange, message), undefined, 0))
+  }
+
+  /** The messages that the source of a new binding has remembered go to its destination. */
+  replayHistory(binding: Binding, destination: Exchange, messages: Iterable<AmqpMessage>): void {
+    const { gate, ports, topology } = this
+    const key = bindingKey(binding)
+    const isFull = () => ports.topicsLoad?.isFull?.() === true
+    this.histories.start(key, {
+      messages: messages[Symbol.iterator](),
+      isBound: () => !gate.isStopped && topology.exchange(binding.source)?.bindingsByKey.has(key) === true,
+      route: (remembered) => {
+        const message = remembered.withoutSourceId()
+        const route = this.replayRoute(destination, message)
+        const mustWait = route.isShared && message.persistent && isFull()
+        this.deliver(message, mustWait ? { ...route, isShared: false } : route, undefined, 0)
+        if (!mustWait) return undefined
+        return () => {
+          if (isFull()) return false
+          if (ports.anybody?.writeTopic(sharedExchange, message.routingKey) !== false) ports.share(message)
+          return true
+        }
+      }
     })
   }
 
-  /** The same for a queue, at once. */
+  private replayRoute(exchange: Exchange, message: AmqpMessage): Route {
+    const admission = this.forwarding(message)
+    const options = { admission, rights: this.ports.anybody }
+    const route = findRoute(this.topology, exchange, new RoutedMessage(message, message.routingKey), options)
+    admission?.finish()
+    return this.forAnybody(route)
+  }
+
+  /** Gives a remembered message to a queue, at once. */
   replayTo(queue: Queue, message: AmqpMessage): void {
     const admission = this.forwarding(message)
     if (admitsQueue(admission, queue)) queue.publish(message.withoutSourceId(), undefined, 0)
     admission?.finish()
   }
 
-  /** Calls back when all that was given to `replay` is routed. */
-  whenReplayed(callback: () => void): void {
-    this.replays.run(callback)
+  /** Calls back when all that was given to `replay` is routed, and also the history for the binding. */
+  whenReplayed(callback: () => void, binding?: Binding): void {
+    this.replays.run(binding === undefined ? callback : () => this.histories.whenEnded(bindingKey(binding), callback))
   }
 
   /** Rights keep a dead letter from other protocols, not from queues: a rule against one user must not lose the letters of all. */

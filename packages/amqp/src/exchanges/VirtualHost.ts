@@ -232,7 +232,7 @@ export class VirtualHost implements QueueHost {
     const isReplayed = destinationKind === "exchange" && from.matcher.recent !== undefined
     const bound: Done = (error) => {
       if (isShared) whenRouted(() => done(error))
-      else if (isReplayed) this.router.whenReplayed(() => done(error))
+      else if (isReplayed) this.router.whenReplayed(() => done(error), binding)
       else done(error)
     }
     const definition = { kind: "binding", binding } as const

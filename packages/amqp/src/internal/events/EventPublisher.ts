@@ -32,6 +32,7 @@ interface Event {
 }
 
 const publishedPerTurn = 500
+const retryMs = 100
 const warningIntervalMs = 60_000
 const noBody = Buffer.alloc(0)
 
@@ -49,6 +50,13 @@ const messageOf = ({ atMs, headers, routingKey }: Event, node: string) => {
   const properties = { headers: tableFromJson(Object.fromEntries(given)), deliveryMode: 2, timestamp: Math.floor(atMs / 1000) }
   const facts = { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: atMs }
   return framedMessage(eventExchange.name, routingKey, writeProperties(properties), noBody, facts)
+}
+
+/** A full queue of broadcasts would accept any number of events, so they wait under their own limit. Another exchange may lead to `amq.topic`. */
+const mayReachFullTopics = ({ topicsLoad, topology }: VirtualHost): boolean => {
+  if (topicsLoad?.isFull?.() !== true) return false
+  const bindings = topology.exchange(eventExchange.name)?.bindingsByKey.valueArray() ?? []
+  return bindings.some(({ destinationKind }) => destinationKind === "exchange")
 }
 
 export class EventPublisher implements EventSink {
@@ -76,7 +84,9 @@ export class EventPublisher implements EventSink {
     return Effect.gen(this, function* () {
       while (this.waiting.length > 0) {
         yield* nextTurn
-        this.route(yield* this.ports.host, this.waiting.splice(0, publishedPerTurn))
+        const host = yield* this.ports.host
+        if (host !== undefined && mayReachFullTopics(host)) yield* Effect.sleep(retryMs)
+        else this.route(host, this.waiting.splice(0, publishedPerTurn))
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }

@@ -1,0 +1,67 @@
+/** Messages without a publisher that reach `amq.topic` while the queue of broadcasts is full. */
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { emptyTable } from "../src/codec/FieldTable.js"
+import { type HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
+import { EventPublisher } from "../src/internal/events/EventPublisher.js"
+import { eventExchange } from "../src/internal/events/EventSink.js"
+import { idOf, messageOf } from "./QueueWorld.js"
+
+const bindingOf = (source: string, destination: string) =>
+  ({ source, destination, destinationKind: "exchange", routingKey: "#", arguments: emptyTable }) as const
+
+/** The queue of broadcasts has room for `topics.room` messages, and the history has five. */
+const start = (room: number) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const topics = { room, shared: [] as Array<Parameters<HostPorts["share"]>[0]> }
+  const share: HostPorts["share"] = (message) => Math.min(1, topics.shared.push(message))
+  const topicsLoad = { givenCount: 0, isCongested: () => false, isFull: () => topics.shared.length >= topics.room }
+  const keep: HostPorts["keep"] = (_, kept) => kept(undefined)
+  const host = new VirtualHost("/", { random: () => 0, keep, share, topicsLoad } as Partial<HostPorts> as HostPorts)
+  const common = { durable: false, autoDelete: false, internal: false, arguments: emptyTable }
+  host.declareExchange({ ...common, name: "history", type: "x-recent-history" }, () => {})
+  for (let id = 0; id < 5; id++)
+    host.publish(host.exchangeNamed("history"), messageOf(id, { persistent: true }), false, undefined, 0)
+  return { host, topics }
+}
+
+it("a replay and its binder wait for room, and no other replay waits with them", async () => {
+  const { host, topics } = start(2)
+  const [bound, otherBound] = [vi.fn(), vi.fn()]
+  host.bind(bindingOf("history", "amq.topic"), bound)
+  host.bind(bindingOf("history", "amq.fanout"), otherBound)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect([topics.shared.map(idOf), bound.mock.calls, otherBound.mock.calls]).toEqual([[0, 1], [], [[undefined]]])
+  topics.room = 10
+  await vi.runAllTimersAsync()
+  expect([topics.shared.map(idOf), bound.mock.calls]).toEqual([[0, 1, 2, 3, 4], [[undefined]]])
+})
+
+it("a binding that is removed and made again and again keeps one waiting replay", async () => {
+  const { host, topics } = start(0)
+  const bound = vi.fn()
+  for (let count = 0; count < 4; count++) {
+    host.unbind(bindingOf("history", "amq.topic"), () => {})
+    host.bind(bindingOf("history", "amq.topic"), bound)
+  }
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(bound).toHaveBeenCalledTimes(3)
+  host.unbind(bindingOf("history", "amq.topic"), () => {})
+  await vi.runAllTimersAsync()
+  expect([bound.mock.calls.length, topics.shared]).toEqual([4, []])
+})
+
+it("events wait for room", async () => {
+  const { host, topics } = start(0)
+  host.topology.addExchange(eventExchange)
+  host.bind(bindingOf(eventExchange.name, "amq.topic"), () => {})
+  const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
+  const events = new EventPublisher({ nodeId: 1, nodeName: "a", host: Effect.succeed(host), blockedBy: () => undefined, run })
+  events.publish("queue.created", {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(topics.shared).toEqual([])
+  topics.room = 1
+  await vi.runAllTimersAsync()
+  expect(topics.shared.map(({ routingKey }) => routingKey)).toEqual(["queue.created"])
+})
