@@ -312,6 +312,25 @@ describe("long work of the file engine", () => {
     await close()
   })
 
+  it("flushes tails of many small batches one at a time, and short tails together", async () => {
+    const { close, fileLog, open } = await startBare(new SimulatedDisk(seeded(1)), { ...options, segmentBytes: 2 ** 20 })
+    const shards = [await open("a"), await open("b")]
+    const { writeBehind } = fileLog
+    const flush = writeBehind.flush.bind(writeBehind)
+    let runningCount = 0
+    const runningCounts: Array<number> = []
+    vi.spyOn(writeBehind, "flush").mockImplementation((...given) => {
+      runningCounts.push(++runningCount)
+      return flush(...given).finally(() => runningCount--)
+    })
+    for (const length of [1025, 1]) {
+      await Promise.all(shards.flatMap((shard) => Array.from({ length }, () => append(shard, [{ key: undefined, value: "v" }]))))
+      await fileLog.checkpoint()
+    }
+    expect(runningCounts).toEqual([1, 1, 1, 2])
+    await close()
+  })
+
   it("compacts very many small batches in several chunks", async () => {
     const settings = { ...options, compactSegmentBytes: 2 ** 20 }
     const { close, fileLog } = await startBare(new SimulatedDisk(seeded(1)), settings)

@@ -21,13 +21,15 @@ import { ObjectStore, type ObjectStoreService } from "@effectmq/storage/ObjectSt
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
+import * as SharedTierEngine from "@effectmq/storage/SharedTierEngine"
 import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { afterAll, describe, expect, it } from "vitest"
+import { afterAll, describe, expect, it, onTestFinished } from "vitest"
 import { suite } from "@effectmq/testing/EngineSuite"
+import type { NodeTier } from "../src/internal/sharedTier/NodeTier.js"
 import { engineOver, keysOf } from "./ObjectSupport.js"
 import {
   append,
@@ -41,7 +43,8 @@ import {
   run,
   type StoredRecord,
   seeded,
-  start
+  start,
+  until
 } from "./Support.js"
 
 type EngineLayer = Layer.Layer<ShardEngine, StorageError>
@@ -446,4 +449,36 @@ it("does not keep the plain form of a journal's entries", async () => {
   expect(entry.every((byte) => byte === 0)).toBe(true)
   expect((await readAll(journal)).map(({ value }) => value)).toEqual(["entry"])
   await close()
+})
+
+it("a rotation gives the new key to the shared tier of a shard that its replica has not opened yet", async () => {
+  const [keyring, store] = [await keyringOn(newDisk()), Layer.succeed(ObjectStore, newStore())]
+  const writers = { current: "0".repeat(16), all: new Set(["0".repeat(16)]) }
+  const own = await start(under(keyring, Layer.provide(TieredEngine.layer(MemoryEngine.layer(), { writers }), store)))
+  onTestFinished(own.close)
+  const tiered = { ...plainOptions, tier: {} }
+  const lead = async () => {
+    const options = { isEnabled: true, isUsual: true, cleanIntervalMs: 1, afterMs: 0, keyring }
+    const { close, engine } = await start(
+      Layer.provide(SharedTierEngine.layer(Layer.succeed(ShardEngine, own.engine), options), store)
+    )
+    const openAll = async () => void (await run(group.engine.open(idOf("lazy"), tiered)))
+    const incarnationOf = () => () => ({ lineage: -1, born: 0 })
+    const group = (engine.sharedTier as NodeTier).ofGroup({ groupId: 1, engine, incarnationOf, openAll })
+    const primary = group.lead({ engine: group.engine, mayBegin: () => true })
+    const [replica] = (engine.sharedTier as NodeTier)["replicas"]
+    const generations = () => [...replica.shardsByName.values()].flatMap((one) => one.tiered.rows.map((row) => row.generation))
+    return { close: () => primary.close().then(close), generations, open: () => run(primary.engine.open(idOf("lazy"), tiered)) }
+  }
+  const first = await lead()
+  await append(await first.open(), [{ key: "k", value: "v" }])
+  await until(() => first.generations().length > 0)
+  await first.close()
+
+  const second = await lead()
+  onTestFinished(second.close)
+  await run(keyring.rotate(2))
+  await rewriteAll({ ...keyring, stores: () => keyring.stores().filter(({ isShared }) => isShared) })
+  await second.open()
+  expect(second.generations()).toEqual([2])
 })
