@@ -3,7 +3,7 @@
  */
 import { type Channel, type ChannelModel, connect, type ConsumeMessage, type Message } from "amqplib"
 import { connectAsync } from "mqtt"
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
 import { until } from "../../support/Until.js"
 import { exchangeRules } from "./ExchangeRules.js"
@@ -14,6 +14,7 @@ import { isFull } from "../../support/Full.js"
 import type { Socket } from "node:net"
 import * as amqp10 from "../amqp10/Rules.js"
 import { transactionRules } from "../amqp10/TransactionRules.js"
+import { Wire } from "../amqp10/Wire.js"
 
 const placed = (locator: string, more: object = {}) => ({ arguments: { "x-queue-leader-locator": locator, ...more } })
 const here = (more?: object) => placed("client-local", more)
@@ -128,6 +129,24 @@ describe("a virtual host over several shard groups", () => {
     it.each(Object.entries({ ...amqp10.rules, ...transactionRules }))("%s", (_, rule) =>
       amqp10.obey(Number(new URL(urls.get(second) as string).port), rule)
     )
+  })
+
+  it("leaves the messages beyond amqp.unacknowledgedMax in their queue for a link of AMQP 1.0 on another node", async () => {
+    const key = "config/amqp.unacknowledgedMax"
+    expect((await cluster.call(second, "PUT", key, { value: 2 })).status).toBe(200)
+    onTestFinished(async () => void (await cluster.call(second, "DELETE", key)))
+    const channel = await channelAt(home)
+    await channel.assertQueue("limited", placed("home"))
+    for (let count = 0; count < 7; count++) channel.sendToQueue("limited", Buffer.alloc(1))
+    await channel.waitForConfirms()
+    const leaves = (count: number) =>
+      until(async () => (await channel.checkQueue("limited")).messageCount === count, `${count} wait`)
+    const wire = await Wire.open(Number(new URL(urls.get(second) as string).port))
+    const { id } = await wire.take(await wire.receiver("/queues/limited"))
+    await leaves(5)
+    wire.settle(id)
+    await leaves(4)
+    await wire.close()
   })
 
   it("routes by a transient binding on every node as soon as it is confirmed, and ends an exclusive queue with its client", async () => {
