@@ -45,3 +45,15 @@ it("does not end a drain before it has asked the queue with credit", () => {
   answers.shift()?.()
   expect(session.sendFlow.mock.calls).toMatchObject([[{ drain: true, linkCredit: 0 }]])
 })
+
+it("asks the queue again if another link has reached the limit during a drain", () => {
+  const { answers, link, peer, session } = linkWith(false)
+  link.onFlow({ linkCredit: 100, drain: true } as never)
+  peer.unsettledCount = 2
+  expect(link.creditLeft()).toBe(0)
+  peer.unsettledCount = 0
+  answers.shift()?.()
+  expect([answers.length, session.sendFlow.mock.calls.length]).toEqual([1, 0])
+  answers.shift()?.()
+  expect(session.sendFlow.mock.calls).toMatchObject([[{ drain: true, linkCredit: 0 }]])
+})

@@ -36,6 +36,8 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
   unsettledCount = 0
   hasTimedOut = false
   traces: ChannelTraces | undefined = undefined
+  /** Whether the connection's limit has left the queue without credit since the link last asked it to drain. */
+  private wasAtLimit = false
 
   /** @throws Amqp10Error where another consumer has the queue for itself */
   constructor(
@@ -63,6 +65,7 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
     const { session, source, unusedCredit } = this
     if (source.options.noAck || unusedCredit === 0) return unusedCredit
     const room = session.peer.unsettledMax - session.peer.unsettledCount
+    this.wasAtLimit ||= room <= this.waiting.size
     if (room <= 0 && !session.hasRoom(this)) return 0
     return Math.max(0, Math.min(unusedCredit, room - this.waiting.size))
   }
@@ -113,8 +116,9 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
 
   protected whenDrained(callback: () => void): void {
     // A queue that gets no credit seems to be empty. The drain begins again when the link is resumed.
-    if (this.subscription.whenDrained === undefined || this.creditLeft() === 0) callback()
-    else this.subscription.whenDrained(callback)
+    if (this.subscription.whenDrained === undefined || this.creditLeft() === 0) return callback()
+    this.wasAtLimit = false
+    this.subscription.whenDrained(() => (this.wasAtLimit && !this.isEnded ? this.whenDrained(callback) : callback()))
   }
 
   protected available(): number {
