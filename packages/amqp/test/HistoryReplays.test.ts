@@ -1,10 +1,12 @@
 /** Messages without a publisher that reach `amq.topic` while the queue of broadcasts is full. */
+import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import { EventPublisher } from "../src/internal/events/EventPublisher.js"
 import { eventExchange } from "../src/internal/events/EventSink.js"
+import { work } from "../src/internal/Work.js"
 import { idOf, messageOf } from "./QueueWorld.js"
 
 const bindingOf = (source: string, destination: string) =>
@@ -14,8 +16,12 @@ const bindingOf = (source: string, destination: string) =>
 const start = (room: number) => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
-  const topics = { room, shared: [] as Array<Parameters<HostPorts["share"]>[0]> }
-  const share: HostPorts["share"] = (message) => Math.min(1, topics.shared.push(message))
+  const topics = { room, unitsPerMessage: 0, shared: [] as Array<Parameters<HostPorts["share"]>[0]> }
+  const share: HostPorts["share"] = (message) => {
+    work.units += topics.unitsPerMessage
+    topics.shared.push(message)
+    return 1
+  }
   const topicsLoad = { givenCount: 0, isCongested: () => false, isFull: () => topics.shared.length >= topics.room }
   const keep: HostPorts["keep"] = (_, kept) => kept(undefined)
   const host = new VirtualHost("/", { random: () => 0, keep, share, topicsLoad } as Partial<HostPorts> as HostPorts)
@@ -52,16 +58,44 @@ it("a binding that is removed and made again and again keeps one waiting replay"
   expect([bound.mock.calls.length, topics.shared]).toEqual([4, []])
 })
 
-it("events wait for room", async () => {
-  const { host, topics } = start(0)
+const startWithEvents = (room: number) => {
+  const { host, topics } = start(room)
   host.topology.addExchange(eventExchange)
   host.bind(bindingOf(eventExchange.name, "amq.topic"), () => {})
   const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
   const events = new EventPublisher({ nodeId: 1, nodeName: "a", host: Effect.succeed(host), blockedBy: () => undefined, run })
+  return { events, host, topics }
+}
+
+it("events wait for room", async () => {
+  const { events, topics } = startWithEvents(0)
   events.publish("queue.created", {})
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared).toEqual([])
   topics.room = 1
   await vi.runAllTimersAsync()
   expect(topics.shared.map(({ routingKey }) => routingKey)).toEqual(["queue.created"])
+})
+
+it("only one batch of events enters a full queue, however slowly they are routed", async () => {
+  const { events, topics } = startWithEvents(10)
+  topics.unitsPerMessage = workUnitsPerTurn
+  for (let count = 0; count < 501; count++) events.publish("queue.created", {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(topics.shared.length).toBe(500)
+  topics.room = 501
+  await vi.runAllTimersAsync()
+  expect(topics.shared.length).toBe(501)
+})
+
+it("events wait only while an exchange is bound, and read no bindings meanwhile", async () => {
+  const { events, host, topics } = startWithEvents(0)
+  const exchange = host.topology.replaceExchange(host.exchangeNamed(eventExchange.name), eventExchange, true)
+  const copies = vi.spyOn(exchange.bindingsByKey, "valueArray")
+  events.publish("queue.created", {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect([topics.shared.length, copies.mock.calls.length]).toEqual([0, 0])
+  host.unbind(bindingOf(eventExchange.name, "amq.topic"), () => {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(vi.getTimerCount()).toBe(0)
 })

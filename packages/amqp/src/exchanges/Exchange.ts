@@ -92,6 +92,8 @@ export class Exchange {
   isDeleted = false
   readonly matcher: Matcher
   readonly bindingsByKey: LargeMap<string, Binding>
+  /** The number of its bindings whose destination is an exchange. */
+  exchangeBindingCount: number
   readonly isDelayed: boolean
   /** From a policy, where the declaration has none. */
   policyAlternate: string | undefined = undefined
@@ -106,6 +108,7 @@ export class Exchange {
     this.matcher =
       predecessor?.matcher.withArguments?.(declaration.arguments) ?? predecessor?.matcher ?? matcherOf(declaration, random)
     this.bindingsByKey = predecessor?.bindingsByKey ?? new LargeMap()
+    this.exchangeBindingCount = predecessor?.exchangeBindingCount ?? 0
     this.isDelayed = declaration.type === delayedType
   }
 
@@ -126,6 +129,7 @@ export class Exchange {
   bind(binding: Binding, key = bindingKey(binding)): boolean {
     if (this.bindingsByKey.has(key)) return false
     this.bindingsByKey.set(key, binding)
+    if (binding.destinationKind === "exchange") this.exchangeBindingCount++
     this.matcher.add(binding)
     return true
   }
@@ -134,6 +138,7 @@ export class Exchange {
     const known = this.bindingsByKey.get(key)
     if (known === undefined) return false
     this.bindingsByKey.delete(key)
+    if (known.destinationKind === "exchange") this.exchangeBindingCount--
     this.matcher.remove(known)
     return true
   }

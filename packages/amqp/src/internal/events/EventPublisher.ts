@@ -53,11 +53,12 @@ const messageOf = ({ atMs, headers, routingKey }: Event, node: string) => {
 }
 
 /** A full queue of broadcasts would accept any number of events, so they wait under their own limit. Another exchange may lead to `amq.topic`. */
-const mayReachFullTopics = ({ topicsLoad, topology }: VirtualHost): boolean => {
-  if (topicsLoad?.isFull?.() !== true) return false
-  const bindings = topology.exchange(eventExchange.name)?.bindingsByKey.valueArray() ?? []
-  return bindings.some(({ destinationKind }) => destinationKind === "exchange")
-}
+const mayReachFullTopics = ({ topicsLoad, topology }: VirtualHost): boolean =>
+  topicsLoad?.isFull?.() === true && (topology.exchange(eventExchange.name)?.exchangeBindingCount ?? 0) > 0
+
+/** The router's backlog has no limit, so it gets one batch at a time. It also finishes the batch of a virtual host that has closed. */
+const whenRouted = ({ router }: VirtualHost): Effect.Effect<void> =>
+  Effect.async((resume) => router.whenReplayed(() => resume(Effect.void)))
 
 export class EventPublisher implements EventSink {
   private readonly waiting: Array<Event> = []
@@ -86,7 +87,10 @@ export class EventPublisher implements EventSink {
         yield* nextTurn
         const host = yield* this.ports.host
         if (host !== undefined && mayReachFullTopics(host)) yield* Effect.sleep(retryMs)
-        else this.route(host, this.waiting.splice(0, publishedPerTurn))
+        else {
+          this.route(host, this.waiting.splice(0, publishedPerTurn))
+          if (host !== undefined) yield* whenRouted(host)
+        }
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }
