@@ -454,10 +454,8 @@ it("leaves such a binding to an exchange that another node declares and binds du
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
 })
 
-const declareGone = (host: VirtualHost) =>
-  new Promise((done) =>
-    host.declareQueue({ name: "gone", durable: true, autoDelete: false, arguments: emptyTable }, undefined, {}, done)
-  )
+const declareQueue = (host: VirtualHost, name: string) =>
+  new Promise((done) => host.declareQueue({ name, durable: true, autoDelete: false, arguments: emptyTable }, undefined, {}, done))
 
 it("gives no such binding to an exchange or queue that another node declares before the restore", async () => {
   const { definitions, hosts, write } = await start()
@@ -471,7 +469,7 @@ it("gives no such binding to an exchange or queue that another node declares bef
     internal: false,
     arguments: emptyTable
   } as const
-  expect([await new Promise((done) => host.declareExchange(exchange, done)), await declareGone(host)]).toEqual([
+  expect([await new Promise((done) => host.declareExchange(exchange, done)), await declareQueue(host, "gone")]).toEqual([
     undefined,
     undefined
   ])
@@ -482,6 +480,15 @@ it("gives a successor no such binding whose removal the store has ignored during
   const { beforeNextCommand, definitions, open, write } = await start()
   await write("put", [fromOrders, toGone])
   beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
-  expect(await declareGone(await open())).toBeUndefined()
+  expect(await declareQueue(await open(), "gone")).toBeUndefined()
   expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([fromOrders])
+})
+
+it("does not remove such bindings again before a declaration", async () => {
+  const { definitions, open, write } = await start()
+  await write("put", bindingsOf(60))
+  await write("deleted", [queue])
+  const submit = vi.spyOn(definitions, "submit")
+  expect(await declareQueue(await open(), "jobs")).toBeUndefined()
+  expect(submit.mock.calls.map(([, changes]) => changes.length)).toEqual([50, 10, 1])
 })

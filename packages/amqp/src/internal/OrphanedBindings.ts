@@ -2,7 +2,7 @@
  * Removes the stored bindings whose exchange or queue is no longer stored: when a virtual host opens, and before any node declares the name again.
  * A home that fails during a deletion can leave such bindings (see `Deletions`), and a successor of the name would inherit them.
  */
-import { slicesOf } from "@effectmq/schemas/Ticks"
+import { forEachInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { emptyTable } from "../codec/FieldTable.js"
 import { type DefinitionsError, type DefinitionsService, definitionKey } from "../Definitions.js"
@@ -23,9 +23,21 @@ interface Orphan {
   readonly missing: Definition
 }
 
+function* batchesOf(groups: Iterable<Iterable<Orphan>>): Generator<ReadonlyArray<Orphan>> {
+  let batch: Array<Orphan> = []
+  for (const group of groups) {
+    for (const orphan of group) {
+      if (batch.push(orphan) < bindingsPerWriteMax) continue
+      yield batch
+      batch = []
+    }
+  }
+  if (batch.length > 0) yield batch
+}
+
 export class OrphanedBindings {
   /** By the key of the missing exchange or queue. A binding that lacks both is listed twice, because neither successor may get it. */
-  private readonly foundByName = new Map<string, Array<Orphan>>()
+  private readonly foundByName = new Map<string, Set<Orphan>>()
 
   constructor(
     private readonly tenant: string,
@@ -46,7 +58,7 @@ export class OrphanedBindings {
   }
 
   /** Tries to remove all of them. The store ignores a whole write if one of its names has a successor, so some can remain. */
-  readonly remove: Effect.Effect<void> = Effect.suspend(() => this.removeSome([...this.foundByName.values()].flat())).pipe(
+  readonly remove: Effect.Effect<void> = Effect.suspend(() => this.removeSome(this.foundByName.values())).pipe(
     Effect.catchAll(({ message }) =>
       Effect.annotateLogs(Effect.logWarning("bindings of deleted exchanges or queues remain stored"), {
         tenant: this.tenant,
@@ -61,27 +73,37 @@ export class OrphanedBindings {
     const name = definitionKey(definition)
     const found = this.foundByName.get(name)
     if (found === undefined) return Effect.void
-    return Effect.map(this.removeSome(found), () => void this.foundByName.delete(name))
+    return Effect.map(this.removeSome([found]), () => void this.foundByName.delete(name))
   }
 
-  private removeSome(found: ReadonlyArray<Orphan>): Effect.Effect<void, DefinitionsError> {
+  private removeSome(groups: Iterable<Iterable<Orphan>>): Effect.Effect<void, DefinitionsError> {
     const { definitions, tenant } = this
-    return Effect.gen(function* () {
-      if (definitions.assignsIds?.() !== true) return
-      for (const some of slicesOf(found, bindingsPerWriteMax)) {
-        const changes = some.map(({ definition }) => ({ change: "deleted", definition }) as const)
-        const expected = some.map(({ missing }) => missing)
-        yield* definitions.submit(tenant, changes, expected)
-      }
+    return Effect.suspend(() => {
+      if (definitions.assignsIds?.() !== true) return Effect.void
+      return forEachInSteps(batchesOf(groups), (batch) => {
+        const changes = batch.map(({ definition }) => ({ change: "deleted", definition }) as const)
+        const expected = batch.map(({ missing }) => missing)
+        return Effect.map(definitions.submit(tenant, changes, expected), () => this.forgetRemoved(batch))
+      })
     })
+  }
+
+  /** A write that the store has ignored succeeds too, so each binding is looked up. */
+  private forgetRemoved(batch: ReadonlyArray<Orphan>): void {
+    for (const orphan of batch) {
+      if (this.definitions.find?.(this.tenant, orphan.definition) !== undefined) continue
+      const name = definitionKey(orphan.missing)
+      const found = this.foundByName.get(name)
+      found?.delete(orphan)
+      if (found?.size === 0) this.foundByName.delete(name)
+    }
   }
 
   private note(definition: Definition, missing: Definition | undefined): void {
     if (missing === undefined) return
     const name = definitionKey(missing)
-    const found = this.foundByName.get(name) ?? []
-    this.foundByName.set(name, found)
-    found.push({ definition, missing })
+    const found = this.foundByName.get(name) ?? new Set()
+    this.foundByName.set(name, found.add({ definition, missing }))
   }
 
   private missing(kind: Binding["destinationKind"], name: string): Definition | undefined {
