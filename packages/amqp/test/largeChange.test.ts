@@ -436,10 +436,11 @@ it("leaves that binding to an exchange that another node has declared and bound 
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
 })
 
+const toGone: Definition = { kind: "binding", binding: { ...bindingOf("k"), destination: "gone" } }
+
 it("removes the bindings that a failed home has left without an end, apart from those of the broker's own exchanges", async () => {
   const { definitions, open, write } = await start()
   const ofEvents: Definition = { kind: "binding", binding: { ...bindingOf("k"), source: "amq.rabbitmq.event" } }
-  const toGone: Definition = { kind: "binding", binding: { ...bindingOf("k"), destination: "gone" } }
   await write("put", [fromOrders, toOrders, toGone, ofEvents])
   await open()
   expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([ofEvents])
@@ -451,4 +452,43 @@ it("leaves such a binding to an exchange that another node declares and binds du
   beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
   const host = await open()
   expect([definitions.count?.("default"), host.topology.exchange("orders")?.bindingsByKey.size]).toEqual([3, 1])
+})
+
+const declareQueue = (host: VirtualHost, name: string) =>
+  new Promise((done) => host.declareQueue({ name, durable: true, autoDelete: false, arguments: emptyTable }, undefined, {}, done))
+
+it("gives no such binding to an exchange or queue that another node declares before the restore", async () => {
+  const { definitions, hosts, write } = await start()
+  await write("put", [fromOrders, toOrders, toGone])
+  const host = await Effect.runPromise(hosts.detached("default"))
+  const exchange = {
+    name: "orders",
+    type: "direct",
+    durable: true,
+    autoDelete: false,
+    internal: false,
+    arguments: emptyTable
+  } as const
+  expect([await new Promise((done) => host.declareExchange(exchange, done)), await declareQueue(host, "gone")]).toEqual([
+    undefined,
+    undefined
+  ])
+  expect(definitions.of("default")?.map(({ kind }) => kind)).toEqual(["exchange", "queue", "queue"])
+})
+
+it("gives a successor no such binding whose removal the store has ignored during the restore", async () => {
+  const { beforeNextCommand, definitions, open, write } = await start()
+  await write("put", [fromOrders, toGone])
+  beforeNextCommand(() => write("put", [exchangeOf(false), fromOrders]))
+  expect(await declareQueue(await open(), "gone")).toBeUndefined()
+  expect(definitions.of("default")?.filter(({ kind }) => kind === "binding")).toEqual([fromOrders])
+})
+
+it("does not remove such bindings again before a declaration", async () => {
+  const { definitions, open, write } = await start()
+  await write("put", bindingsOf(60))
+  await write("deleted", [queue])
+  const submit = vi.spyOn(definitions, "submit")
+  expect(await declareQueue(await open(), "jobs")).toBeUndefined()
+  expect(submit.mock.calls.map(([, changes]) => changes.length)).toEqual([50, 10, 1])
 })

@@ -32,6 +32,7 @@ interface Event {
 }
 
 const publishedPerTurn = 500
+const retryMs = 100
 const warningIntervalMs = 60_000
 const noBody = Buffer.alloc(0)
 
@@ -50,6 +51,14 @@ const messageOf = ({ atMs, headers, routingKey }: Event, node: string) => {
   const facts = { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: atMs }
   return framedMessage(eventExchange.name, routingKey, writeProperties(properties), noBody, facts)
 }
+
+/** A full queue of broadcasts would accept any number of events, so they wait under their own limit. Another exchange may lead to `amq.topic`. */
+const mayReachFullTopics = ({ topicsLoad, topology }: VirtualHost): boolean =>
+  topicsLoad?.isFull?.() === true && (topology.exchange(eventExchange.name)?.exchangeBindingCount ?? 0) > 0
+
+/** The router's backlog has no limit, so it gets one batch at a time. It also finishes the batch of a virtual host that has closed. */
+const whenRouted = ({ router }: VirtualHost): Effect.Effect<void> =>
+  Effect.async((resume) => router.whenReplayed(() => resume(Effect.void)))
 
 export class EventPublisher implements EventSink {
   private readonly waiting: Array<Event> = []
@@ -76,7 +85,12 @@ export class EventPublisher implements EventSink {
     return Effect.gen(this, function* () {
       while (this.waiting.length > 0) {
         yield* nextTurn
-        this.route(yield* this.ports.host, this.waiting.splice(0, publishedPerTurn))
+        const host = yield* this.ports.host
+        if (host !== undefined && mayReachFullTopics(host)) yield* Effect.sleep(retryMs)
+        else {
+          this.route(host, this.waiting.splice(0, publishedPerTurn))
+          if (host !== undefined) yield* whenRouted(host)
+        }
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }
