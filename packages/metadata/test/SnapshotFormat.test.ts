@@ -1,6 +1,7 @@
+import { Hash } from "node:crypto"
 import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import * as Either from "effect/Either"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { chainStart } from "../src/core/EntryChain.js"
 import { emptyImage } from "../src/core/Image.js"
@@ -22,4 +23,25 @@ it.each([false, true])("restores the AMQP definitions of several tenants; other 
   const restored = Either.getOrThrow(reader.end()).image
   expect(imageToEvents(restored)).toEqual(imageToEvents(image))
   expect(Object.keys(countsByTenant).map((tenant) => restored.amqpByKey.sizeOf(tenant))).toEqual(Object.values(countsByTenant))
+})
+
+it("digests many lines at once, and notices a changed or added byte wherever the chunks are cut", () => {
+  let image = emptyImage
+  for (let at = 0; at < 300; at++) image = apply(image, { _tag: "ConfigSet", key: `key-${at}`, value: "é" }, at + 1)
+  const whole = Buffer.concat([...writeSnapshot({ image, point: chainStart }, 1000)].filter((chunk) => chunk !== undefined))
+  const problemOf = (bytes: Buffer, chunkBytes: number) => {
+    const reader = new SnapshotReader()
+    for (let at = 0; at < bytes.length; at += chunkBytes) finishAtOnce(reader.read(bytes.subarray(at, at + chunkBytes)))
+    return Either.match(reader.end(), { onLeft: (problem) => problem, onRight: () => undefined })
+  }
+  const changed = Buffer.from(whole.toString().replace("key-7", "kez-7"))
+  const snapshots = [whole, changed, Buffer.concat([whole, Buffer.from("\n")]), whole.subarray(0, -1)]
+  for (const chunkBytes of [7, 200, whole.length + 1]) {
+    const problems = snapshots.map((bytes) => problemOf(bytes, chunkBytes))
+    expect(problems).toEqual([undefined, "it does not match its checksum", "it has trailing data", "it ends too early"])
+  }
+  const updates = vi.spyOn(Hash.prototype, "update")
+  onTestFinished(() => updates.mockRestore())
+  problemOf(whole, whole.length)
+  expect(updates.mock.calls.length).toBeLessThan(5)
 })

@@ -32,7 +32,8 @@ export const rememberCommand = (recent: RecentCommands, commandId: string, comma
   const { version } = command.reply
   return recent.newer.size < generationMax
     ? {
-        ...recent,
+        older: recent.older,
+        olderFrom: recent.olderFrom,
         newer: recent.newer.set(commandId, command),
         newerFrom: recent.newerFrom === 0 ? version : Math.min(recent.newerFrom, version)
       }

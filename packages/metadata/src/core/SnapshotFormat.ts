@@ -114,21 +114,38 @@ export class SnapshotReader {
   /** Pauses now and then. */
   *read(chunk: Uint8Array): Generator<undefined> {
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)
-    let from = 0
-    while (this.problemFound === undefined) {
+    const wholeEnd = bytes.lastIndexOf(10) + 1
+    const restEnd = this.rest.length === 0 ? 0 : bytes.indexOf(10) + 1
+    if (restEnd > 0) yield* this.readLines(Buffer.concat([...this.rest.splice(0), bytes.subarray(0, restEnd)]))
+    yield* this.readLines(bytes.subarray(restEnd, wholeEnd))
+    if (this.problemFound === undefined && wholeEnd < bytes.length) this.rest.push(Buffer.from(bytes.subarray(wholeEnd)))
+  }
+
+  /** Reads whole lines. The digest gets many of them at once, because a call costs more than hashing a line does. */
+  private *readLines(bytes: Buffer): Generator<undefined> {
+    let digestedEnd = 0
+    const digestUpTo = (end: number): void => {
+      if (!this.ended) this.digest.update(bytes.subarray(digestedEnd, end))
+      digestedEnd = end
+    }
+    for (let from = 0; from < bytes.length && this.problemFound === undefined; ) {
       const to = bytes.indexOf(10, from)
-      if (to < 0) break
-      const end = bytes.subarray(from, to + 1)
-      this.line(this.rest.length === 0 ? end : Buffer.concat([...this.rest, end]))
-      this.rest = []
+      const line = bytes.toString("utf8", from, to)
+      if (this.ended) this.problemFound = "it has trailing data"
+      else if (this.header === undefined) this.first(line)
+      else if (!line.startsWith(endPrefix)) this.event(line, this.header.sequence)
+      else {
+        digestUpTo(from)
+        this.last(line)
+      }
+      this.slice.bytes += to + 1 - from
       from = to + 1
-      this.slice.bytes += end.length
       if (++this.slice.lines < eventsPerSlice && this.slice.bytes < sliceLengthMax) continue
       this.slice = { lines: 0, bytes: 0 }
+      digestUpTo(from)
       yield undefined
     }
-    if (this.problemFound !== undefined) this.rest = []
-    else if (from < bytes.length) this.rest.push(Buffer.from(bytes.subarray(from)))
+    digestUpTo(bytes.length)
   }
 
   /** After the last chunk: what it held, or in words why it cannot be used. */
@@ -140,16 +157,8 @@ export class SnapshotReader {
     return Either.right({ image: { ...this.image, version: sequence }, ...rest })
   }
 
-  private line(bytes: Buffer): void {
-    if (this.ended) this.problemFound = "it has trailing data"
-    else if (this.header === undefined) this.first(bytes)
-    else if (bytes.subarray(0, endPrefix.length).equals(endPrefix)) this.last(bytes)
-    else this.event(bytes, this.header.sequence)
-    if (!this.ended) this.digest.update(bytes)
-  }
-
-  private first(bytes: Buffer): void {
-    const { _tag, _version, backupNodeIds, chain, index, origin, sequence } = fieldsOf(bytes)
+  private first(line: string): void {
+    const { _tag, _version, backupNodeIds, chain, index, origin, sequence } = fieldsOf(line)
     const hash = hashOfHex(String(chain))
     if (_tag !== "MetadataSnapshot") this.problemFound = "it is not a metadata snapshot"
     else if (_version !== snapshotVersion) {
@@ -164,8 +173,8 @@ export class SnapshotReader {
       }
   }
 
-  private event(bytes: Buffer, sequence: number): void {
-    const decoded = metadataEventCodec.decode(bytes.toString("utf8", 0, bytes.length - 1))
+  private event(line: string, sequence: number): void {
+    const decoded = metadataEventCodec.decode(line)
     if (Either.isLeft(decoded)) {
       this.problemFound = decoded.left.message
       return
@@ -194,12 +203,12 @@ export class SnapshotReader {
     this.run = undefined
   }
 
-  private last(bytes: Buffer): void {
+  private last(line: string): void {
     this.endRun()
-    const { lines } = fieldsOf(bytes)
+    const { lines } = fieldsOf(line)
     const ends = endLine(this.lines, this.digest.digest("hex"))
     if (lines !== this.lines) this.problemFound = `it holds ${this.lines} events and should hold ${String(lines)}`
-    else if (bytes.toString("utf8", 0, bytes.length - 1) !== ends) this.problemFound = "it does not match its checksum"
+    else if (line !== ends) this.problemFound = "it does not match its checksum"
     this.ended = true
   }
 }
@@ -208,11 +217,11 @@ const endLine = (lines: number, sha256: string): string =>
   stableJson({ _tag: "SnapshotEnd", _version: snapshotVersion, lines, sha256 })
 
 /** Stable JSON has its keys in order, so that the last line is known by how it begins. */
-const endPrefix = Buffer.from('{"_tag":"SnapshotEnd"', "utf8")
+const endPrefix = '{"_tag":"SnapshotEnd"'
 
-const fieldsOf = (bytes: Buffer): Readonly<Record<string, unknown>> => {
+const fieldsOf = (line: string): Readonly<Record<string, unknown>> => {
   try {
-    const parsed: unknown = JSON.parse(bytes.toString("utf8"))
+    const parsed: unknown = JSON.parse(line)
     return typeof parsed === "object" && parsed !== null ? (parsed as Record<string, unknown>) : {}
   } catch {
     return {}

@@ -145,8 +145,24 @@ export const withAmqpDefinitions = (image: Image, tenant: string, definitions: R
   return { ...image, amqpByKey: image.amqpByKey.setOfTenant(keys, definitions) }
 }
 
-export const apply = (image: Image, event: MetadataEvent, sequence: number): Image => ({
-  ...image,
-  ...changed(image, event),
-  version: sequence
+/** A start applies a hundred thousand events, and V8 takes microseconds to spread an object that a spread has made. */
+const withVersion = (image: Image, version: number): Image => ({
+  version,
+  cluster: image.cluster,
+  nodesById: image.nodesById,
+  locationsByNode: image.locationsByNode,
+  groupsById: image.groupsById,
+  tenantsById: image.tenantsById,
+  topicsByName: image.topicsByName,
+  usersByName: image.usersByName,
+  aclRulesByTenant: image.aclRulesByTenant,
+  bansByKey: image.bansByKey,
+  amqpByKey: image.amqpByKey,
+  configsByKey: image.configsByKey,
+  definitions: image.definitions,
+  configByKey: image.configByKey,
+  recentCommands: image.recentCommands
 })
+
+export const apply = (image: Image, event: MetadataEvent, sequence: number): Image =>
+  Object.assign(withVersion(image, sequence), changed(image, event))
