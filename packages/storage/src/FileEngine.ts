@@ -49,6 +49,20 @@ const segmentsPerDiskMin = 64
 
 const secondsBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 
+/** Gives the same array while the shards are the same, which `shardListing` recognizes without reading it. */
+const shardsOf = (log: FileLog): Effect.Effect<ReadonlyArray<FileShard>> => {
+  let last: { readonly shards: WeakRef<ReadonlyArray<FileShard>>; readonly nextShardNumber: number } | undefined
+  return Effect.sync(() => {
+    const { nextShardNumber, shardsByNumber } = log
+    // A new shard raises the next number. Without a new shard, a removal lowers the count.
+    const known = last?.nextShardNumber === nextShardNumber ? last.shards.deref() : undefined
+    if (known?.length === shardsByNumber.size) return known
+    const shards = [...shardsByNumber.values()]
+    last = { shards: new WeakRef(shards), nextShardNumber }
+    return shards
+  })
+}
+
 /** @param cleanSoon runs the retention of a shard in the background. */
 const service = (
   log: FileLog,
@@ -68,7 +82,7 @@ const service = (
       return before !== undefined && isSet ? Effect.tap(opening, cleanSoon) : opening
     }),
   list: Effect.flatMap(
-    Effect.sync(() => [...log.shardsByNumber.values()]),
+    shardsOf(log),
     shardListing((shard: FileShard) => shard.id)
   ),
   remove: (id) => Effect.tryPromise({ try: () => log.remove(id), catch: (cause) => toStorageError("removing a shard", cause) }),

@@ -30,7 +30,7 @@ export const shardListing = <A>(
   // Listings come in bursts, and the garbage collector may have the result after that.
   let last: WeakRef<Converted<A>> | undefined
   const extend = (known: Converted<A>, source: ReadonlyArray<A>): Effect.Effect<Converted<A>> => {
-    if (source.length === known.source.length) return Effect.succeed(known)
+    if (source.length === known.source.length) return Effect.succeed({ source, ids: known.ids })
     const ids = known.ids.slice()
     const add = (item: A): void => {
       const id = convert(item)

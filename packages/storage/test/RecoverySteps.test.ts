@@ -21,3 +21,13 @@ it("lets the event loop turn while it ends the replay of many shards", async () 
   onTestFinished((await startBare(disk)).close)
   expect([turnsSeen.length, turnsSeen.at(-1)]).toEqual([100, true])
 })
+
+it("refuses a log that creates two shards of one name", async () => {
+  const disk = new SimulatedDisk(seeded(1))
+  const first = await startBare(disk)
+  await first.open("t")
+  first.fileLog.shardsByName.clear()
+  await first.open("t")
+  await first.close()
+  await expect(startBare(disk)).rejects.toMatchObject({ reason: "corrupt", message: expect.stringContaining("no fitting name") })
+})

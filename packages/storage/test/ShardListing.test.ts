@@ -1,6 +1,7 @@
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished } from "vitest"
 import { shardListing } from "../src/ShardListing.js"
-import { idOf, run } from "./Support.js"
+import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { fileLayer, idOf, plainOptions, run, seeded, start } from "./Support.js"
 
 it("converts each shard once for many listings, and all of them again after a removal", async () => {
   let conversions = 0
@@ -13,4 +14,17 @@ it("converts each shard once for many listings, and all of them again after a re
   expect(listings.map(({ length }) => length)).toEqual([1000, 1000, 1001, 1001])
   expect(conversions).toBe(2002)
   expect(await run(list(source(2, 2004)))).toEqual(source(1, 1002).map((half) => idOf("even", 2 * half)))
+})
+
+it("lists the current shards of a file engine after a removal, and after one that a new shard makes up for", async () => {
+  const { close, engine } = await start(fileLayer(new SimulatedDisk(seeded(1))))
+  onTestFinished(close)
+  const topics = async () => (await run(engine.list)).map(({ topic }) => topic)
+  for (const topic of ["a", "b"]) await run(engine.open(idOf(topic), plainOptions))
+  expect(await topics()).toEqual(["a", "b"])
+  await run(engine.remove(idOf("a")))
+  await run(engine.open(idOf("c"), plainOptions))
+  expect(await topics()).toEqual(["b", "c"])
+  await run(engine.remove(idOf("b")))
+  expect(await topics()).toEqual(["c"])
 })

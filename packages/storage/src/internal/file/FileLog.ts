@@ -182,14 +182,14 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     if (shardIdFromString(name) === undefined)
       throw definiteError({ reason: "malformed", message: `invalid shard name: ${name}` })
     if (!this.#goOn()) throw this.wal.error as StorageError
-    const shard = this.add(id, this.nextShardNumber, options)
+    const shard = this.add(id, this.nextShardNumber, options, name)
     // Whatever is appended to it comes later in the log: there is nothing to wait for.
     this.log(new LogEntry(frameKind.created, shard, Buffer.from(name), "os", 0, 0, undefined))
     return shard
   }
 
-  add(id: ShardId, number: number, options: ShardOptions): FileShard {
-    const shard = new FileShard(this, id, number, options)
+  add(id: ShardId, number: number, options: ShardOptions, name: string): FileShard {
+    const shard = new FileShard(this, id, number, options, name)
     this.shardsByName.set(shard.name, shard)
     this.shardsByNumber.set(number, shard)
     this.nextShardNumber = Math.max(this.nextShardNumber, number + 1)

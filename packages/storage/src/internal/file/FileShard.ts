@@ -101,10 +101,11 @@ export class FileShard extends BaseShard implements Shard {
     readonly host: ShardHost,
     id: ShardId,
     readonly number: number,
-    options: ShardOptions
+    options: ShardOptions,
+    name = shardIdToString(id)
   ) {
     super(id, options, host.batchBytesMax)
-    this.name = shardIdToString(id)
+    this.name = name
     this.tail = new BatchTail(host.tails)
     // These fields have no initializers, for the reason that `BaseShard` gives.
     this.stored = this.carried = this.tailSinceMs = 0

@@ -150,7 +150,7 @@ function* restore(log: FileLog, catalog: Catalog): Generator<undefined> {
   for (const known of catalog.shards) {
     const id = shardIdFromString(known.name)
     if (id === undefined) throw corrupt(`the catalog names a shard ${known.name}`)
-    const shard = log.add(id, known.number, optionsUntilOpened)
+    const shard = log.add(id, known.number, optionsUntilOpened, known.name)
     shard.segments = [...known.segments]
     shard.start = known.startOffset
     shard.stored = known.storedOffset

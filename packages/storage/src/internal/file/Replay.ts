@@ -56,24 +56,25 @@ export class Replay {
   /** Returns a promise where a batch has to be read. */
   frame(part: WalPart, frame: ScannedFrame): Promise<void> | undefined {
     const { kind, shardNumber: number } = frame
-    const payload = part.bytes.subarray(frame.start, frame.end)
     const where = () => `${frame.start} of ${part.path}`
     this.checkMissing(part.sequence, frame.durable, frame.referencesSynced)
     if (kind === frameKind.mark) return
     const shard = this.log.shardsByNumber.get(number)
     if (kind === frameKind.created) {
-      const name = payload.toString("utf8")
+      const name = part.bytes.toString("utf8", frame.start, frame.end)
       const id = shardIdFromString(name)
       // A number that the catalog has passed and does not hold was removed later.
       if (shard !== undefined || number < this.catalog.nextShardNumber) return
-      if (id === undefined || this.log.shardsByName.has(name)) throw corrupt(`the shard made at ${where()} has no fitting name`)
-      this.log.add(id, number, optionsUntilOpened)
+      const nameCount = this.log.shardsByName.size
+      if (id !== undefined) this.log.add(id, number, optionsUntilOpened, name)
+      if (this.log.shardsByName.size === nameCount) throw corrupt(`the shard made at ${where()} has no fitting name`)
       return
     }
     if (shard === undefined) {
       if (number >= this.log.nextShardNumber) throw corrupt(`the frame at ${where()} is of a shard that was never made`)
       return
     }
+    const payload = part.bytes.subarray(frame.start, frame.end)
     const cut = this.#cutOffset(number, part.sequence)
     const isBehindLoss = this.#missing.length > 0 && !frame.syncsAlone
     if (kind === frameKind.removed) this.log.forget(shard)

@@ -154,6 +154,8 @@ const isCutShort = (bytes: Buffer, at: number, salt: number): boolean =>
   bytes.readUInt32BE(at + 8) === salt &&
   at + frameHeaderSizeBytes + bytes.readUInt32BE(at + 4) > bytes.length
 
+/** A scan looks at the clock once for so many bytes, because a look costs a tenth of what a small frame does. */
+const bytesPerLook = 4096
 /** The search for a frame behind the last good one covers this many bytes in a step. */
 const searchedBytes = 65_536
 
@@ -189,15 +191,24 @@ export const scanWal = async (
   const limit = end ?? bytes.length
   const steps = new Steps()
   let at = walHeaderSizeBytes
+  let lookAt = at
   while (at < limit) {
-    if (steps.isDue()) await steps.pause()
+    if (at >= lookAt) {
+      lookAt = at + bytesPerLook
+      if (steps.isDue()) await steps.pause()
+    }
     const size = checkFrame(bytes, at, header.salt)
     if (!isIntact(bytes, at, size)) break
     const start = at + frameHeaderSizeBytes
-    const kind = bytes[at + 20]
-    const [shardNumber, durable] = [bytes.readUInt32BE(at + 12), bytes.readUInt32BE(at + 16)]
-    const [referencesSynced, syncsAlone] = [bytes[at + 21] === 1, bytes[at + 22] === 1]
-    const visiting = visit({ kind, shardNumber, start, end: start + size, durable, referencesSynced, syncsAlone })
+    const visiting = visit({
+      kind: bytes[at + 20],
+      shardNumber: bytes.readUInt32BE(at + 12),
+      start,
+      end: start + size,
+      durable: bytes.readUInt32BE(at + 16),
+      referencesSynced: bytes[at + 21] === 1,
+      syncsAlone: bytes[at + 22] === 1
+    })
     if (visiting !== undefined) await visiting
     at += frameSizeBytes(size)
   }
