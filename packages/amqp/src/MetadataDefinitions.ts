@@ -150,12 +150,24 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
   const controller = yield* Controller
   /** Tenants in which a deletion takes several commands. Later changes wait, or its last command could undo them. */
   const deleting = new Map<string, Effect.Latch>()
+  /** A restore looks up each definition that it has just read. The lookup is needless while the table is the same. */
+  let justRead: { readonly table: Image["amqpByKey"]; readonly tenant: string; readonly definition: Definition } | undefined
+  function* read(image: Image, tenant: string): Generator<Definition> {
+    try {
+      for (const definition of definitionsOf(image, tenant)) {
+        justRead = { table: image.amqpByKey, tenant, definition }
+        yield definition
+      }
+    } finally {
+      justRead = undefined
+    }
+  }
   return {
     of: (tenant) => ofTenant(metadata.image(), tenant),
     read: (tenant) =>
       Effect.sync(() => {
         const image = metadata.image()
-        return { [Symbol.iterator]: () => definitionsOf(image, tenant) }
+        return { [Symbol.iterator]: () => read(image, tenant) }
       }),
     count: (tenant) => (metadata.image().tenantsById.has(tenant) ? metadata.image().amqpByKey.sizeOf(tenant) : undefined),
     tenants: () => [...metadata.image().tenantsById.keys()],
@@ -171,7 +183,9 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
     catchUp: Effect.ignore(metadata.sync),
     isCutOff: () => isCutOff(metadata),
     find: (tenant, definition) => {
-      const stored = metadata.image().amqpByKey.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
+      const table = metadata.image().amqpByKey
+      if (justRead?.definition === definition && justRead.table === table && justRead.tenant === tenant) return definition
+      const stored = table.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
     assignsIds: () => isEveryNodeAtLeast(metadata.image(), amqpIdsSince),

@@ -1,11 +1,12 @@
 /**
  * Definitions as earlier releases have stored them.
  */
+import { Table } from "@effectmq/metadata/core/Table"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { releaseOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import type { IntegerType } from "../src/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
 import type { Definition } from "../src/exchanges/Definitions.js"
@@ -29,6 +30,25 @@ it("a binding that is stored in several integer widths is deleted in all", () =>
       yield* definitions.submit("default", [{ change: "put", definition }])
     yield* definitions.submit("default", [{ change: "deleted", definition: bindingOf("b", 1) }])
     expect(definitions.of("default")).toEqual([bindingOf("b", 2)])
+  }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
+
+it("a queue that has just been read is looked up again only if the definitions have changed", () =>
+  Effect.gen(function* () {
+    const definitions = yield* Definitions
+    const queueNamed = (name: string): Definition => ({
+      kind: "queue",
+      queue: { name, durable: true, autoDelete: false, arguments: new Map() }
+    })
+    for (const name of ["a", "b"]) yield* definitions.submit("default", [{ change: "put", definition: queueNamed(name) }])
+    const stored = (yield* definitions.read?.("default") ?? Effect.succeed([]))[Symbol.iterator]()
+    const lookups = vi.spyOn(Table.prototype, "get")
+    onTestFinished(() => lookups.mockRestore())
+    const first: Definition = stored.next().value
+    expect([definitions.find?.("default", first), lookups.mock.calls.length]).toEqual([first, 0])
+    expect(definitions.find?.("other", first)).toBeUndefined()
+    yield* definitions.submit("default", [{ change: "deleted", definition: queueNamed("b") }])
+    const second: Definition = stored.next().value
+    expect([second, definitions.find?.("default", second)]).toMatchObject([{ queue: { name: "b" } }, undefined])
   }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
 
 it("a binding is stored with its binders only in a form that needs 0.6.0", () => {

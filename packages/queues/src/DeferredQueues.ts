@@ -17,8 +17,11 @@ import type { WritePressure } from "./WritePressure.js"
 const openedPerTurn = 25
 /** The background begins no queue while so many are in their first try, so that a client's queue does not wait behind all their reads. */
 const firstTriesMax = 250
-/** The background waits until no queue has been handed to it for so long, so that it does not slow the start of a virtual host. */
-const quietMs = 100
+/**
+ * The background waits until no queue has been handed to it for a while, so that it does not slow the rest of the node's start. With more
+ * queues it waits longer, because the wait is then a small part of the time that it needs to open them.
+ */
+const quietMsOf = (queueCount: number): number => Math.min(1000, Math.max(100, queueCount / 100))
 
 export interface DeferredQueuesPorts {
   readonly time: Time
@@ -84,6 +87,7 @@ export class DeferredQueues {
   private readonly unbegun = new Set<DeferredQueue>()
   /** Those of the unbegun for which messages or consumers wait. */
   private readonly wanted = new Set<DeferredQueue>()
+  private queueCount = 0
   private firstTryCount = 0
   /** A new iterator would have to skip all entries that were deleted from the front of the set. */
   private background: Iterator<DeferredQueue> | undefined
@@ -106,6 +110,11 @@ export class DeferredQueues {
     return Effect.forEach(begun, ({ interrupt }) => interrupt, { discard: true })
   })
 
+  /** The number of queues that are not open yet. */
+  get count(): number {
+    return this.queueCount
+  }
+
   /** Whether a queue of this name stands for shards that it has not opened yet. */
   has(tenant: string, name: string): boolean {
     return this.queuesByTenant.get(tenant)?.has(name) === true
@@ -115,7 +124,9 @@ export class DeferredQueues {
     const queue = new DeferredQueue(this, tenant, declaration, host)
     queue.host.standIn = new OpeningQueue(declaration, queue)
     const queuesByName = this.queuesByTenant.get(tenant) ?? new Map<string, DeferredQueue>()
+    const sizeBefore = queuesByName.size
     this.queuesByTenant.set(tenant, queuesByName.set(declaration.name, queue))
+    this.queueCount += queuesByName.size - sizeBefore
     if (host.isRestoring === true) queue.awaitsRestore = true
     else this.enqueue(queue)
     return queue.host.standIn
@@ -141,7 +152,10 @@ export class DeferredQueues {
   forget(queue: DeferredQueue): void {
     const { declaration, tenant } = queue
     const queuesByName = this.queuesByTenant.get(tenant)
-    if (queuesByName?.get(declaration.name) === queue) queuesByName.delete(declaration.name)
+    if (queuesByName?.get(declaration.name) === queue) {
+      queuesByName.delete(declaration.name)
+      this.queueCount--
+    }
     if (queuesByName?.size === 0) this.queuesByTenant.delete(tenant)
     queue.awaitsRestore = false
     this.unbegun.delete(queue)
@@ -164,7 +178,7 @@ export class DeferredQueues {
     this.isQuiet = !this.hasJustDeferred
     this.hasJustDeferred = false
     if (this.isQuiet) this.scheduleTurn()
-    else this.ports.time.after(quietMs, () => this.awaitQuiet())
+    else this.ports.time.after(quietMsOf(this.count), () => this.awaitQuiet())
   }
 
   private scheduleTurn(): void {

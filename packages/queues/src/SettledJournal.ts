@@ -82,7 +82,9 @@ export class SettledJournal {
   ): Effect.Effect<SettledJournal, StorageError | OffsetOutOfRange> {
     const journal = new SettledJournal(shard, barrier, time, run)
     const replay = replayShard(shard, shard.startOffset(), (batch) =>
-      forEachRecord(batch, (record) => journal.restore((record.key as Buffer).toString("utf8"), record.value))
+      forEachRecord(batch, (record) =>
+        journal.restore(record.bytes.toString("utf8", record.keyStart, record.keyEnd), record.value)
+      )
     )
     return Effect.as(replay, journal)
   }

@@ -124,3 +124,17 @@ it("opens only wanted queues during the restore of their virtual host, and the o
   await answerUntil(() => idle.fault === undefined && wanted.fault === undefined)
   expect([idle.counts().ready, wanted.counts().ready]).toEqual([1, 2])
 })
+
+it("lets the background wait longer after the restore of very many queues, but not a client", async () => {
+  const { add, host, opening, until, world } = start()
+  host.isRestoring = true
+  const queues = Array.from({ length: 50_000 }, (_, at) => add(`q${at}`))
+  host.isRestoring = false
+  for (const queue of queues) queue.configure(queue.settings)
+  for (let waitedMs = 0; waitedMs < 400; waitedMs += 100) await world.settle(100)
+  queues[7]?.whenCurrent?.(() => {})
+  await until(() => opening.length > 0)
+  expect(opening.length).toBe(1)
+  for (let waitedMs = 0; waitedMs < 1000; waitedMs += 100) await world.settle(100)
+  await until(() => opening.length > 1)
+})
