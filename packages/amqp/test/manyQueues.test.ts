@@ -2,7 +2,6 @@
  * A start with so many stored queues that they are opened on demand.
  */
 import { purgeQueue } from "@effectmq/queues/Queue"
-import { StoredQueues } from "@effectmq/queues/StoredQueues"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { run, start } from "@effectmq/testing/EngineHarness"
 import { ManualTime } from "@effectmq/testing/ManualTime"
@@ -15,12 +14,13 @@ import { declarationOf } from "../src/queue/QueueArguments.js"
 import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 const count = 1100
-const named = (name: string) => declarationOf({ name, durable: true, autoDelete: false, arguments: emptyTable })
-const declarations = Array.from({ length: count }, (_, at) => named(`q${at}`))
+const declarations = Array.from({ length: count }, (_, at) =>
+  declarationOf({ name: `q${at}`, durable: true, autoDelete: false, arguments: emptyTable })
+)
 const fork = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
 
 /** Each queue has the message with its number. The background opens nothing until the test lets time pass. */
-const restarted = async (restored = declarations, isRestoring = false) => {
+const restarted = async () => {
   const { close, engine } = await start(MemoryEngine.layer())
   onTestFinished(close)
   const world = new QueueWorld()
@@ -32,9 +32,7 @@ const restarted = async (restored = declarations, isRestoring = false) => {
 
   const time = new ManualTime()
   const nodeQueues = await run(NodeQueues.open({ engine, run: fork, time }))
-  const host = { isRestoring, deadLetter: () => {}, ended: () => {} }
-  const queues = restored.map((declaration) => nodeQueues.openAtOnce("default", declaration, host) as Queue)
-  host.isRestoring = false
+  const queues = declarations.map((declaration) => nodeQueues.openAtOnce("default", declaration, world) as Queue)
   const until = (condition: () => boolean) =>
     vi.waitUntil(
       () => {
@@ -75,15 +73,4 @@ it("opens the others in the background, with all their messages, and removes one
   await until(() => openCount() === count - 1)
   expect(queues.flatMap((queue, at) => (queue.counts().ready === 1 ? [] : [at]))).toEqual([5])
   expect(await shardCount()).toBe(count - 1)
-})
-
-it("restores as many queues as have shards without looking for them, and finds the messages of all", async () => {
-  const looks = vi.spyOn(StoredQueues.prototype, "emptyStorageOf")
-  onTestFinished(() => looks.mockRestore())
-  const { openCount, queues, until } = await restarted([named("first"), ...declarations, named("last")], true)
-  expect(looks.mock.calls.map(([, { name }]) => name)).toEqual([`q${count - 1}`, "last"])
-  const counts: Array<number | undefined> = []
-  for (const [index, at] of [0, 1, count].entries()) queues[at]?.whenCurrent?.(() => (counts[index] = queues[at]?.counts().ready))
-  await until(() => openCount() === 3 && Object.keys(counts).length === 3)
-  expect(counts).toEqual([0, 1, 1])
 })

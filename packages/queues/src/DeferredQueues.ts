@@ -87,6 +87,7 @@ export class DeferredQueues {
   private readonly unbegun = new Set<DeferredQueue>()
   /** Those of the unbegun for which messages or consumers wait. */
   private readonly wanted = new Set<DeferredQueue>()
+  /** The number of queues that are not open yet. */
   private queueCount = 0
   private firstTryCount = 0
   /** A new iterator would have to skip all entries that were deleted from the front of the set. */
@@ -109,11 +110,6 @@ export class DeferredQueues {
     }
     return Effect.forEach(begun, ({ interrupt }) => interrupt, { discard: true })
   })
-
-  /** The number of queues that are not open yet. */
-  get count(): number {
-    return this.queueCount
-  }
 
   /** Whether a queue of this name stands for shards that it has not opened yet. */
   has(tenant: string, name: string): boolean {
@@ -178,7 +174,7 @@ export class DeferredQueues {
     this.isQuiet = !this.hasJustDeferred
     this.hasJustDeferred = false
     if (this.isQuiet) this.scheduleTurn()
-    else this.ports.time.after(quietMsOf(this.count), () => this.awaitQuiet())
+    else this.ports.time.after(quietMsOf(this.queueCount), () => this.awaitQuiet())
   }
 
   private scheduleTurn(): void {

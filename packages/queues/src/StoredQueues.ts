@@ -156,11 +156,6 @@ export class StoredQueues {
     return this.found.count > fewUnopenedMax
   }
 
-  /** The number of queues that have shards and are not open. */
-  get unopenedCount(): number {
-    return this.found.count
-  }
-
   /** The storage of a durable queue that has stored nothing. Returns undefined if only `storageOf` can tell. */
   emptyStorageOf(tenant: string, declaration: QueueDeclaration, queueId?: string): QueueStorage | undefined {
     const engine = this.engineOf(declaration)

@@ -100,13 +100,9 @@ export class NodeQueues {
    */
   openAtOnce(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue | undefined {
     if (!declaration.durable || declaration.kind === "stream") return undefined
-    const { deferred, stored } = this
-    // Looking for a queue's shards needs a hash of its name, which costs more than a stand-in. A restore saves that for as many queues as
-    // have shards. Some of them may turn out to be empty, so there are at most twice as many stand-ins as are needed.
-    const isAssumedStored = host.isRestoring === true && stored.hasManyUnopened && deferred.count < stored.unopenedCount
-    const storage = isAssumedStored ? undefined : stored.emptyStorageOf(tenant, declaration, host.queueId)
+    const storage = this.stored.emptyStorageOf(tenant, declaration, host.queueId)
     if (storage !== undefined) return new MessageQueue(declaration, host, this.turns, this.budget, storage)
-    return stored.hasManyUnopened ? deferred.add(tenant, declaration, host) : undefined
+    return this.stored.hasManyUnopened ? this.deferred.add(tenant, declaration, host) : undefined
   }
 
   /** The queue with what it held when the process ended, or a new one. A durable queue outlasts an outage of its store. */
