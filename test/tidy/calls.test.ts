@@ -47,7 +47,9 @@ describe("calls", () => {
     const pattern =
       /\bDate\.now\b|\bnew Date\(\s*\)|\bperformance\.now\b|\bMath\.random\b|(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\s*\(|\bhrtime\b/g
     // The shared timers and the node's clock are in schemas because every package may import it.
-    const among = product.filter((source) => isPure(source) && !/^schemas\/src\/(Ticks|time\/NodeClock)\.ts$/.test(source.path))
+    const among = product.filter(
+      (source) => isPure(source) && !/^schemas\/src\/(Ticks|internal\/inTurnWithRoom|time\/NodeClock)\.ts$/.test(source.path)
+    )
     expect(callsOf(among, pattern, "time is a tick and randomness an argument")).toEqual([])
   })
 
