@@ -152,6 +152,30 @@ const merged = (batches: Array<SequencedBatch>, committedOffset: number) => {
   return producers.get(0)?.batches ?? []
 }
 
+it("a snapshot joins only the producers near a change, and equals the table after any changes and at any limit", () => {
+  const producers = new ProducerMap()
+  const stateOf = (producerId: number, epoch: number) => ({ producerId, epoch, seenMs: 1, firstSequence: 0, batches: [] })
+  for (const producerId of range(4000)) producers.set(stateOf(producerId, 0))
+  const joinCount = () => [...producers.joinInSteps()].length
+  expect([joinCount() > 20, joinCount()]).toEqual([true, 0])
+  producers.set(stateOf(5, 1))
+  producers.delete(1000)
+  expect(joinCount()).toBe(2)
+  for (const round of range(6)) {
+    for (const at of range(700)) {
+      const producerId = round === 0 ? at : (at * 7919 + round) % 5000
+      if (at % 3 === round % 3 || round === 0) producers.delete(producerId)
+      else if (at % 2 === 0) producers.set(stateOf(producerId, round))
+      else producers.setNewest(stateOf(producerId, round))
+    }
+    const all = [...producers.values()]
+    const { bytes } = producers.encoded(0, { bytesMax: 1e6 })
+    const cut = producers.encoded(0, { bytesMax: bytes.length - 1000 * round })
+    expect([all.length, [...cut]]).toEqual([producers.size, all.slice(-cut.length)])
+    expect(bytes.length - 1000 * round - cut.bytes.length).toBeLessThan(8)
+  }
+})
+
 it("batches are merged only if they are committed and consecutive", () => {
   const batches = fiveBatches(0, 100)
   const firstThree = { firstSequence: 0, lastSequence: 5, baseOffset: -2, lastOffset: 105 }

@@ -1,11 +1,12 @@
 /**
  * The producers of one partition, in the order in which they last wrote. The most recent ones are objects. All others are packed: each is its
- * encoding as Latin-1 text, which takes about 100 bytes with its entry, and a snapshot only has to join them.
+ * encoding as Latin-1 text, which takes about 170 bytes with its entries, and a snapshot only has to join them.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { LazyMap } from "./LazyCollections.js"
+import { type PackedBlock, PackedProducers } from "./PackedProducers.js"
 import { EncodedProducers, mergeBatches, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"
 
 /** When twice as many are objects, the older half is packed. */
@@ -41,35 +42,42 @@ const before = (producer: ProducerState, offset: number): ProducerState => ({
   batches: producer.batches.filter(({ lastOffset }) => lastOffset < offset)
 })
 
-const textsPerJoin = 1024
 const mergesPerStep = 64
 
-/**
- * Joins as many of the last texts as fit the limit. The texts are scattered over the heap, so each group of them is measured and joined
- * while it is in the processor's cache.
- */
-const joinLast = (texts: ReadonlyArray<string>, bytesMax: number): EncodedProducers => {
-  const groups: Array<string> = []
-  let [from, until, sizeBytes] = [texts.length, texts.length, 0]
-  while (from > 0 && sizeBytes + texts[from - 1].length <= bytesMax) {
-    sizeBytes += texts[--from].length
-    if (until - from < textsPerJoin) continue
-    groups.push(texts.slice(from, until).join(""))
-    until = from
+/** Producers that follow each other in a snapshot. */
+interface Run {
+  readonly joined: string
+  readonly count: number
+  texts(): Iterable<string>
+}
+
+const runOf = (texts: ReadonlyArray<string>): Run => ({ joined: texts.join(""), count: texts.length, texts: () => texts })
+
+/** Joins as many of the last producers as fit the limit. */
+const joinLast = (runs: ReadonlyArray<Run>, bytesMax: number): EncodedProducers => {
+  const parts: Array<string> = []
+  let [count, sizeBytes] = [0, 0]
+  const add = (text: string, producerCount: number): boolean => {
+    if (sizeBytes + text.length > bytesMax) return false
+    parts.push(text)
+    count += producerCount
+    sizeBytes += text.length
+    return true
   }
-  groups.push(texts.slice(from, until).join(""))
+  for (const run of runs.toReversed()) {
+    if (add(run.joined, run.count)) continue
+    for (const text of [...run.texts()].reverse()) if (!add(text, 1)) break
+    break
+  }
   const bytes = Buffer.allocUnsafe(sizeBytes)
   let at = 0
-  for (const group of groups.reverse()) at += bytes.write(group, at, "latin1")
-  return new EncodedProducers(texts.length - from, bytes)
+  for (const part of parts.reverse()) at += bytes.write(part, at, "latin1")
+  return new EncodedProducers(count, bytes)
 }
 
 export class ProducerMap {
   private readonly recentById = new LazyMap<number, ProducerState>()
-  private packedById: Map<number, string> | undefined
-  /** No batch of a packed producer is behind this offset. */
-  private packedOffsetMax = -1
-  private packedBytes = 0
+  private packedById: PackedProducers | undefined
 
   get size(): number {
     return this.recentById.size + (this.packedById?.size ?? 0)
@@ -102,9 +110,7 @@ export class ProducerMap {
   }
 
   delete(producerId: number): void {
-    if (this.recentById.delete(producerId)) return
-    this.packedBytes -= this.packedById?.get(producerId)?.length ?? 0
-    this.packedById?.delete(producerId)
+    if (!this.recentById.delete(producerId)) this.packedById?.delete(producerId)
   }
 
   /** Deletes the longest silent producers until at most `countMax` remain, without unpacking them. */
@@ -125,8 +131,9 @@ export class ProducerMap {
 
   /** The producers that are known when the iteration begins, each once, however the map changes meanwhile. */
   *copiedValues(): Generator<ProducerState> {
-    const [packed, recent] = [[...(this.packedById?.values() ?? [])], [...this.recentById.values()]]
-    for (const text of packed) yield unpack(text)
+    const packed = Array.from(this.packedById?.blocks ?? [], ({ textsById }) => [...textsById.values()])
+    const recent = [...this.recentById.values()]
+    for (const texts of packed) for (const text of texts) yield unpack(text)
     yield* recent
   }
 
@@ -137,13 +144,22 @@ export class ProducerMap {
   *mergeInSteps(offset: number, bytesMax: number): Generator<void> {
     let left = this.packedById?.size ?? 0
     for (const text of this.packedById?.values() ?? []) {
-      if (this.packedBytes <= bytesMax || left-- === 0) return
+      if ((this.packedById?.sizeBytes ?? 0) <= bytesMax || left-- === 0) return
       if (batchCountOf(text) > 1) {
         const producer = unpack(text)
         producer.batches = mergeBatches(producer.batches, offset)
         this.setPacked(producer)
       }
       if (left % mergesPerStep === 0) yield
+    }
+  }
+
+  /** Does most of the work of the next `encoded` ahead of it. */
+  *joinInSteps(): Generator<void> {
+    for (const block of [...(this.packedById?.blocks ?? [])]) {
+      if (block.joined !== undefined) continue
+      block.join()
+      yield
     }
   }
 
@@ -154,18 +170,16 @@ export class ProducerMap {
   ): EncodedProducers {
     const recent = Array.from(this.recentById.values(), (producer) => pack(before(producer, offset)))
     if (mayMerge) finishAtOnce(this.mergeInSteps(offset, bytesMax - recent.reduce((sum, { length }) => sum + length, 0)))
-    const packed = [...(this.packedById?.values() ?? [])]
     const settle = (text: string) => (lastOffsetOf(text) < offset ? text : pack(before(unpack(text), offset)))
-    const texts = this.packedOffsetMax < offset ? packed : packed.map(settle)
-    texts.push(...recent)
-    return joinLast(texts, bytesMax)
+    const settledRunOf = (block: PackedBlock): Run =>
+      block.offsetMax < offset
+        ? { joined: block.join(), count: block.textsById.size, texts: () => block.textsById.values() }
+        : runOf(Array.from(block.textsById.values(), settle))
+    return joinLast([...Array.from(this.packedById?.blocks ?? [], settledRunOf), runOf(recent)], bytesMax)
   }
 
   private setPacked(producer: ProducerState): void {
-    this.packedOffsetMax = Math.max(this.packedOffsetMax, producer.batches.at(-1)?.lastOffset ?? -1)
-    this.packedById ??= new Map()
-    const text = pack(producer)
-    this.packedBytes += text.length - (this.packedById.get(producer.producerId)?.length ?? 0)
-    this.packedById.set(producer.producerId, text)
+    this.packedById ??= new PackedProducers()
+    this.packedById.set(producer.producerId, pack(producer), producer.batches.at(-1)?.lastOffset ?? -1)
   }
 }

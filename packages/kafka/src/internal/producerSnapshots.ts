@@ -20,11 +20,13 @@ export const mergedBatchesSince = "0.8.1"
 /** The largest snapshot that is stored in this shard. */
 export const storedBytesMaxOf = (store: Shard): number => Math.min(snapshotBytesMax, batchLimitsOf(store).sharedBytesMax)
 
-/** Makes room ahead of a snapshot, which would otherwise have to merge many batches in one turn. */
-export function* prepareSnapshot(table: ProducerTable, store: Shard): Generator<void> {
+/** Works ahead of a snapshot, which would otherwise have to merge many batches and join many producers in one turn. */
+export function* prepareSnapshot(table: ProducerTable, store: Shard, mayMerge: boolean): Generator<void> {
   if (table.unrecoveredOffset !== undefined) return
   const bytesMax = table.shard.snapshotSlot?.() === undefined ? 0.75 * storedBytesMaxOf(store) : sharedUnmergedBytesMax
-  yield* table.sequences.producersById.mergeInSteps(table.settledOffset, bytesMax)
+  const { producersById } = table.sequences
+  if (mayMerge) yield* producersById.mergeInSteps(table.settledOffset, bytesMax)
+  yield* producersById.joinInSteps()
 }
 
 /** The most bytes of an open or aborted transaction, and of all that a batch holds beside the producers and transactions. */

@@ -215,7 +215,7 @@ export class ProducerStore implements ProducerTableHost {
       transactions.forgetBefore(transactions.aborted.length > 0 ? table.shard.startOffset() : 0)
       const hasProducers = table.isKept || Number.isFinite(table.unsavedTimestampMs)
       if (table.holdsRetentionIdly || (hasProducers && isSnapshotDue(kept, this.time.nowMs()))) {
-        if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
+        yield* prepareSnapshot(table, this.shard, this.mayMerge())
         due.push(table)
         entries += sequences.size
       }
@@ -267,7 +267,7 @@ export class ProducerStore implements ProducerTableHost {
     let entries = 0
     for (const { offset, table } of this.keptByKey.values()) {
       if (!table.isKept || table.shard.committedOffset() === offset) continue
-      if (this.mayMerge()) yield* prepareSnapshot(table, this.shard)
+      yield* prepareSnapshot(table, this.shard, this.mayMerge())
       due.push(table)
       entries += 1 + table.sequences.size
       if (entries < entriesPerStep) continue
