@@ -10,6 +10,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
+import { PackedProducers } from "../src/internal/PackedProducers.js"
 import { activatePartitions } from "../src/internal/PartitionGroup.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import type { SequencedBatch } from "../src/internal/ProducerState.js"
@@ -169,11 +170,22 @@ it("a snapshot joins only the producers near a change, and equals the table afte
       else producers.setNewest(stateOf(producerId, round))
     }
     const all = [...producers.values()]
+    if (round % 2 === 0) joinCount()
     const { bytes } = producers.encoded(0, { bytesMax: 1e6 })
     const cut = producers.encoded(0, { bytesMax: bytes.length - 1000 * round })
     expect([all.length, [...cut]]).toEqual([producers.size, all.slice(-cut.length)])
     expect(bytes.length - 1000 * round - cut.bytes.length).toBeLessThan(8)
   }
+})
+
+it("the few producers that remain of many blocks are united in one, in their order", () => {
+  const packed = new PackedProducers()
+  for (const producerId of range(2000)) packed.set(producerId, `${producerId},`, producerId)
+  for (const producerId of range(2000)) if (producerId % 500 !== 499) packed.delete(producerId)
+  Array.from(packed.joinInSteps())
+  packed.set(7, "7,", 0)
+  packed.delete(999)
+  expect(Array.from(packed.blocks, (block) => [block.join(), block.offsetMax])).toEqual([["499,1499,1999,7,", 1999]])
 })
 
 it("batches are merged only if they are committed and consecutive", () => {

@@ -97,7 +97,7 @@ export const kafkaKeys = {
     fallback: 200_000,
     min: 1,
     max: 500_000,
-    doc: "Number of idempotent producers that one partition remembers, at about 100 bytes each. Above it, the producers that have been silent longest are forgotten with a warning, and a retry of theirs is stored again."
+    doc: "Number of idempotent producers that one partition remembers, at about 170 bytes each. Above it, the producers that have been silent longest are forgotten with a warning, and a retry of theirs is stored again."
   }),
   "kafka.delayed.countMax": integer({
     fallback: 1_000_000,

@@ -67,6 +67,38 @@ export class PackedProducers {
     for (const { textsById } of this.blocks) yield* textsById.values()
   }
 
+  /** Unites neighbours that fit into one block, since producers that write again leave theirs, and joins the changed blocks. */
+  *joinInSteps(): Generator<void> {
+    let previous: PackedBlock | undefined
+    for (const block of [...this.blocks]) {
+      if (!this.blocks.has(block)) continue
+      if (
+        previous !== undefined &&
+        this.blocks.has(previous) &&
+        previous.textsById.size + block.textsById.size <= textsPerBlock
+      ) {
+        this.moveAll(block, previous)
+        yield
+      } else previous = block
+    }
+    for (const block of [...this.blocks]) {
+      if (block.joined !== undefined) continue
+      block.join()
+      yield
+    }
+  }
+
+  private moveAll(from: PackedBlock, to: PackedBlock): void {
+    for (const [producerId, text] of from.textsById) {
+      to.textsById.set(producerId, text)
+      this.blocksById.set(producerId, to)
+    }
+    to.offsetMax = Math.max(to.offsetMax, from.offsetMax)
+    to.joined = undefined
+    this.blocks.delete(from)
+    if (from === this.newest) this.newest = to
+  }
+
   private placeOf(producerId: number): PackedBlock {
     if (this.newest === undefined || this.newest.textsById.size >= textsPerBlock) {
       this.newest = new PackedBlock()

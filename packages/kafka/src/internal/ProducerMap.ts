@@ -156,11 +156,7 @@ export class ProducerMap {
 
   /** Does most of the work of the next `encoded` ahead of it. */
   *joinInSteps(): Generator<void> {
-    for (const block of [...(this.packedById?.blocks ?? [])]) {
-      if (block.joined !== undefined) continue
-      block.join()
-      yield
-    }
+    if (this.packedById !== undefined) yield* this.packedById.joinInSteps()
   }
 
   /** The producers with their batches before `offset`. The longest silent are left out if merging their batches is not enough or not allowed. */

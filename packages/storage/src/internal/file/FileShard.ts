@@ -205,7 +205,7 @@ export class FileShard extends BaseShard implements Shard {
           continue
         }
       }
-      if (result.batches.length > 0) return result
+      if (result.batches.length > 0 || result.nextOffset >= this.committed) return result
       offset = result.nextOffset
       await untilNextTurn()
     }

@@ -127,7 +127,7 @@ export class RocksShard extends BaseShard implements Shard {
         offset >= this.tailStart
           ? this.tail.read(offset, this.committed, options)
           : await this.host.readStored(this, offset, this.tailStart, options)
-      if (result.batches.length > 0) return result
+      if (result.batches.length > 0 || result.nextOffset >= this.committed) return result
       offset = result.nextOffset
       await untilNextTurn()
     }
