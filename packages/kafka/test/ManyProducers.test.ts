@@ -14,7 +14,7 @@ import { PackedProducers } from "../src/internal/PackedProducers.js"
 import { activatePartitions } from "../src/internal/PartitionGroup.js"
 import { ProducerMap } from "../src/internal/ProducerMap.js"
 import type { SequencedBatch } from "../src/internal/ProducerState.js"
-import { decodeProducerSnapshot } from "../src/producers/ProducerRecords.js"
+import { decodeProducerSnapshot, encodeProducerSnapshot, readProducerSnapshotInSteps } from "../src/producers/ProducerRecords.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
 import { ProducerStore } from "../src/producers/ProducerStore.js"
 import type { ProducerTable } from "../src/producers/ProducerTable.js"
@@ -186,6 +186,11 @@ it("the few producers that remain of many blocks are united in one, in their ord
   packed.set(7, "7,", 0)
   packed.delete(999)
   expect(Array.from(packed.blocks, (block) => [block.join(), block.offsetMax])).toEqual([["499,1499,1999,7,", 1999]])
+})
+
+it("a snapshot of many producers is read in steps", () => {
+  const producers = range(2560).map((producerId) => ({ producerId, epoch: 0, seenMs: 1, firstSequence: 0, batches: [] }))
+  expect([...readProducerSnapshotInSteps(encodeProducerSnapshot({ topicId: 1, offset: 0, producers }))].length).toBe(10)
 })
 
 it("batches are merged only if they are committed and consecutive", () => {

@@ -118,6 +118,8 @@ const skipVarlongs = (reader: ByteReader, count: number): void => {
   reader.skip(at - position)
 }
 
+const skippedPerStep = 256
+
 /** The producers of a snapshot. Each is decoded when the iteration reaches it. */
 export class EncodedProducers implements Iterable<ProducerState> {
   constructor(
@@ -125,12 +127,13 @@ export class EncodedProducers implements Iterable<ProducerState> {
     readonly bytes: Uint8Array
   ) {}
 
-  /** Moves the reader past so many producers. */
-  static read(reader: ByteReader, length: number): EncodedProducers {
+  /** Moves the reader past so many producers. The job yields where its caller may pause. */
+  static *read(reader: ByteReader, length: number): Generator<void, EncodedProducers> {
     const start = reader.position
     for (let left = length; left > 0; left--) {
       skipVarlongs(reader, 4)
       skipVarlongs(reader, 4 * reader.varlong())
+      if (left % skippedPerStep === 0) yield
     }
     return new EncodedProducers(length, reader.buffer.subarray(start, reader.position))
   }

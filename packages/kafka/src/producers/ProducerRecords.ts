@@ -18,6 +18,7 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
+import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
 import { EncodedProducers, type ProducerState, writeProducer } from "../internal/ProducerState.js"
 
@@ -88,12 +89,16 @@ export const topicIdOfSnapshot = (value: Uint8Array): number | undefined => {
 }
 
 /** As `decodeProducerSnapshot`, but the producers stay encoded, in the given bytes. */
-export const readProducerSnapshot = (value: Uint8Array): ProducerSnapshot<EncodedProducers> | undefined => {
+export const readProducerSnapshot = (value: Uint8Array): ProducerSnapshot<EncodedProducers> | undefined =>
+  finishAtOnce(readProducerSnapshotInSteps(value))
+
+/** The same as a job, which yields where its caller may pause. */
+export function* readProducerSnapshotInSteps(value: Uint8Array): Generator<void, ProducerSnapshot<EncodedProducers> | undefined> {
   const reader = new ByteReader(value)
   if (reader.varlong() !== version) return undefined
   const topicId = reader.varlong()
   const offset = reader.varlong()
-  const producers = EncodedProducers.read(reader, reader.varlong())
+  const producers = yield* EncodedProducers.read(reader, reader.varlong())
   return { topicId, offset, producers, ...(reader.remaining === 0 ? {} : { transactions: readTransactions(reader) }) }
 }
 

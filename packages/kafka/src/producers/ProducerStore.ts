@@ -20,6 +20,7 @@ import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -50,7 +51,7 @@ import {
   encodeNextProducerId,
   encodeProducerSnapshot,
   producerIdsKey,
-  readProducerSnapshot,
+  readProducerSnapshotInSteps,
   topicIdOfSnapshot
 } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
@@ -81,7 +82,8 @@ interface Kept extends SavedTable {
 
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
-const decode = (stored: Uint8Array | undefined) => stored && readProducerSnapshot(stored)
+const decode = (stored: Uint8Array | undefined) =>
+  stored === undefined ? Effect.succeed(undefined) : inSteps(() => readProducerSnapshotInSteps(stored))
 
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */
@@ -369,9 +371,9 @@ export class ProducerStore implements ProducerTableHost {
     isShared: boolean,
     isVolatile: boolean
   ) {
-    const found = decode(this.snapshotsByKey.get(key))
+    const found = yield* decode(this.snapshotsByKey.get(key))
     const own = found?.topicId === topicId ? found : undefined
-    const stored = decode(shard.snapshotSlot?.()?.read())
+    const stored = yield* decode(shard.snapshotSlot?.()?.read())
     const newest = stored !== undefined && stored.offset > (own?.offset ?? -1) ? stored : own
     // Another node may have failed before it stored the first snapshot, or may have run 0.6.0.
     const snapshot = newest ?? (isShared ? withoutHistory(tailOffset(shard)) : undefined)

@@ -5,6 +5,7 @@
  * The content of the catalog, of the write-ahead log and of the carried tails is also in memory, so the pass repairs damage to them itself. A damaged segment is
  * noted in `SegmentTables.damaged` until it is replaced from another replica.
  */
+import { finishInSteps } from "@effectmq/schemas/Ticks"
 import { type DiskFile, DiskError, readFully } from "../../Disk.js"
 import { StorageError } from "../../StorageError.js"
 import { ScratchMemory } from "../ScratchMemory.js"
@@ -54,8 +55,8 @@ async function* scrubWalFile(log: FileLog, file: DiskFile, sequence: number, end
   for (let position = walHeaderSizeBytes; position < end && sequence >= log.walSequence; ) {
     // The second read is for a frame that is larger than a step.
     const intactBytes =
-      intactFramesEnd(await read(position, stepBytes), header.salt) ||
-      intactFramesEnd(await read(position, log.batchBytesMax + stepBytes), header.salt)
+      (await finishInSteps(intactFramesEnd(await read(position, stepBytes), header.salt))) ||
+      (await finishInSteps(intactFramesEnd(await read(position, log.batchBytesMax + stepBytes), header.salt)))
     if (intactBytes === 0) return position
     position += intactBytes
     yield intactBytes

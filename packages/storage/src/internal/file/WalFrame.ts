@@ -135,9 +135,16 @@ const isIntact = (bytes: Buffer, at: number, size: number): boolean => {
   return size >= 0 && (bytes[at + 20] !== frameKind.batch || validateBatch(bytes, start, start + size, "stored") === undefined)
 }
 
+/** A scan looks at the clock once for so many bytes, because a look costs a tenth of what a small frame does. */
+const bytesPerLook = 4096
+
 /** Where the intact frames end in bytes that begin with a frame. */
-export const intactFramesEnd = (bytes: Buffer, salt: number): number => {
-  for (let at = 0; ; ) {
+export function* intactFramesEnd(bytes: Buffer, salt: number): Generator<void, number> {
+  for (let at = 0, lookAt = bytesPerLook; ; ) {
+    if (at >= lookAt) {
+      lookAt = at + bytesPerLook
+      yield
+    }
     const size = checkFrame(bytes, at, salt)
     if (!isIntact(bytes, at, size)) return at
     at += frameSizeBytes(size)
@@ -154,8 +161,6 @@ const isCutShort = (bytes: Buffer, at: number, salt: number): boolean =>
   bytes.readUInt32BE(at + 8) === salt &&
   at + frameHeaderSizeBytes + bytes.readUInt32BE(at + 4) > bytes.length
 
-/** A scan looks at the clock once for so many bytes, because a look costs a tenth of what a small frame does. */
-const bytesPerLook = 4096
 /** The search for a frame behind the last good one covers this many bytes in a step. */
 const searchedBytes = 65_536
 
