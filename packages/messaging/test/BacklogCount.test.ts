@@ -3,6 +3,8 @@ import { countBacklog } from "../src/log/BacklogCount.js"
 import type { MessageLog, ReadCallback } from "../src/log/MessageLog.js"
 import type { LogEntry } from "../src/Subscriber.js"
 
+const instantTime = { afterTick: (task: () => void) => task() }
+
 it.each([
   [[2, 4, 6], 6],
   [[2, 2, 6], 2]
@@ -18,7 +20,7 @@ it.each([
     read: (_source: number, _from: number, _bytesMax: number, _wants: unknown, done: ReadCallback) =>
       done([], left.shift() ?? 6, 0)
   }
-  countBacklog({} as never, log as never, {} as never)
+  countBacklog({} as never, log as never, instantTime as never)
   expect(counts).toEqual([{ reached, until: 6 }])
 })
 
@@ -53,7 +55,7 @@ it("looks a topic up only once where most messages wait for absent subscribers, 
   }
   const arrivals = { isFleet: true, rest: (task: () => void) => task() }
   const log = { arrivals, counts: [], sourceCount: 1, start: () => 0, dispatched: () => topics.length, read }
-  countBacklog(routes as never, log as never, {} as never)
+  countBacklog(routes as never, log as never, instantTime as never)
   expect(counted).toEqual([0, 1, 2, 7])
   expect(searches).toEqual([true, false, false, true])
 })

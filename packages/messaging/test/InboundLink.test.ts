@@ -19,5 +19,6 @@ it("sends a large table of routes in several turns, and later changes behind it"
   }
   inbound.sendAll(wholeTable(new Map([["default", { own }]]), 1))
   inbound.send(encodeMessage({ is: "routes", tenant: "default", number: 2, changes: [["a", 1]] }))
-  expect([turn(), turn(), turn(), turn()]).toEqual([[2000], [2000], [1000, "whole", 1], []])
+  const full = [500, 500, 500]
+  expect([turn(), turn(), turn(), turn(), turn()]).toEqual([full, full, full, [500, "whole", 1], []])
 })
