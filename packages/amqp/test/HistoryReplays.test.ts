@@ -40,7 +40,7 @@ it("a replay and its binder wait for room, and no other replay waits with them",
   await vi.advanceTimersByTimeAsync(1000)
   expect([topics.shared.map(idOf), bound.mock.calls, otherBound.mock.calls]).toEqual([[0, 1], [], [[undefined]]])
   topics.room = 10
-  await vi.runAllTimersAsync()
+  await vi.advanceTimersByTimeAsync(1000)
   expect([topics.shared.map(idOf), bound.mock.calls]).toEqual([[0, 1, 2, 3, 4], [[undefined]]])
 })
 
@@ -54,7 +54,7 @@ it("a binding that is removed and made again and again keeps one waiting replay"
   await vi.advanceTimersByTimeAsync(1000)
   expect(bound).toHaveBeenCalledTimes(3)
   host.unbind(bindingOf("history", "amq.topic"), () => {})
-  await vi.runAllTimersAsync()
+  await vi.advanceTimersByTimeAsync(1000)
   expect([bound.mock.calls.length, topics.shared]).toEqual([4, []])
 })
 
@@ -73,7 +73,7 @@ it("events wait for room", async () => {
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared).toEqual([])
   topics.room = 1
-  await vi.runAllTimersAsync()
+  await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.map(({ routingKey }) => routingKey)).toEqual(["queue.created"])
 })
 
@@ -84,7 +84,7 @@ it("only one batch of events enters a full queue, however slowly they are routed
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.length).toBe(500)
   topics.room = 501
-  await vi.runAllTimersAsync()
+  await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.length).toBe(501)
 })
 

@@ -2,7 +2,7 @@
  * Queues on a disk that fails, tears writes, fills up and loses what was not synced: nothing confirmed is lost, and nothing whose settling
  * is durable comes back.
  */
-import { systemTime } from "../src/Time.js"
+import { systemTime, type Time } from "../src/Time.js"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import { Disk } from "@effectmq/storage/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
@@ -47,11 +47,17 @@ interface Running {
 /** undefined where the disk fails while it starts. */
 const start = async (disk: SimulatedDisk, declaration: QueueDeclaration, world: QueueWorld): Promise<Running | undefined> => {
   const scope = Effect.runSync(Scope.make())
-  const close = () => Effect.runPromise(Effect.ignore(Scope.close(scope, Exit.void)))
+  let isClosed = false
+  const close = () => {
+    isClosed = true
+    return Effect.runPromise(Effect.ignore(Scope.close(scope, Exit.void)))
+  }
+  // The timers end with the process. Otherwise the retries of a crashed disk would continue in later test files.
+  const time: Time = { ...systemTime, after: (delayMs, task) => systemTime.after(delayMs, () => isClosed || task()) }
   const opening = Effect.gen(function* () {
     const layer = FileEngine.layerDisk(smallFiles).pipe(Layer.provide(Layer.succeed(Disk, disk)))
     const engine = Context.get(yield* Layer.buildWithScope(layer, scope), ShardEngine)
-    const turns = new Turns(systemTime)
+    const turns = new Turns(time)
     const run = (effect: Effect.Effect<void>) => void Effect.runFork(Logger.withMinimumLogLevel(effect, LogLevel.None))
     const stored = yield* StoredQueues.open({ engine, turns, durability: liveOf("fsync"), run, pressure: new WritePressure() })
     const storage = yield* stored.storageOf("default", declaration)
