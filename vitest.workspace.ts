@@ -7,7 +7,7 @@
  * Vitest runs one project after the other, each in new processes that import `effect` anew. So without `--project` the suites are joined
  * into a few projects. Files of a project share processes and modules: a test leaves no global, variable of the environment, server or timer.
  */
-import { existsSync, readdirSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { basename, dirname, relative, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
@@ -36,6 +36,8 @@ interface Group {
   readonly testMs: number
   /** One file at a time: its brokers have deadlines for each other, or need the whole machine. */
   readonly alone?: boolean
+  /** Chooses among the test files of the folders. By default, the group has all of them. */
+  readonly hasFile?: (path: string) => boolean
 }
 
 const below = (folder: string) =>
@@ -54,10 +56,25 @@ const load: ReadonlyArray<Group> = [
   { name: "load", folders: ["test/install", "test/scale"], testMs: 300_000, alone: isFull }
 ]
 
+const behaviour: Group = {
+  name: "behaviour",
+  folders: [...workspaces, "test/tidy", "test/conformance", "test/clients"],
+  testMs: 60_000
+}
+
+const chaos: Group = { name: "chaos", folders: ["test/chaos"], testMs: 300_000, alone: true }
+
+const fakesTimers = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("vi.useFakeTimers(")
+
+/**
+ * Fake timers apply to the whole process, so they would capture the retries and last steps of a broker from an earlier file. The files that
+ * use them therefore share processes only with each other.
+ */
 const groups: ReadonlyArray<Group> = [
-  { name: "behaviour", folders: [...workspaces, "test/tidy", "test/conformance", "test/clients"], testMs: 60_000 },
+  { ...behaviour, hasFile: (path) => !fakesTimers(path) },
+  { ...behaviour, name: "fake-timers", hasFile: fakesTimers },
   ...load,
-  { name: "chaos", folders: ["test/chaos"], testMs: 300_000, alone: true }
+  chaos
 ]
 
 /** Needs real systems installed, so it runs only when chosen: `npm run test:peers`. */
@@ -93,7 +110,7 @@ const shortLivedFlags = [
   "--initial-old-space-size=128"
 ]
 
-const project = ({ name, folders, testMs, alone = false }: Group) => ({
+const project = ({ name, folders, testMs, alone = false, hasFile = () => true }: Group) => ({
   plugins: isCompiled ? [compiledFiles] : [],
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: ["node"] } },
@@ -101,7 +118,11 @@ const project = ({ name, folders, testMs, alone = false }: Group) => ({
     name,
     root,
     include: folders.map((folder) => `${folder}/**/*.test.ts`),
-    exclude: ["**/node_modules/**", "**/dist/**", ...folders.flatMap(suitesBelow).filter((path) => !isInTier(path))],
+    exclude: [
+      "**/node_modules/**",
+      "**/dist/**",
+      ...folders.flatMap(suitesBelow).filter((path) => !isInTier(path) || !hasFile(path))
+    ],
     setupFiles: ["test/support/measureFile.ts", "test/support/patientWaits.ts", "test/support/seedProperties.ts"],
     env: isFull || alone ? {} : { TEST_NODE_FLAGS: shortLivedFlags.join(" ") },
     environment: "node" as const,
@@ -127,6 +148,6 @@ export default defineConfig({
     poolOptions: {
       forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"] }
     },
-    projects: (isChosen ? [...groups, peers].flatMap(apart) : groups).map(project)
+    projects: (isChosen ? [behaviour, ...load, chaos, peers].flatMap(apart) : groups).map(project)
   }
 })
