@@ -77,15 +77,39 @@ it("events wait for room", async () => {
   expect(topics.shared.map(({ routingKey }) => routingKey)).toEqual(["queue.created"])
 })
 
-it("only one batch of events enters a full queue, however slowly they are routed", async () => {
+it("no event enters a full queue, however slowly they are routed", async () => {
   const { events, topics } = startWithEvents(10)
   topics.unitsPerMessage = workUnitsPerTurn
   for (let count = 0; count < 501; count++) events.publish("queue.created", {})
   await vi.advanceTimersByTimeAsync(1000)
-  expect(topics.shared.length).toBe(500)
+  expect(topics.shared.length).toBe(10)
   topics.room = 501
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.length).toBe(501)
+})
+
+it("events that do not reach the topics pass a full queue", async () => {
+  const { events, host } = startWithEvents(0)
+  host.unbind(bindingOf(eventExchange.name, "amq.topic"), () => {})
+  host.bind(bindingOf(eventExchange.name, "amq.fanout"), () => {})
+  const delivered = vi.spyOn(host.router, "deliver")
+  for (const key of ["queue.created", "queue.deleted"]) events.publish(key, {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(delivered.mock.calls.map(([{ routingKey }]) => routingKey)).toEqual(["queue.created", "queue.deleted"])
+})
+
+it("events that reach the topics through an alternate exchange wait for room", async () => {
+  const { events, host, topics } = startWithEvents(0)
+  const exchange = host.exchangeNamed(eventExchange.name)
+  host.unbind(bindingOf(exchange.name, "amq.topic"), () => {})
+  exchange.bind({ ...bindingOf(exchange.name, "audit"), destinationKind: "queue", routingKey: "user.#" })
+  exchange.policyAlternate = "amq.topic"
+  events.publish("queue.created", {})
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(topics.shared.length).toBe(0)
+  topics.room = 1
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(topics.shared.length).toBe(1)
 })
 
 it("events wait only while an exchange is bound, and read no bindings meanwhile", async () => {

@@ -197,12 +197,32 @@ export class Router {
 
   /** The messages that the source of a new binding has remembered go to its destination. */
   replayHistory(binding: Binding, destination: Exchange, messages: Iterable<AmqpMessage>): void {
-    const { gate, ports, topology } = this
     const key = bindingKey(binding)
+    const isBound = () => this.topology.exchange(binding.source)?.bindingsByKey.has(key) === true
+    this.replayInOrder(key, destination, messages, isBound)
+  }
+
+  /**
+   * Routes the broker's own messages, and calls back at their end. The exchange must have one such call at a time. If it loses its ways to
+   * other exchanges while a message waits for the topics, the call ends early and leaves the remaining messages in their iterator.
+   */
+  publishOwn(exchange: Exchange, messages: Iterable<AmqpMessage>, done: () => void): void {
+    const { name } = exchange
+    const isBound = () => {
+      const current = this.topology.exchange(name)
+      return current !== undefined && (current.exchangeBindingCount > 0 || current.alternate !== undefined)
+    }
+    this.replayInOrder(name, exchange, messages, isBound)
+    this.histories.whenEnded(name, done)
+  }
+
+  /** A persistent message for the topics waits while the queue of broadcasts is full, and the later messages wait behind it. */
+  private replayInOrder(key: string, destination: Exchange, messages: Iterable<AmqpMessage>, isBound: () => boolean): void {
+    const { gate, ports } = this
     const isFull = () => ports.topicsLoad?.isFull?.() === true
     this.histories.start(key, {
       messages: messages[Symbol.iterator](),
-      isBound: () => !gate.isStopped && topology.exchange(binding.source)?.bindingsByKey.has(key) === true,
+      isBound: () => !gate.isStopped && isBound(),
       route: (remembered) => {
         const message = remembered.withoutSourceId()
         const route = this.replayRoute(destination, message)

@@ -1,5 +1,6 @@
 /**
- * Replays the history of an exchange to the exchanges that are newly bound to it.
+ * Replays the history of an exchange to the exchanges that are newly bound to it. The broker's events are routed in the same way, with the
+ * name of their exchange in place of a binding's key.
  *
  * Invariants
  * - A replay adds no persistent message to a full queue of broadcasts, which would accept it. The replay waits there, and so does its binder.

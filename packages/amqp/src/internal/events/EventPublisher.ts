@@ -7,7 +7,7 @@ import { nextTurn } from "@effectmq/admin/NamePages"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
-import { framedMessage } from "../../AmqpMessage.js"
+import { type AmqpMessage, framedMessage } from "../../AmqpMessage.js"
 import { writeProperties } from "../../codec/ContentHeader.js"
 import { tableFromJson } from "../../codec/JsonTable.js"
 import type { VirtualHost } from "../../exchanges/VirtualHost.js"
@@ -32,7 +32,6 @@ interface Event {
 }
 
 const publishedPerTurn = 500
-const retryMs = 100
 const warningIntervalMs = 60_000
 const noBody = Buffer.alloc(0)
 
@@ -51,14 +50,6 @@ const messageOf = ({ atMs, headers, routingKey }: Event, node: string) => {
   const facts = { persistent: true, priority: -1, expirationMs: -1, publishedAtMs: atMs }
   return framedMessage(eventExchange.name, routingKey, writeProperties(properties), noBody, facts)
 }
-
-/** A full queue of broadcasts would accept any number of events, so they wait under their own limit. Another exchange may lead to `amq.topic`. */
-const mayReachFullTopics = ({ topicsLoad, topology }: VirtualHost): boolean =>
-  topicsLoad?.isFull?.() === true && (topology.exchange(eventExchange.name)?.exchangeBindingCount ?? 0) > 0
-
-/** The router's backlog has no limit, so it gets one batch at a time. It also finishes the batch of a virtual host that has closed. */
-const whenRouted = ({ router }: VirtualHost): Effect.Effect<void> =>
-  Effect.async((resume) => router.whenReplayed(() => resume(Effect.void)))
 
 export class EventPublisher implements EventSink {
   private readonly waiting: Array<Event> = []
@@ -86,23 +77,37 @@ export class EventPublisher implements EventSink {
       while (this.waiting.length > 0) {
         yield* nextTurn
         const host = yield* this.ports.host
-        if (host !== undefined && mayReachFullTopics(host)) yield* Effect.sleep(retryMs)
-        else {
-          this.route(host, this.waiting.splice(0, publishedPerTurn))
-          if (host !== undefined) yield* whenRouted(host)
-        }
+        yield* Effect.async<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }
 
-  private route(host: VirtualHost | undefined, events: ReadonlyArray<Event>): void {
+  /** The router's backlog has no limit, so events stay under their own limit until the router takes them. */
+  private routeBatch(host: VirtualHost | undefined, done: () => void): void {
+    const drop = (why?: string): void => {
+      this.waiting.splice(0, publishedPerTurn)
+      if (why !== undefined) this.warn(why)
+      done()
+    }
     const exchange = host?.topology.exchange(eventExchange.name)
-    if (host === undefined || exchange === undefined) return this.warn("this node cannot reach the virtual host /")
-    if (exchange.bindingsByKey.size === 0) return
+    if (host === undefined || exchange === undefined) return drop("this node cannot reach the virtual host /")
+    if (exchange.bindingsByKey.size === 0) return drop()
     const blocked = this.ports.blockedBy()
-    if (blocked !== undefined) return this.warn(`the node is ${blocked}`)
+    if (blocked !== undefined) return drop(`the node is ${blocked}`)
     // An event has no publisher, so it reaches topics by the rights of dead letters.
-    for (const event of events) host.router.replay(exchange, messageOf(event, this.ports.nodeName))
+    host.router.publishOwn(exchange, this.takeBatch(), done)
+  }
+
+  private *takeBatch(): Generator<AmqpMessage> {
+    for (let left = Math.min(this.waiting.length, publishedPerTurn); left > 0; left--) {
+      const event = this.waiting.shift() as Event
+      try {
+        yield messageOf(event, this.ports.nodeName)
+      } catch (defect) {
+        // The router may ask in a later turn, where an exception would stop the node.
+        this.ports.run(Effect.logError("an event could not be published", defect))
+      }
+    }
   }
 
   private warn(why: string): void {
