@@ -188,6 +188,17 @@ it("the few producers that remain of many blocks are united in one, in their ord
   expect(Array.from(packed.blocks, (block) => [block.join(), block.offsetMax])).toEqual([["499,1499,1999,7,", 1999]])
 })
 
+it("a paused iteration gives no outdated producer after its block was united with another", () => {
+  const packed = new PackedProducers()
+  for (const producerId of range(131)) packed.set(producerId, `old ${producerId}`, 0)
+  for (const producerId of range(127)) packed.delete(producerId)
+  const texts = packed.values()
+  expect([texts.next().value, texts.next().value]).toEqual(["old 127", "old 128"])
+  Array.from(packed.joinInSteps())
+  packed.set(130, "new 130", 0)
+  expect([...texts]).not.toContain("old 130")
+})
+
 it("a snapshot of many producers is read in steps", () => {
   const producers = range(2560).map((producerId) => ({ producerId, epoch: 0, seenMs: 1, firstSequence: 0, batches: [] }))
   expect([...readProducerSnapshotInSteps(encodeProducerSnapshot({ topicId: 1, offset: 0, producers }))].length).toBe(10)

@@ -95,6 +95,8 @@ export class PackedProducers {
     }
     to.offsetMax = Math.max(to.offsetMax, from.offsetMax)
     to.joined = undefined
+    // A paused iteration may be within this block, and must not continue with texts that are no longer updated.
+    from.textsById.clear()
     this.blocks.delete(from)
     if (from === this.newest) this.newest = to
   }
