@@ -79,6 +79,23 @@ it("decides all waiting claims at once when they have waited too long", () => {
   expect([listed(`${key}-199`), listed()]).toEqual([[2], [2]])
 })
 
+it("leaves recent claims to later turns when older ones are overdue", async () => {
+  const { listed, send, view } = owning()
+  let nowMs = 0
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+  for (const name of ["old", "recent"]) {
+    send(
+      2,
+      ...Array.from({ length: 200 }, (_, at): DirectoryRequest => ["claim", at, `${key}-${name}-${at}`, false, view.version])
+    )
+    nowMs += 600
+  }
+  send(2, ["has", key])
+  clock.mockRestore()
+  expect([listed(`${key}-old-199`), listed(`${key}-recent-0`)]).toEqual([[2], []])
+  await expect.poll(() => [listed(`${key}-recent-199`), listed()]).toEqual([[2], [2]])
+})
+
 it("lists a group until it reports the end of the session, or answers that it has none", () => {
   const { directory, listed, send } = owning()
   for (const groupId of groupIds) send(groupId, ["has", key])

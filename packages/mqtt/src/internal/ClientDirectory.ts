@@ -9,7 +9,7 @@ import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
-import { finishAtOnce, runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
 import type { Claim, Granted } from "../cluster/ClaimWords.js"
 
 export interface DirectoryParts {
@@ -30,7 +30,12 @@ interface SessionList {
   isComplete: boolean
 }
 
-/** Requests that have waited this long are handled without a pause. That slows their sender, and no claim outlives its caller's patience. */
+interface WaitingFrame {
+  readonly requests: ReadonlyArray<DirectoryRequest>
+  readonly arrivedAtMs: number
+}
+
+/** When a frame arrives, those that have waited this long are handled without a pause. That slows their sender, and limits the backlog. */
 const waitMsMax = 1000
 
 export class ClientDirectory {
@@ -78,12 +83,12 @@ export class ClientDirectory {
       parts.claim(from, { is: "claim", tenant: key.slice(0, at), clientId: key.slice(at + 1), isClean }, answer, mayHave)
     }
     /** The first frame is being handled. If the link ends, the rest is dropped like frames that were still on their way. */
-    const frames = new Fifo<ReadonlyArray<DirectoryRequest>>()
-    let handling: { readonly job: Generator<void>; readonly fromMs: number } | undefined
+    const frames = new Fifo<WaitingFrame>()
+    let job: Generator<void> | undefined
     /** Only claims yield, because the other requests are quick. */
     function* handleFrames(): Generator<void> {
       for (let frame = frames.peek(); frame !== undefined; frames.shift(), frame = frames.peek()) {
-        for (const request of frame) {
+        for (const request of frame.requests) {
           if (request[0] === "claim") yield
           if (linksByGroup.get(from) !== link) return
           const list = listsByGroup.get(from)
@@ -102,11 +107,13 @@ export class ClientDirectory {
     return {
       onFrame: (frame) => {
         if (linksByGroup.get(from) !== link) return
-        frames.push(parseChecked(DirectoryRequests, frame))
-        if (frames.size === 1) {
-          handling = { job: handleFrames(), fromMs: performance.now() }
-          runInSteps(handling.job, new SharedSteps())
-        } else if (handling !== undefined && performance.now() - handling.fromMs > waitMsMax) finishAtOnce(handling.job)
+        const nowMs = performance.now()
+        frames.push({ requests: parseChecked(DirectoryRequests, frame), arrivedAtMs: nowMs })
+        if (job === undefined || frames.size === 1) {
+          job = handleFrames()
+          return runInSteps(job, new SharedSteps())
+        }
+        while (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) > waitMsMax) if (job.next().done === true) return
       },
       onClose: () => {
         if (linksByGroup.get(from) === link) linksByGroup.delete(from)
