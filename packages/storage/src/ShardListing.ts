@@ -29,6 +29,17 @@ export const shardListing = <A>(
   const oneAtATime = inTurns(1)
   // Listings come in bursts, and the garbage collector may have the result after that.
   let last: WeakRef<Converted<A>> | undefined
+  const knownStartOf = (source: ReadonlyArray<A>): Converted<A> => {
+    const known = last?.deref()
+    return known !== undefined && beginsWith(source, known.source) ? known : { source: [], ids: [] }
+  }
+  const atOnce = (source: ReadonlyArray<A>): ReadonlyArray<ShardId> => {
+    const start = knownStartOf(source)
+    const ids = start.ids.concat(source.slice(start.source.length).flatMap((item) => convert(item) ?? []))
+    // The copy is cheap, and tolerates a small engine that lists an array which it changes later.
+    last = new WeakRef({ source: source.slice(), ids })
+    return ids
+  }
   const extend = (known: Converted<A>, source: ReadonlyArray<A>): Effect.Effect<Converted<A>> => {
     if (source.length === known.source.length) return Effect.succeed({ source, ids: known.ids })
     const ids = known.ids.slice()
@@ -40,16 +51,12 @@ export const shardListing = <A>(
   }
   const shared = (source: ReadonlyArray<A>) =>
     Effect.suspend(() => {
-      const known = last?.deref()
-      const start = known !== undefined && beginsWith(source, known.source) ? known : { source: [], ids: [] }
+      const start = knownStartOf(source)
       return Effect.flatMap(extend(start, source), (converted) => {
         last = new WeakRef(converted)
         // Each caller searches the whole listing, so each gets a turn of its own.
         return Effect.as(nextTurn, converted.ids)
       })
     })
-  return (source) =>
-    source.length < sharedLengthMin
-      ? Effect.sync(() => source.flatMap((item) => convert(item) ?? []))
-      : oneAtATime(shared(source))
+  return (source) => (source.length < sharedLengthMin ? Effect.sync(() => atOnce(source)) : oneAtATime(shared(source)))
 }

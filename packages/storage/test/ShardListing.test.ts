@@ -16,6 +16,19 @@ it("converts each shard once for many listings, and all of them again after a re
   expect(await run(list(source(2, 2004)))).toEqual(source(1, 1002).map((half) => idOf("even", 2 * half)))
 })
 
+it("converts the shards of a short listing once too", async () => {
+  const converted: Array<string> = []
+  const list = shardListing((topic: string) => {
+    converted.push(topic)
+    return idOf(topic)
+  })
+  const sources = [["a"], ["a"], ["a", "b"], ["b"]]
+  expect(await Promise.all(sources.map((source) => run(list(source))))).toEqual(
+    sources.map((source) => source.map((topic) => idOf(topic)))
+  )
+  expect(converted).toEqual(["a", "b", "b"])
+})
+
 it("lists the current shards of a file engine after a removal, and after one that a new shard makes up for", async () => {
   const { close, engine } = await start(fileLayer(new SimulatedDisk(seeded(1))))
   onTestFinished(close)
