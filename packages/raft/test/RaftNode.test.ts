@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import { afterEach, describe, expect, it } from "vitest"
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest"
 import { Group, memberOf, until } from "./support/Group.js"
 
 const groups: Array<Group> = []
@@ -48,6 +48,27 @@ describe("a group of one", () => {
     await until(() => registry.texts.length === 8 && registry.told.includes("began 3"))
     expect(registry.told.filter((call) => call.startsWith("apply"))).toHaveLength(8)
     expect(registry.uncommitted.filter(({ kind }) => kind === "command").length).toBeLessThan(3)
+  })
+
+  it("lets the event loop turn between the steps of a slow state machine", async () => {
+    const one = group([1])
+    const first = await one.start(1)
+    for (let at = 0; at < 3; at++) await one.put("x".repeat(20_000))
+    await first.stop()
+    const realNow = performance.now.bind(performance)
+    const countsByTurn: Array<number> = []
+    let [spentMs, count] = [0, 0]
+    onTestFinished(() => void vi.restoreAllMocks())
+    vi.spyOn(performance, "now").mockImplementation(() => realNow() + spentMs)
+    const prototype: typeof first.registry = Object.getPrototypeOf(first.registry)
+    vi.spyOn(prototype, "apply").mockImplementation((entries) => {
+      spentMs += 20
+      count += entries.length
+      setTimeout(() => countsByTurn.push(count))
+    })
+    await one.start(1)
+    await until(() => countsByTurn.includes(3))
+    expect(countsByTurn).toEqual([1, 2, 3])
   })
 
   it("waits for no election timeout, at the first start nor later", async () => {

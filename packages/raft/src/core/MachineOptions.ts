@@ -48,7 +48,7 @@ export const defaultLimits = {
   inflightBytesMax: 8 * mebibyte,
   commandBytesMax: 4 * mebibyte,
   uncommittedBytesMax: 32 * mebibyte,
-  applyBytesMax: 128 * kibibyte,
+  applyBytesMax: 32 * kibibyte,
   readsWaitingMax: 10_000,
   promoteLagEntriesMax: 1_000
 } as const satisfies Partial<MachineOptions>

@@ -36,7 +36,9 @@ import { TickTimer } from "./TickTimer.js"
 
 /** Commands applied in a turn before others get theirs. */
 const appliedPerTurnMax = 5_000
-const appliedBytesPerTurnMax = 64 * 1024
+const appliedBytesPerTurnMax = 128 * 1024
+/** The code of a node that has just started takes many times as long for the same entries, so the clock ends a turn too. */
+const applyingMsPerTurnMax = 10
 
 export interface DriverParts {
   readonly options: RaftNodeOptions
@@ -57,6 +59,8 @@ export class RaftDriver {
   private tickDue = false
   /** The total size of the entries that this turn has applied. */
   private appliedBytes = 0
+  /** The time that the state machine has taken for them. */
+  private applyingMs = 0
   /** What a tick between two turns threw. */
   private failure: { readonly cause: unknown } | undefined
   private readonly timer: TickTimer
@@ -217,6 +221,7 @@ export class RaftDriver {
   private readonly turn: Effect.Effect<void, RaftStoreError> = Effect.suspend(() => {
     this.woken = false
     this.appliedBytes = 0
+    this.applyingMs = 0
     if (this.failure !== undefined) throw this.failure.cause
     this.takeInputs()
     return this.carryOut(this.parts.meters.applied.value)
@@ -244,7 +249,8 @@ export class RaftDriver {
   private handled(appliedBefore: number): Effect.Effect<void, RaftStoreError> | undefined {
     this.settle()
     const appliedCount = this.parts.meters.applied.value - appliedBefore
-    if (appliedCount < appliedPerTurnMax && this.appliedBytes < appliedBytesPerTurnMax) return undefined
+    const hasRoom = appliedCount < appliedPerTurnMax && this.appliedBytes < appliedBytesPerTurnMax
+    if (hasRoom && this.applyingMs < applyingMsPerTurnMax) return undefined
     this.wake()
     return Effect.zipRight(
       Effect.sleep(0),
@@ -364,7 +370,9 @@ export class RaftDriver {
       bytes += entryBytes(entry)
       if (entry.kind === "command") commands.push(entry)
     }
+    const fromMs = performance.now()
     if (commands.length > 0) this.parts.stateMachine.apply(commands)
+    this.applyingMs += performance.now() - fromMs
     this.parts.meters.applied.value += commands.length
     this.appliedBytes += bytes
     this.snapshots.applied(committed.length, bytes)
