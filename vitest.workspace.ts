@@ -68,7 +68,7 @@ const fakesTimers = (path: string): boolean => readFileSync(`${root}${path}`, "u
 
 /**
  * Fake timers apply to the whole process, so they would capture the retries and last steps of a broker from an earlier file. The files that
- * use them therefore share processes only with each other.
+ * use them therefore share processes only with each other, unless `--project` chooses a single folder.
  */
 const groups: ReadonlyArray<Group> = [
   { ...behaviour, hasFile: (path) => !fakesTimers(path) },

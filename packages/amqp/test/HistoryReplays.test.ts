@@ -58,12 +58,12 @@ it("a binding that is removed and made again and again keeps one waiting replay"
   expect([bound.mock.calls.length, topics.shared]).toEqual([4, []])
 })
 
-const startWithEvents = (room: number) => {
+const startWithEvents = (room: number, blockedBy: () => string | undefined = () => undefined) => {
   const { host, topics } = start(room)
   host.topology.addExchange(eventExchange)
   host.bind(bindingOf(eventExchange.name, "amq.topic"), () => {})
   const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
-  const events = new EventPublisher({ nodeId: 1, nodeName: "a", host: Effect.succeed(host), blockedBy: () => undefined, run })
+  const events = new EventPublisher({ nodeId: 1, nodeName: "a", host: Effect.succeed(host), blockedBy, run })
   return { events, host, topics }
 }
 
@@ -108,6 +108,17 @@ it("events that reach the topics through an alternate exchange wait for room", a
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.length).toBe(0)
   topics.room = 1
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(topics.shared.length).toBe(1)
+})
+
+it("an alarm that begins while an event waits stops the events behind it", async () => {
+  const blockedBy = vi.fn<() => string | undefined>()
+  const { events, topics } = startWithEvents(0, blockedBy)
+  for (let count = 0; count < 3; count++) events.publish("queue.created", {})
+  await vi.advanceTimersByTimeAsync(1000)
+  blockedBy.mockReturnValue("low on memory")
+  topics.room = 10
   await vi.advanceTimersByTimeAsync(1000)
   expect(topics.shared.length).toBe(1)
 })

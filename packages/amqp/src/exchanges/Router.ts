@@ -189,7 +189,7 @@ export class Router {
     return forwarding && Forwarding.of(forwarding, message, origin)
   }
 
-  /** Routes a message that has no publisher. The caller must not give more of them while the queue of broadcasts is full. */
+  /** @deprecated Use `publishOwn`, which waits while the queue of broadcasts is full. */
   replay(exchange: Exchange, remembered: AmqpMessage): void {
     const message = remembered.withoutSourceId()
     this.replays.run(() => void this.deliver(message, this.replayRoute(exchange, message), undefined, 0))

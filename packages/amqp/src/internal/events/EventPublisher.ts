@@ -4,6 +4,7 @@
  * Events wait for a later turn, because they arise in the middle of changes to connections and virtual hosts.
  */
 import { nextTurn } from "@effectmq/admin/NamePages"
+import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
@@ -52,7 +53,7 @@ const messageOf = ({ atMs, headers, routingKey }: Event, node: string) => {
 }
 
 export class EventPublisher implements EventSink {
-  private readonly waiting: Array<Event> = []
+  private readonly waiting = new Fifo<Event>()
   private isDraining = false
   private warnedAtMs = Number.NEGATIVE_INFINITY
 
@@ -85,7 +86,7 @@ export class EventPublisher implements EventSink {
   /** The router's backlog has no limit, so events stay under their own limit until the router takes them. */
   private routeBatch(host: VirtualHost | undefined, done: () => void): void {
     const drop = (why?: string): void => {
-      this.waiting.splice(0, publishedPerTurn)
+      for (let left = Math.min(this.waiting.length, publishedPerTurn); left > 0; left--) this.waiting.shift()
       if (why !== undefined) this.warn(why)
       done()
     }
@@ -100,6 +101,8 @@ export class EventPublisher implements EventSink {
 
   private *takeBatch(): Generator<AmqpMessage> {
     for (let left = Math.min(this.waiting.length, publishedPerTurn); left > 0; left--) {
+      // An alarm may have begun while the last event waited.
+      if (this.ports.blockedBy() !== undefined) return
       const event = this.waiting.shift() as Event
       try {
         yield messageOf(event, this.ports.nodeName)
