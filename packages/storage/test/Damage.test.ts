@@ -4,6 +4,7 @@
  */
 import { describe, expect, it, vi } from "vitest"
 import { hasDamagedFiles, setAside } from "../src/DamagedFiles.js"
+import { scrubTails } from "../src/internal/file/Scrub.js"
 import type { Shard, ShardOptions } from "../src/Shard.js"
 import type { SoundCopy } from "../src/ShardDamage.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
@@ -162,6 +163,25 @@ describe("a running engine", () => {
     await run(engine.engine.repair?.(idOf("a"), copyOf(sound)) as never)
     expect(await readAll(shard)).toEqual(await readAll(sound))
     await Promise.all([engine.close(), other.close()])
+  })
+
+  it.each([0, 300, 599])("finds damage to record %i of a log that earlier passes have verified", async (index) => {
+    const disk = new SimulatedDisk(seeded(6))
+    const engine = await startBare(disk, { walFileBytes: 4 * 2 ** 20, segmentBytes: 4 * 2 ** 20 })
+    const shard = await engine.open("a")
+    for (let at = 0; at < 600; at++) await append(shard, [{ key: "k", value: `value ${at}`.padEnd(1900, ".") }])
+    const damaged = vi.fn()
+    const pass = async () => {
+      const stepBytes: Array<number> = []
+      for await (const bytes of scrubTails(engine.fileLog, { damaged, repaired: () => {} })) stepBytes.push(bytes)
+      return stepBytes
+    }
+    expect([(await pass()).length, (await pass()).length, damaged.mock.calls]).toEqual([3, 3, []])
+    flip(disk, holding(disk, "wal", `value ${index}.`), `value ${index}.`)
+    await pass()
+    expect(damaged).toHaveBeenCalledOnce()
+    expect((await readAll(shard)).length).toBe(600)
+    await engine.close()
   })
 
   it("writes a damaged log and catalog again from memory", async () => {

@@ -5,6 +5,7 @@
  * The content of the catalog, of the write-ahead log and of the carried tails is also in memory, so the pass repairs damage to them itself. A damaged segment is
  * noted in `SegmentTables.damaged` until it is replaced from another replica.
  */
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
 import { type DiskFile, DiskError, readFully } from "../../Disk.js"
 import { StorageError } from "../../StorageError.js"
@@ -43,20 +44,54 @@ const scrubCatalog = async (log: FileLog, reports: ScrubReports): Promise<void> 
   if (log.wal.error === undefined) reports.repaired("the catalog was written again from memory")
 }
 
+/** A run of frames that an earlier pass has found intact. */
+interface VerifiedRun {
+  readonly sizeBytes: number
+  readonly checksum: number
+}
+
+/**
+ * Synced frames do not change until their file is reused with another sequence number. Later passes therefore compare one checksum for a
+ * whole run, which costs a fraction of what verifying thousands of small frames does.
+ */
+const verifiedByFile = new WeakMap<DiskFile, { readonly sequence: number; readonly runsByPosition: Map<number, VerifiedRun> }>()
+
+const verifiedRunsOf = (file: DiskFile, sequence: number): Map<number, VerifiedRun> => {
+  const verified = verifiedByFile.get(file)
+  if (verified?.sequence === sequence) return verified.runsByPosition
+  const runsByPosition = new Map<number, VerifiedRun>()
+  verifiedByFile.set(file, { sequence, runsByPosition })
+  return runsByPosition
+}
+
 /** Returns the position of the first damage before `end`, if there is any. */
 async function* scrubWalFile(log: FileLog, file: DiskFile, sequence: number, end: number): Steps<number | undefined> {
+  const memory = new ScratchMemory()
   const read = async (position: number, bytesMax: number) => {
-    const bytes = Buffer.allocUnsafe(Math.min(bytesMax, end - position))
+    const bytes = memory.take(Math.min(bytesMax, end - position))
     const count = await readFully(log.disk, file, bytes, position).catch((error) => (isDamage(error) ? 0 : Promise.reject(error)))
     return bytes.subarray(0, count)
   }
   const header = decodeWalHeader(await read(0, walHeaderSizeBytes))
+  memory.release()
   if (header?.sequence !== sequence) return 0
+  const runsByPosition = verifiedRunsOf(file, sequence)
+  const intactBytesAt = async (position: number, bytesMax: number): Promise<number> => {
+    const bytes = await read(position, bytesMax)
+    const run = runsByPosition.get(position)
+    if (run !== undefined && run.sizeBytes <= bytes.length && crc32c(bytes, 0, run.sizeBytes) === run.checksum)
+      return run.sizeBytes
+    const sizeBytes = await finishInSteps(intactFramesEnd(bytes, header.salt))
+    // The last run of a file may still grow.
+    if (sizeBytes > 0 && position + sizeBytes < end)
+      runsByPosition.set(position, { sizeBytes, checksum: crc32c(bytes, 0, sizeBytes) })
+    return sizeBytes
+  }
   for (let position = walHeaderSizeBytes; position < end && sequence >= log.walSequence; ) {
     // The second read is for a frame that is larger than a step.
     const intactBytes =
-      (await finishInSteps(intactFramesEnd(await read(position, stepBytes), header.salt))) ||
-      (await finishInSteps(intactFramesEnd(await read(position, log.batchBytesMax + stepBytes), header.salt)))
+      (await intactBytesAt(position, stepBytes)) || (await intactBytesAt(position, log.batchBytesMax + stepBytes))
+    memory.release()
     if (intactBytes === 0) return position
     position += intactBytes
     yield intactBytes
