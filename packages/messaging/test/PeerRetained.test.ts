@@ -77,6 +77,7 @@ it("that were removed while a node was away do not come back with it, in a tenan
   await cluster.start(2)
   await cluster.open(2, "shop")
   await copied(2, 1)
+  await eventually(() => expect(reads).toHaveBeenCalled())
   slow.changes(...(reads.mock.calls[0] as Parameters<typeof slow.changes>))
   await Promise.all([copied(1, 2), copied(2, 1)])
   expect([retained(1, "t"), retained(2, "t")]).toEqual([undefined, undefined])

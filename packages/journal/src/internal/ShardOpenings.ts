@@ -5,7 +5,7 @@
  * Invariant: a shard is opened before it is changed or removed, so an opening never undoes such a change.
  */
 import type { Catalogued } from "@effectmq/schemas/journal/JournalState"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom, Steps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -31,6 +31,9 @@ export interface OpeningHost {
 
 const shardsPerStep = 32
 const restMs = 25
+
+/** The rests of a node's replicas often end together, so their next steps share the limit for long work. */
+const rest = (): Promise<void> => new Promise((resolve) => setTimeout(() => inTurnWithRoom(resolve), restMs))
 
 export const isOpen = (held: HeldShard | undefined): held is OpenShard => held?.shard !== undefined
 
@@ -82,7 +85,7 @@ export class ShardOpenings {
     const step = this.nextUnopened((this.background ??= this.host.held.keys()))
     // The shards of a step that has failed are found by the next pass.
     if (step.length < shardsPerStep) this.background = undefined
-    return this.openEach(step).then(() => (this.hasUnopened ? new Promise((resolve) => setTimeout(resolve, restMs)) : undefined))
+    return this.openEach(step).then(() => (this.hasUnopened ? rest() : undefined))
   }
 
   private nextUnopened(keys: Iterator<string>): ReadonlyArray<string> {
