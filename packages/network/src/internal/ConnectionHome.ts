@@ -19,6 +19,7 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
 import { endInSteps } from "./endInSteps.js"
+import { InputLine } from "./InputLine.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
 import { StreamConnection } from "./StreamConnection.js"
@@ -42,6 +43,8 @@ export const closeReasons: ReadonlyArray<CloseReason> = [
 
 /** How long a protocol may take to answer who a peer says it is: thousands may come at once. */
 const answerTimeoutMs = 60_000
+
+const crowdedConnectionsMin = 512
 
 const expire = (connection: StreamConnection): void => {
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
@@ -70,6 +73,10 @@ export class ConnectionHome {
     later: (task) => this.flush.later(task)
   })
   readonly memoryBudgets: ReadonlyArray<MemoryBudget>
+  readonly input = new InputLine(
+    (run) => this.flush.later(run),
+    () => this.flush.work.nowMs()
+  )
   shuttingDown = false
   private readonly newcomers = new NewcomerTurns((run) => this.flush.later(run))
   private readonly accepted: Counter
@@ -102,6 +109,11 @@ export class ConnectionHome {
     this.sentBytes = meters.counter("effectmq_network_sent_bytes_total", "Bytes sent", transport)
     for (const reason of closeReasons)
       this.closedByReason.set(reason, meters.counter("effectmq_connections_closed_total", "Closed connections", { reason }))
+  }
+
+  /** Only a crowded listener postpones input and output, so the links between nodes do not wait behind a fleet of clients. */
+  get isCrowded(): boolean {
+    return this.connections.size >= crowdedConnectionsMin
   }
 
   configure({ connectTimeoutMs, outputBytesMax }: ListenerLimits): void {

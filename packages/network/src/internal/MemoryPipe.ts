@@ -150,7 +150,7 @@ export class MemoryClient {
       this.deliverSoon()
     } else if (this.clientEnded && !this.brokerSawEnd) {
       this.brokerSawEnd = true
-      this.connection.close("peer-closed")
+      this.connection.onEnded()
       this.finishIfEnded()
     }
   }

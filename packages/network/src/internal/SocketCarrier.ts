@@ -77,7 +77,7 @@ function onData(this: CarryingSocket, chunk: Buffer): void {
 }
 
 function onEnd(this: CarryingSocket): void {
-  this[connectionOf].close("peer-closed")
+  this[connectionOf].onEnded()
 }
 
 function onError(this: CarryingSocket, error: NodeJS.ErrnoException): void {

@@ -14,11 +14,15 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { DeadlineSlot } from "./ConnectionDeadlines.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.js"
-import { largeSlabBytes, noSlab, releaseSlab, scrapSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
+import { largeSlabBytes, noSlab, releaseSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
+import { SlabWriter } from "./SlabWriter.js"
 import { StreamBudget } from "./StreamBudget.js"
 
 /** Payloads from this size on are not copied by `writeShared`. */
 const sharedBytesMin = 32 * 1024
+
+/** Longer output is never postponed. */
+const postponedBytesMax = 1024
 
 /** Bytes that wait; `slab` goes back to the pool afterwards. */
 interface Waiting {
@@ -28,11 +32,7 @@ interface Waiting {
 
 let nextId = 1
 
-export class StreamConnection implements Connection {
-  buffer: Buffer = noSlab
-  length = 0
-  /** `buffer.length`; 0 while no slab is held. */
-  capacity = 0
+export class StreamConnection extends SlabWriter implements Connection {
   saturated = false
   dirty = false
   state: 0 | 1 | 2 | 3 = open
@@ -63,18 +63,10 @@ export class StreamConnection implements Connection {
   private queue: Array<Waiting> | undefined = undefined
   /** What is in `queue` waits for a turn among large messages; nothing is with the carrier. */
   private deferred = false
-  /** In `sending` and `queue`. */
+  /** Short output that waits for a later tick. It comes before `buffer`, and exists only while nothing else waits. */
+  private postponed: Buffer | undefined = undefined
+  /** In `sending`, `queue` and `postponed`. */
   private waitingBytes = 0
-  /**
-   * What `writeRange` has copied ahead: from `length` on, up to where `aheadSource` ends to be copied (`aheadEnd`), the byte at
-   * i of `buffer` is the one at i + `aheadShift` of `aheadSource`. Nothing but `writeRange` writes behind `length`; whatever
-   * takes `length` back or changes the buffer forgets the source.
-   */
-  private aheadSource: Buffer | undefined = undefined
-  private aheadShift = 0
-  /** Where in the source the ranges began that follow one another. */
-  private aheadStart = 0
-  private aheadEnd = 0
   /** Links between nodes never ask for one. */
   private usedBudget: StreamBudget | undefined = undefined
   private tap: ((bytes: Buffer) => void) | undefined = undefined
@@ -87,6 +79,7 @@ export class StreamConnection implements Connection {
     peer: PeerAddress,
     peerCertificate: PeerCertificate | undefined
   ) {
+    super()
     this.id = nextId++
     this.transport = home.transport
     this.remoteAddress = peer.remoteAddress
@@ -104,43 +97,10 @@ export class StreamConnection implements Connection {
     return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryBudgets))
   }
 
-  reserve(size: number): void {
-    if (this.length + size > this.capacity) this.makeRoom(size)
-  }
-
-  write(bytes: Uint8Array): void {
-    const size = bytes.length
-    if (this.length + size > this.capacity) this.makeRoom(size)
-    this.length = copyBytes(this.buffer, this.length, bytes, 0, size)
-  }
-
-  writeRange(source: Buffer, start: number, end: number): number {
-    const size = end - start
-    if (this.length + size > this.capacity) this.makeRoom(size)
-    const at = this.length
-    if (source !== this.aheadSource || start - at !== this.aheadShift) {
-      this.aheadSource = source
-      this.aheadShift = start - at
-      this.aheadStart = start
-      this.aheadEnd = start
-    }
-    if (end > this.aheadEnd) this.copyAhead(source, start, end)
-    this.length = at + size
-    return at
-  }
-
-  /** Copies a range, and behind it as much as has followed on before it: the copies of a long run double in size. */
-  private copyAhead(source: Buffer, start: number, end: number): void {
-    const { buffer, aheadShift } = this
-    const from = Math.max(start, this.aheadEnd)
-    const until = Math.min(end + start - this.aheadStart, source.length, buffer.length + aheadShift)
-    copyBytes(buffer, from - aheadShift, source, from, until)
-    this.aheadEnd = until
-  }
-
   writeShared(bytes: Buffer): void {
     if (bytes.length < sharedBytesMin) return this.write(bytes)
     if (this.state !== open) return
+    this.givePostponed()
     const { large } = this.home.flush
     if (this.sending === undefined && !this.deferred && !large.allows(bytes.length)) {
       this.deferred = true
@@ -247,6 +207,7 @@ export class StreamConnection implements Connection {
     if (this.aborted || this.state === closed) return
     this.usedBudget?.releaseInput()
     this.aborted = true
+    this.givePostponed()
     this.closeReason ??= reason
     this.state = ending
     this.dropSlab()
@@ -264,7 +225,8 @@ export class StreamConnection implements Connection {
     this.hear()
     this.home.receivedBytes.value += chunk.length
     this.receivedBytes += chunk.length
-    this.runHandler(chunk)
+    if (this.home.isCrowded || !this.home.input.isEmpty) this.home.input.receive(this, chunk)
+    else this.runHandler(chunk)
   }
 
   /** Gives the handler a chunk, or runs its continuation. */
@@ -336,6 +298,12 @@ export class StreamConnection implements Connection {
     }
   }
 
+  /** Called by the carrier after the peer's last bytes. */
+  onEnded(): void {
+    this.home.input.release(this)
+    this.close("peer-closed")
+  }
+
   /** Called by the carrier when it has noticed an error or the peer's end; the first reason that is known counts. */
   onFailed(reason: CloseReason): void {
     this.closeReason ??= reason
@@ -343,6 +311,7 @@ export class StreamConnection implements Connection {
 
   /** Called by the carrier, once, when nothing is left. */
   onClosed(): void {
+    this.home.input.release(this)
     if (this.state === closed) return
     if (this.state === open && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.onClosed())
     this.state = closed
@@ -350,6 +319,7 @@ export class StreamConnection implements Connection {
     // A slab that the carrier may still look at is left to the collector.
     this.sending = undefined
     this.queue = undefined
+    this.postponed = undefined
     this.waitingBytes = 0
     this.dropSlab()
     this.useScrap(0)
@@ -363,25 +333,37 @@ export class StreamConnection implements Connection {
 
   flushGathered(): void {
     if (this.state !== open) return
-    if (this.length > 0 && this.sending === undefined && !this.deferred) this.handOver()
+    if (this.sending === undefined && !this.deferred) this.handOver()
     if (this.length === 0) this.dropSlab()
     this.usedBudget?.giveSent()
     this.noteSaturation()
   }
 
+  postponeGathered(): boolean {
+    const { home, length } = this
+    if (length === 0 || this.state !== open || this.sending !== undefined || this.deferred) return false
+    if (!home.isCrowded || this.waitingBytes + length > postponedBytesMax) return false
+    const earlier = this.postponed ?? noSlab
+    this.postponed = Buffer.allocUnsafe(earlier.length + length)
+    copyBytes(this.postponed, copyBytes(this.postponed, 0, earlier, 0, earlier.length), this.buffer, 0, length)
+    this.waitingBytes += length
+    this.dropSlab()
+    return true
+  }
+
+  private givePostponed(): void {
+    const bytes = this.postponed
+    if (bytes === undefined) return
+    this.postponed = undefined
+    if (this.give(bytes)) this.waitingBytes -= bytes.length
+    else this.sending = { slab: noSlab, bytes }
+  }
+
   /** The slow path of `reserve`. */
-  private makeRoom(size: number): void {
+  protected makeRoom(size: number): void {
     if (this.state !== open) return this.useScrap(size)
     const wanted = this.length + size
-    if (this.capacity === smallSlabBytes && wanted <= largeSlabBytes) {
-      const large = takeLargeSlab()
-      this.buffer.copy(large, 0, 0, this.length)
-      releaseSlab(this.buffer)
-      this.buffer = large
-      this.capacity = largeSlabBytes
-      this.aheadSource = undefined
-      return
-    }
+    if (this.capacity === smallSlabBytes && wanted <= largeSlabBytes) return this.moveToLargeSlab()
     const wasFull = this.length > 0
     if (wasFull) {
       this.handOver()
@@ -403,6 +385,7 @@ export class StreamConnection implements Connection {
 
   /** Gives what has gathered to the carrier if that is free; if it takes it at once, the slab is kept and empty. */
   private handOver(): void {
+    this.givePostponed()
     if (this.length === 0) return
     if (this.sending !== undefined || this.deferred) {
       this.queueGathered()
@@ -410,11 +393,7 @@ export class StreamConnection implements Connection {
     }
     const { buffer, length } = this
     const bytes = length === buffer.length ? buffer : buffer.subarray(0, length)
-    if (this.give(bytes)) {
-      this.length = 0
-      this.aheadSource = undefined
-      return
-    }
+    if (this.give(bytes)) return this.emptySlab()
     this.sending = { slab: buffer, bytes }
     this.waitingBytes += length
     this.forgetSlab()
@@ -475,23 +454,5 @@ export class StreamConnection implements Connection {
   private endCarrier(): void {
     this.state = ending
     this.carrier.end(this)
-  }
-
-  private dropSlab(): void {
-    if (this.capacity > 0) releaseSlab(this.buffer)
-    this.forgetSlab()
-  }
-
-  private forgetSlab(): void {
-    this.buffer = noSlab
-    this.capacity = 0
-    this.length = 0
-    this.aheadSource = undefined
-  }
-
-  /** Lets writers to a closed connection write on, into nothing. */
-  private useScrap(size: number): void {
-    this.forgetSlab()
-    this.buffer = size > largeSlabBytes ? Buffer.allocUnsafeSlow(size) : scrapSlab
   }
 }

@@ -4,6 +4,9 @@
  * `setImmediate` runs right behind the poll phase that called the handlers, so a message waits for the rest of its batch and
  * not longer. When very many connections are dirty they are written at once, which bounds the slabs in use.
  *
+ * One write to the disk can release answers for tens of thousands of connections, and each costs a system call. Once a tick has written to
+ * many connections, the short outputs of the others are therefore postponed to the next ticks.
+ *
  * While ticks bring only a chunk or two there is no batch to wait for: what a chunk has caused is written as soon as it has been
  * handled. After some chunks one tick is done the other way again, to see how many chunks a tick brings by now.
  */
@@ -14,7 +17,14 @@ export interface Flushable {
   /** In the list of this tick. */
   dirty: boolean
   flushGathered(): void
+  /** Keeps the gathered output without a slab until the next `flushGathered`. Returns false if the output must not wait. */
+  postponeGathered?(): boolean
 }
+
+/** A tick writes to this many connections before it postpones any. */
+export const promptWritesPerTick = 512
+/** It also writes to this many of the postponed ones. */
+export const postponedWritesPerTick = 512
 
 const dirtyMax = 1024
 /** A tick of no more chunks is a quiet one. */
@@ -25,6 +35,9 @@ const atOnceChunks = 64
 export class TickFlush {
   private dirty: Array<Flushable> = []
   private spare: Array<Flushable> = []
+  private readonly postponed = new Set<Flushable>()
+  /** The connections that were flushed since the last end of a tick. */
+  private writes = 0
   private scheduled = false
   /** Chunks since the last end of a tick, but for those that were answered at once. */
   private chunks = 0
@@ -36,6 +49,8 @@ export class TickFlush {
     if (this.chunks > 0 && this.chunks <= quietChunksMax) this.atOnce = atOnceChunks
     this.chunks = 0
     this.flushAll()
+    this.writes = 0
+    if (this.postponed.size > 0) this.flushPostponed()
   }
 
   /** Of the connections that this flushes. */
@@ -61,9 +76,7 @@ export class TickFlush {
     if (this.dirty.length >= dirtyMax) this.flushAll()
     connection.dirty = true
     this.dirty.push(connection)
-    if (this.scheduled || (this.inChunk && this.atOnce > 0)) return
-    this.scheduled = true
-    this.schedule(this.run)
+    if (!this.inChunk || this.atOnce === 0) this.scheduleRun()
   }
 
   /** A received chunk is handled between these two. */
@@ -92,10 +105,27 @@ export class TickFlush {
     for (let i = 0; i < batch.length; i++) {
       const connection = batch[i] as Flushable
       connection.dirty = false
-      connection.flushGathered()
+      if (this.writes++ >= promptWritesPerTick && connection.postponeGathered?.() === true) this.postponed.add(connection)
+      else connection.flushGathered()
     }
     batch.length = 0
     this.spare = batch
+    if (this.postponed.size > 0) this.scheduleRun()
+  }
+
+  private flushPostponed(): void {
+    let left = postponedWritesPerTick
+    for (const connection of this.postponed) {
+      if (left-- === 0) return
+      this.postponed.delete(connection)
+      connection.flushGathered()
+    }
+  }
+
+  private scheduleRun(): void {
+    if (this.scheduled) return
+    this.scheduled = true
+    this.schedule(this.run)
   }
 }
 

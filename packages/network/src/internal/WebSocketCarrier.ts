@@ -81,7 +81,7 @@ class WebSocketLink implements FrameHandler {
   over(): void {
     this.isOver = true
     if (this.hasSaidClose) this.socket.end()
-    else this.connection.close("peer-closed")
+    else this.connection.onEnded()
   }
 
   /** Everything that was to be sent is. */
