@@ -68,7 +68,7 @@ const topic = "__sessions"
 /** Progress that nobody waits for is written for so many sessions at a time, or in so many rounds. */
 const sessionsPerRound = 1000
 const roundsMax = 100
-/** This limit applies even when a caller waits, because a round is encoded in one turn of the event loop. */
+/** This limit applies even when a caller waits, because the sessions of a round are marked in one turn of the event loop. */
 const sessionsPerRoundMax = 4000
 
 /** The sessions of one tenant. */

@@ -3,8 +3,8 @@
  *
  * Invariants
  * - A gate opens when everything that was marked of its client before it is durable, however often it takes.
- * - A round is encoded in one turn of the event loop, so its size is limited. The remaining clients wait for the next rounds.
- *   After `liftRoundLimit`, a round continues over several turns. It ends with the clients that waited when it began, so it has no client twice.
+ * - A round is encoded in limited steps, one in each turn of the event loop. It takes only clients that waited when it began, so it has no client twice.
+ *   Until `liftRoundLimit`, its size is limited too, and the remaining clients wait for the next rounds.
  * - If the shard refuses two rounds in a row, the clients that wait in the backlog get the error too, without waiting for their turn.
  * - The end of a session is written before the client's next session, whose keys it deletes. If the end is refused, both are written again.
  * - A session with very many filters is written in several parts, so that no batch exceeds the engine's limit. The header of an ended session
@@ -54,10 +54,12 @@ interface SessionWrite {
 /** Far below the lowest limit of an engine. */
 const partBytes = 256 * 1024
 
-/** The sessions and wills that the writers of one tenant may encode in the same turn. Each takes about 3 µs. */
-const changesPerTurnMax = 8000
+/** The sessions and wills that the writers of one tenant may encode in the same turn. Each takes 3 to 15 µs. */
+const changesPerTurnMax = 2000
+/** The same for one round, whose gates open in the same turn. */
+const changesPerRoundMax = 8000
 /** Code that is not optimized yet takes several times as long. So the limit begins here, and doubles after each round that has reached it. */
-const changesPerTurnAtFirst = 1000
+const changesPerRoundAtFirst = 1000
 /** The clients in the backlog that the writers of one tenant may disconnect in the same turn. */
 const failuresPerTurnMax = 1000
 
@@ -75,7 +77,10 @@ export class SessionWriter implements ChangedState<Write> {
   private puts: Array<Put> = []
   private readonly writer: StateWriter<Write>
   private readonly changesPerRoundMax: number
+  private readonly changesPerTurnMax: number
   private roundLimit: number
+  /** The changes that the current round may still take. */
+  private roundRoom = 0
   /** The sessions that were marked while they had a client and the backlog was longer than a round. */
   private readonly connectedInBacklog = sessionSet()
   private readonly slices: Slices
@@ -94,8 +99,9 @@ export class SessionWriter implements ChangedState<Write> {
     shardCount = 1
   ) {
     this.writer = new StateWriter(shard, time, this)
-    this.changesPerRoundMax = Math.ceil(changesPerTurnMax / shardCount)
-    this.roundLimit = Math.ceil(changesPerTurnAtFirst / shardCount)
+    this.changesPerRoundMax = Math.ceil(changesPerRoundMax / shardCount)
+    this.changesPerTurnMax = Math.ceil(changesPerTurnMax / shardCount)
+    this.roundLimit = Math.ceil(changesPerRoundAtFirst / shardCount)
     this.slices = makeSlices(time, Math.ceil(failuresPerTurnMax / shardCount))
   }
 
@@ -164,10 +170,13 @@ export class SessionWriter implements ChangedState<Write> {
       this.wasRoundBeforeRefused = this.isRoundRefused
       this.isRoundRefused = false
       this.backlogEnd = changes.takenCount + changes.clientCount
+      this.roundRoom = this.roundLimit
     }
-    const { sessions, wills } = changes.take(this.roundLimit, this.backlogEnd)
-    this.continuesRound = this.isRoundLimitLifted && changes.takenCount < this.backlogEnd
-    if (changes.clientCount > 0) this.roundLimit = Math.min(2 * this.roundLimit, this.changesPerRoundMax)
+    const countMax = Math.min(this.changesPerTurnMax, this.isRoundLimitLifted ? this.roundLimit : this.roundRoom)
+    const { sessions, wills } = changes.take(countMax, this.backlogEnd)
+    this.roundRoom -= Math.max(countMax, sessions.length + wills.length)
+    this.continuesRound = (this.isRoundLimitLifted || this.roundRoom > 0) && changes.takenCount < this.backlogEnd
+    if (this.roundRoom <= 0 && changes.clientCount > 0) this.roundLimit = Math.min(2 * this.roundLimit, this.changesPerRoundMax)
     if (this.connectedInBacklog.size > 0) for (const [session] of sessions) this.connectedInBacklog.delete(session)
     this.puts = []
     for (const write of wills) {

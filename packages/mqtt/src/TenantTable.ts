@@ -3,6 +3,7 @@
  * at the start of the server or when its first client comes. A deleted tenant is dropped together with its space.
  */
 import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
+import { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlices } from "@effectmq/messaging/makeSlices"
 import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
@@ -71,6 +72,9 @@ export type MayStay = (
 ) => boolean
 
 const openAgainMs = 5000
+
+/** Four times the CONNECTs that a listener reads in a turn. With the packets that a client has sent behind CONNECT, an answer takes up to 0.1 ms. */
+const answersPerTurn = 256
 
 export class TenantTable {
   private readonly tenantsByName = new Map<string, OpenTenant>()
@@ -315,6 +319,7 @@ export class TenantTable {
         options,
         counters: new SessionCounters(),
         slices: makeSlices(space.time),
+        answers: new Slices((task) => space.time.afterTick(task), answersPerTurn),
         exclusiveByFilter: new ExclusiveFilters<Session>(space),
         dropping: this.dropping,
         nowMs,

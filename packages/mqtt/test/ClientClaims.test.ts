@@ -17,7 +17,8 @@ const startClaims = (
   time: ManualTime,
   groupId: number,
   registriesByTenant: Record<string, object>,
-  view: Partial<BrokerNodes> = {}
+  view: Partial<BrokerNodes> = {},
+  log: ClientClaims.ClientClaimsParts["log"] = () => {}
 ) =>
   Effect.gen(function* () {
     const registries = new Map(Object.entries(registriesByTenant as Record<string, SessionRegistry>))
@@ -30,7 +31,7 @@ const startClaims = (
       ...view
     }
     const registry = (tenant: string) => registries.get(tenant)
-    yield* ClientClaims.make({ nodes, time, registries: () => registries, registry, log: () => {} })
+    return yield* ClientClaims.make({ nodes, time, registries: () => registries, registry, log })
   })
 
 it.each([
@@ -123,4 +124,16 @@ it("repeats a long comparison once if it is asked for meanwhile, and leaves othe
     for (alive of [targets.slice(0, 1), targets]) changed()
     yield* Effect.promise(() => expect.poll(advanced).toBe(2 * 2200))
     expect(askedByTenant.small).toBe(2)
+  }).pipe(Effect.scoped, Effect.runPromise))
+
+it("logs one warning a minute about a silent group, with the number of its clients", () =>
+  Effect.gen(function* () {
+    const time = new ManualTime()
+    const counts: Array<unknown> = []
+    const { claim } = yield* startClaims(new MemoryNodes(), time, 2, {}, {}, (_level, _message, { count }) => counts.push(count))
+    for (const clientCount of [20, 1]) {
+      for (let at = 0; at < clientCount; at++) claim("default", `device-${at}`, false, () => {})
+      time.advance(70_000)
+    }
+    expect(counts).toEqual([undefined, 20])
   }).pipe(Effect.scoped, Effect.runPromise))

@@ -68,32 +68,23 @@ it("decides a storm of claims in several turns, and keeps the order of later req
   expect([grantedCount(), listed(keys[199])]).toEqual([199, []])
 })
 
-it("decides all waiting claims at once when they have waited too long", () => {
+it.each([
+  [600, 0],
+  [2000, 5]
+])("after claims have waited for %i ms, five new ones let %i be decided at once", async (waitedMs, decidedCount) => {
   const { listed, send, view } = owning()
   let nowMs = 0
   const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
-  send(2, ...Array.from({ length: 200 }, (_, at): DirectoryRequest => ["claim", at, `${key}-${at}`, false, view.version]))
-  nowMs += 2000
-  send(2, ["has", key])
+  const keys = Array.from({ length: 205 }, (_, at) => `${key}-${at}`)
+  const claims = keys.map((one, at): DirectoryRequest => ["claim", at, one, false, view.version])
+  const grantedCount = () => keys.filter((one) => listed(one).length > 0).length
+  send(2, ...claims.slice(0, 200))
+  const firstCount = grantedCount()
+  nowMs += waitedMs
+  send(2, ...claims.slice(200), ["has", key])
   clock.mockRestore()
-  expect([listed(`${key}-199`), listed()]).toEqual([[2], [2]])
-})
-
-it("leaves recent claims to later turns when older ones are overdue", async () => {
-  const { listed, send, view } = owning()
-  let nowMs = 0
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
-  for (const name of ["old", "recent"]) {
-    send(
-      2,
-      ...Array.from({ length: 200 }, (_, at): DirectoryRequest => ["claim", at, `${key}-${name}-${at}`, false, view.version])
-    )
-    nowMs += 600
-  }
-  send(2, ["has", key])
-  clock.mockRestore()
-  expect([listed(`${key}-old-199`), listed(`${key}-recent-0`)]).toEqual([[2], []])
-  await expect.poll(() => [listed(`${key}-recent-199`), listed()]).toEqual([[2], [2]])
+  expect(grantedCount() - firstCount).toBe(decidedCount)
+  await expect.poll(() => [grantedCount(), listed()]).toEqual([205, [2]])
 })
 
 it("lists a group until it reports the end of the session, or answers that it has none", () => {

@@ -1,4 +1,4 @@
-/** All clients of a shard group are disconnected in steps. */
+/** All clients of a shard group are answered and disconnected in steps. */
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { MqttWorld } from "./support/MqttWorld.js"
@@ -70,3 +70,43 @@ it("after an outage, a client that waits for its step gets no newer message and 
   world.settle()
   expect([kept.closed, kept.take().map((packet) => String(packet["payload"]))]).toEqual([false, ["after the gap"]])
 })
+
+it.each([
+  ["sessions", { clean: false }],
+  ["wills", { clean: true, will: { topic: "wills", payload: Buffer.from("gone") } }]
+])("clients whose %s become durable together get their CONNACKs in steps", async (_, fields) => {
+  const world = await MqttWorld.make()
+  const clients = Array.from({ length: 800 }, () => world.client(4))
+  for (const [at, client] of clients.entries())
+    client.send({ cmd: "connect", protocolId: "MQTT", protocolVersion: 4, clientId: `device-${at}`, ...fields })
+  world.time.endTick()
+  for (const shard of world.shards) shard.commit()
+  const takeConnacks = () => clients.flatMap((client) => client.take()).length
+  const counts = [takeConnacks()]
+  while (counts.length < 4) {
+    world.time.endTurn()
+    counts.push(takeConnacks())
+  }
+  expect(counts).toEqual([256, 256, 256, 32])
+})
+
+it.each([
+  [300, 1, 256],
+  [1, 300, 300]
+])(
+  "when %i clients have each sent %i SUBSCRIBEs, the turn of the write answers %i",
+  async (length, requestCount, promptCount) => {
+    const world = await MqttWorld.make()
+    const durable = { clean: false, properties: { sessionExpiryInterval: 60 } }
+    const clients = Array.from({ length }, (_, at) => world.connect(`device-${at}`, durable))
+    for (const client of clients)
+      for (let messageId = 1; messageId <= requestCount; messageId++)
+        client.send({ cmd: "subscribe", messageId, subscriptions: [{ topic: "news", qos: 1 }] })
+    const takeSubacks = () => clients.flatMap((client) => client.take()).length
+    world.time.endTick()
+    for (const shard of world.shards) shard.commit()
+    expect(takeSubacks()).toBe(promptCount)
+    world.settle()
+    expect(takeSubacks()).toBe(300 - promptCount)
+  }
+)

@@ -62,6 +62,18 @@ it("begins with small rounds, because their code is not optimized yet", async ()
   expect(drain().map(({ length }) => length)).toEqual([1000, 2000, 4000, 8000, 5000])
 })
 
+it("encodes a full round over several turns, without waiting for the disk", async () => {
+  const { appends, changeAll, drain, time } = await setUp()
+  changeAll()
+  drain()
+  changeAll()
+  const counts = Array.from({ length: 5 }, () => {
+    time.endTurn()
+    return appends.splice(0).reduce((sum, { batch }) => sum + batchRecordCount(batch), 0)
+  })
+  expect(counts).toEqual([2000, 2000, 2000, 2000, 0])
+})
+
 /** Clients that wait behind the whole backlog. The last one is connected, but waits for nothing. */
 const behindBacklog = async () => {
   const { changeAll, session, store, ...rest } = await setUp()
@@ -171,13 +183,16 @@ it("the unlimited round of a stop is encoded over several turns, and its waiter 
   store.liftRoundLimit()
   store.whenWritten("device", written)
   const sizes: Array<number> = []
-  for (let turn = 0; turn < 5; turn++) {
+  for (let turn = 0; turn < 11; turn++) {
     expect(written).not.toHaveBeenCalled()
     time.endTurn()
     sizes.push(appends.reduce((count, { batch }) => count + batchRecordCount(batch), 0))
     if (turn === 0) for (const { done } of appends.splice(0)) done(undefined, 0)
   }
-  expect([sizes, written.mock.calls.length]).toEqual([[1000, 2000, 6000, 14_000, 19_000], 0])
+  expect([sizes, written.mock.calls.length]).toEqual([
+    [1000, 2000, 4000, 6000, 8000, 10_000, 12_000, 14_000, 16_000, 18_000, 19_000],
+    0
+  ])
   for (const { done } of appends.splice(0)) done(undefined, 0)
   expect(written).toHaveBeenCalledOnce()
 })

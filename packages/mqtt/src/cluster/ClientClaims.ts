@@ -7,6 +7,7 @@
 import { type BrokerNodes, groupIdOf } from "@effectmq/messaging/BrokerNodes"
 import { keepLinks } from "@effectmq/messaging/cluster/keepLinks"
 import type { Time } from "@effectmq/messaging/Time"
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { streamed } from "@effectmq/network/NodeStream"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { directoryChannel } from "@effectmq/schemas/rpc/ClientDirectory"
@@ -62,6 +63,12 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
 
     const own = groupIdOf(groups.transport)
     const uptimeMs = () => time.uptimeMs?.() ?? time.nowMs()
+    // A group that does not answer affects every client that connects, so a line stands for all since the previous one.
+    const lines = new ClientLines(uptimeMs)
+    const warnOfSilence = (message: string, group: number, clientId: string): void => {
+      const count = lines.take(message, String(group))
+      if (count > 0) parts.log("warn", message, count === 1 ? { group, clientId } : { group, clientId, count })
+    }
 
     const answerTo: ClaimHandler = (word, from, answer) => {
       switch (word.is) {
@@ -119,8 +126,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       },
       uptimeMs,
       after: (delayMs, task) => time.after(delayMs, task),
-      silent: (groupId, clientId) =>
-        parts.log("warn", "a shard group does not say whether it has a client", { group: groupId, clientId })
+      silent: (groupId, clientId) => warnOfSilence("a shard group does not say whether it has a client", groupId, clientId)
     })
 
     const layoutNow = () =>
@@ -308,7 +314,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         } else if (uptimeMs() < untilMs) {
           time.after(againMs, () => claim(word, isPersistent, untilMs, done))
         } else {
-          parts.log("warn", "the shard group that owns a client id does not answer", { clientId, group: groupIdOf(target) })
+          warnOfSilence("the shard group that owns a client id does not answer", groupIdOf(target), clientId)
           for (const groupId of known) compareLater(groupId)
           // The owner would not know of a new persistent session, and could give the client an empty one elsewhere.
           done((isPersistent || !isClean) && !hasSession() ? undefined : own, () => {})

@@ -134,6 +134,8 @@ export interface SessionPublisher {
 /** What all sessions (`S`) of a tenant share. */
 export interface SessionContext<S> extends DeliveryContext {
   readonly journal: SessionJournal<S>
+  /** Paces the CONNACKs and SUBACKs that have waited for a write. */
+  readonly answers?: Slices
   /** For wills. */
   readonly pipeline?: Pipeline | undefined
   /** A delivery to a connected client was acknowledged so long after the broker took the message. */

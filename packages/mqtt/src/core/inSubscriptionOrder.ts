@@ -15,3 +15,5 @@ export const inSubscriptionOrder = (connection: object, answer: () => void): (()
     if (order.isEmpty) ordersByConnection.delete(connection)
   }
 }
+
+export const awaitsSubscriptionAnswer = (connection: object): boolean => ordersByConnection.has(connection)

@@ -35,7 +35,7 @@ interface WaitingFrame {
   readonly arrivedAtMs: number
 }
 
-/** When a frame arrives, those that have waited this long are handled without a pause. That slows their sender, and limits the backlog. */
+/** Once claims have waited this long, one of them is decided at once for each new one. That slows their sender, and limits the backlog. */
 const waitMsMax = 1000
 
 export class ClientDirectory {
@@ -108,12 +108,14 @@ export class ClientDirectory {
       onFrame: (frame) => {
         if (linksByGroup.get(from) !== link) return
         const nowMs = performance.now()
-        frames.push({ requests: parseChecked(DirectoryRequests, frame), arrivedAtMs: nowMs })
+        const requests = parseChecked(DirectoryRequests, frame)
+        frames.push({ requests, arrivedAtMs: nowMs })
         if (job === undefined || frames.size === 1) {
           job = handleFrames()
           return runInSteps(job, new SharedSteps())
         }
-        while (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) > waitMsMax) if (job.next().done === true) return
+        if (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) <= waitMsMax) return
+        for (const [kind] of requests) if (kind === "claim") job.next()
       },
       onClose: () => {
         if (linksByGroup.get(from) === link) linksByGroup.delete(from)

@@ -13,6 +13,7 @@ import type { Admission, LoginAnswer, Refusal, RelayedLogin } from "../Connectio
 import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
 import { judgeReturning } from "../ClientRights.js"
 import type { MqttOptions } from "../MqttOptions.js"
+import { pacedAnswer } from "../../internal/pacedAnswer.js"
 import type { Session } from "../Session.js"
 import { fillIn, fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
 import { broadcastQueueFull } from "@effectmq/messaging/Publish"
@@ -309,9 +310,10 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   const refuse = () => machine.session === session && refuseLogin(machine, oldSessionStored)
   const afterOldSession = () => registry.ending.whenDurable(clientId, (isDurable) => (isDurable ? proceed() : refuse()))
   const { journal } = session.context
-  if (session.durable) session.afterWrite(proceed)
+  if (session.durable) session.afterWrite(pacedAnswer(session, proceed))
   // A crash from now on must publish the will [MQTT-3.1.2-8].
-  else if (will !== undefined && journal.whenWritten !== undefined) journal.whenWritten(clientId, afterOldSession)
+  else if (will !== undefined && journal.whenWritten !== undefined)
+    journal.whenWritten(clientId, pacedAnswer(session, afterOldSession))
   else afterOldSession()
   machine.holdBack()
 }

@@ -10,8 +10,9 @@ import { mayReadPart } from "@effectmq/messaging/publisher/TopicRights"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { HistorySubscriptions, historySubscriptionsMax, parseReplay, replayPrefix, replayQosOf } from "../HistorySubscriptions.js"
-import { inSubscriptionOrder } from "../inSubscriptionOrder.js"
+import { awaitsSubscriptionAnswer, inSubscriptionOrder } from "../inSubscriptionOrder.js"
 import type { ReplayStart } from "../Replay.js"
+import { pacedAnswer } from "../../internal/pacedAnswer.js"
 import type { Session } from "../Session.js"
 import { reportCheck } from "../accessEvents.js"
 
@@ -28,13 +29,16 @@ export const handleSubscribe = (machine: ConnectionMachine, packet: SubscribePac
   for (const entry of packet.entries) {
     reasonCodes.push(subscribe(machine, session, entry, packet.subscriptionIdentifier, replays))
   }
+  // A connection takes at most one place among the paced answers, so a flood of requests does not delay other clients.
+  const isPaced = session.durable && !awaitsSubscriptionAnswer(machine)
   const send = inSubscriptionOrder(machine, () => {
     if (machine.state !== "connected") return
     encodeSuback(machine.connection, machine.version, packet.packetId, reasonCodes, undefined, machine.packetSizeMax)
     for (const replay of replays) replay()
   })
+  const ready = isPaced ? pacedAnswer(session, send) : send
   let open = 1
-  const answer = () => void (--open === 0 && send())
+  const answer = () => void (--open === 0 && ready())
   const { space } = (machine.admission as Admission).tenant
   // In a cluster, SUBACK waits for the first retained messages, so that they follow it as closely as on a single node.
   for (const replay of replays) if (replay.wait?.(answer) === true) open++
