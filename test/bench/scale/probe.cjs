@@ -103,7 +103,23 @@ const startProfile = () => {
   inspector.post("Profiler.start")
 }
 
+/** No `fdatasync` begins for so long. */
+const stallDisk = (stallMs) => {
+  const [fs, { syncBuiltinESMExports }] = [require("node:fs"), require("node:module")]
+  const { fdatasync } = fs
+  const held = []
+  fs.fdatasync = (...call) => void held.push(call)
+  syncBuiltinESMExports()
+  setTimeout(() => {
+    fs.fdatasync = fdatasync
+    syncBuiltinESMExports()
+    for (const call of held) fdatasync(...call)
+  }, stallMs)
+  answer(true)
+}
+
 const requests = {
+  stallDisk,
   memory: () => {
     globalThis.gc()
     globalThis.gc()

@@ -87,6 +87,29 @@ const devices = async (run, count) => {
   )
 }
 
+const stallMs = 4000
+
+/** All devices act while the disks stall, so a single write ends the wait of thousands. */
+const storm = async (run, count) => {
+  const clients = []
+  run.closers.push(() => {
+    for (const client of clients) client?.socket.destroy()
+  })
+  const whileStalled = (name, act) =>
+    run.step(name, async () => {
+      await run.cluster.probe("stallDisk", stallMs)
+      await Promise.all([sleep(stallMs), ...range(count).map((at) => sleep((0.5 * stallMs * at) / count).then(() => act(at)))])
+    })
+  await withClient(run, "first", { clean: false }, (client) => client.subscribe("first"))
+  await whileStalled("all connect", async (index) => {
+    clients[index] = await MqttClient.open(run, `device-${index}`, { clean: false, index })
+  })
+  await whileStalled("all subscribe", (at) => clients[at].subscribe(commandTopicOf(at)))
+  await whileStalled("each publishes a retained message", (at) => clients[at].publish([`devices/${at}/state`], true))
+  await whileStalled("each publishes to another", (at) => clients[at].publish([commandTopicOf((at + 1) % count)]))
+  await until("all messages", () => clients.every(({ received }) => received === 1))
+}
+
 const commandTopicOf = (index) => `devices/${index}/commands`
 
 const visitsPerRequest = 250_000
@@ -269,6 +292,7 @@ export const mqttCases = {
   sessions: { size: 1_000_000, objects: "offline sessions", run: sessions, launch: withFleet },
   broadcast: { size: 1_000_000, objects: "offline sessions that subscribe to one topic", run: broadcast, launch: withFleet },
   devices: { size: 1_000_000, objects: "connected devices", run: devices, launch: withFleet },
+  storm: { size: 10_000, objects: "devices that wait for a stalled disk", run: storm },
   retained: { size: 1_000_000, objects: "retained messages", run: retained },
   straggler: { size: 5_000_000, objects: "messages that pass an offline session", run: straggler },
   delayed: { size: 1_000_000, objects: "delayed messages", run: delayed },
