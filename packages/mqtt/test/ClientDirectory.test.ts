@@ -70,7 +70,7 @@ it("decides a storm of claims in several turns, and keeps the order of later req
 
 it.each([
   [600, 0],
-  [2000, 5]
+  [2000, 10]
 ])("after claims have waited for %i ms, five new ones let %i be decided at once", async (waitedMs, decidedCount) => {
   const { listed, send, view } = owning()
   let nowMs = 0

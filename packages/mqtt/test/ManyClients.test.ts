@@ -110,3 +110,11 @@ it.each([
     expect(takeSubacks()).toBe(300 - promptCount)
   }
 )
+
+it("a takeover publishes no will if the old connection's DISCONNECT still waits for its turn", async () => {
+  const world = await MqttWorld.make()
+  const old = world.connect("device", { will: { topic: "wills", payload: Buffer.from("gone") } })
+  old.machine.connection.handleWaitingInput = () => old.send({ cmd: "disconnect" })
+  world.connect("device")
+  expect([old.closed, world.tenant.registry.willsPublished]).toEqual([true, 0])
+})

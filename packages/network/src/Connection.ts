@@ -4,6 +4,8 @@
  * The contract of the hot path: the protocol's handler is called synchronously with each received chunk; it writes answers
  * straight into the connection's output slab with `reserve` / `buffer` / `length`; the network writes every dirty
  * connection once per tick. No Effect, promise or closure per message.
+ *
+ * When thousands of a listener's connections are active at once, short input and output may wait for a few ticks, and chunks may be joined.
  */
 import type { ConnectionBudget } from "./ConnectionBudget.js"
 
@@ -102,6 +104,8 @@ export interface Connection {
    */
   pause(reason: number): void
   resume(reason: number): void
+  /** Gives the handler the input that has been read but waits for its turn. The connection's own handler must not call it. */
+  handleWaitingInput?(): void
 
   /**
    * Shows `listener` the output as it leaves, lent; undefined ends that, and so does `handTo`. Answers how many bytes that were written
@@ -117,7 +121,7 @@ export interface Connection {
    * Safe to call twice.
    */
   close(reason: CloseReason): void
-  /** Ends at once and drops what has gathered. */
+  /** Ends at once and drops what has gathered in this tick. */
   destroy(reason: CloseReason): void
 }
 

@@ -81,6 +81,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           return answer(true)
         case "find": {
           const registry = parts.registry(word.tenant)
+          registry?.get(word.clientId)?.client?.handleWaitingInput?.()
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
           if (registry === undefined || !word.isClean) return answer(found)

@@ -27,6 +27,10 @@ export class ClientConnection extends ConnectionMachine {
   /** Sampled deliveries in flight. */
   private tracesByPacketId: Map<number, DeliveryTrace> | undefined = undefined
 
+  handleWaitingInput(): void {
+    this.connection.handleWaitingInput?.()
+  }
+
   onPublish(publish: ParsedPublish): void {
     if (!this.isConnected()) return
     this.chunkMessages++

@@ -37,6 +37,8 @@ export interface SessionOutput {
   followRate(): void
   /** Ends the connection where the client may not stay; in small steps. */
   reviewRights?(): Iterable<void>
+  /** Called before a takeover, because a DISCONNECT that still waits for its turn would discard the will [MQTT-3.14.4-3]. */
+  handleWaitingInput?(): void
   /** Ends the connection, in version 5 with DISCONNECT. */
   end(reasonCode: number, reasonString: string): void
 }

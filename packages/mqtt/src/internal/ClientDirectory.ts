@@ -35,7 +35,7 @@ interface WaitingFrame {
   readonly arrivedAtMs: number
 }
 
-/** Once claims have waited this long, one of them is decided at once for each new one. That slows their sender, and limits the backlog. */
+/** Once claims have waited this long, two of them are decided at once for each new one. That slows their sender, and limits the backlog. */
 const waitMsMax = 1000
 
 export class ClientDirectory {
@@ -115,7 +115,7 @@ export class ClientDirectory {
           return runInSteps(job, new SharedSteps())
         }
         if (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) <= waitMsMax) return
-        for (const [kind] of requests) if (kind === "claim") job.next()
+        for (let left = 2 * requests.filter(([kind]) => kind === "claim").length; left > 0; left--) job.next()
       },
       onClose: () => {
         if (linksByGroup.get(from) === link) linksByGroup.delete(from)

@@ -47,6 +47,7 @@ const answerTimeoutMs = 60_000
 const crowdedConnectionsMin = 512
 
 const expire = (connection: StreamConnection): void => {
+  if (connection.handleWaitingInput()) return
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
   else if (!connection.isEstablished) connection.close("connect-timeout")
   else if (connection.handler.onIdle === undefined) connection.close("idle-timeout")
@@ -163,7 +164,7 @@ export class ConnectionHome {
       this.emptyTimer?.refresh()
       this.flush.later(step)
     }
-    endInSteps(this.connections, (connection) => connection.state === open && connection.handler.onShutdown(), later)
+    endInSteps(this.connections, (connection) => connection.onShutdown(), later)
   }
 
   /**

@@ -3,25 +3,37 @@
  * one turn, so a long turn would let even more packets gather for the next one.
  *
  * Invariants
- * - While any connection waits, new short input waits behind it. A client's DISCONNECT is therefore handled before its next CONNECT.
- * - No socket is paused. A connection that sends more than `waitingBytesMax` is handled at once, so lasting overload still backs up in the kernel.
+ * - While any connection waits, new short input waits behind it. Each connection's bytes keep their order.
+ * - No socket is paused. A connection that sends more than may wait is handled at once, so lasting overload still backs up in the kernel.
  */
 import { Buffer } from "node:buffer"
 
 export interface InputTaker {
+  /** Its latest input went through the line, so a pause by its handler came too late to hold anything back in the carrier. */
+  hasInputWaited: boolean
   runHandler(chunk: Buffer): void
 }
 
+interface WaitingInput {
+  bytes: Buffer
+  chunkCount: number
+  readonly sinceMs: number
+}
+
 export const waitingBytesMax = 2048
-const turnMsMax = 20
-/** The clock is read once for so many chunks. */
-export const chunksPerLook = 32
+const waitingChunksMax = 16
+export const turnMsMax = 20
+/** So many chunks of a turn never begin a line, however long they take. */
+export const promptChunks = 32
+/** Input that has waited this long gets as much time as all other work, so that long chunks cannot starve it. */
+export const overdueMs = 1000
 
 export class InputLine {
-  private readonly bytesByConnection = new Map<InputTaker, Buffer>()
-  /** The chunks that this turn has handled, and the time of the first. */
-  private handledCount = 0
+  private readonly inputByConnection = new Map<InputTaker, WaitingInput>()
+  /** The chunks that this turn has handled as they arrived, and the time of the first. */
+  private promptCount = 0
   private beganMs = 0
+  private lastTurnEndedMs = 0
   private isScheduled = false
 
   constructor(
@@ -30,33 +42,42 @@ export class InputLine {
   ) {}
 
   get isEmpty(): boolean {
-    return this.bytesByConnection.size === 0
+    return this.inputByConnection.size === 0
   }
 
-  receive(connection: InputTaker, chunk: Buffer): void {
+  /** Returns false if the caller must handle the chunk now. The connection's earlier input has then been handled. */
+  keeps(connection: InputTaker, chunk: Buffer): boolean {
     this.scheduleNext()
-    if (this.isEmpty && this.hasTime()) return connection.runHandler(chunk)
-    const earlier = this.bytesByConnection.get(connection)
-    if ((earlier?.length ?? 0) + chunk.length > waitingBytesMax) {
+    if (this.isEmpty && this.hasPromptTime()) return false
+    const input = this.inputByConnection.get(connection)
+    if ((input?.bytes.length ?? 0) + chunk.length > waitingBytesMax || input?.chunkCount === waitingChunksMax) {
       this.release(connection)
-      return connection.runHandler(chunk)
+      return false
     }
-    this.bytesByConnection.set(connection, earlier === undefined ? chunk : Buffer.concat([earlier, chunk]))
-  }
-
-  /** Handles the connection's waiting input now. */
-  release(connection: InputTaker): void {
-    const bytes = this.bytesByConnection.get(connection)
-    if (bytes === undefined) return
-    this.bytesByConnection.delete(connection)
-    connection.runHandler(bytes)
-  }
-
-  private hasTime(): boolean {
-    if (this.handledCount === 0) this.beganMs = this.nowMs()
-    else if (this.handledCount % chunksPerLook === 0 && this.nowMs() - this.beganMs >= turnMsMax) return false
-    this.handledCount++
+    if (input === undefined) {
+      // A slice would keep a whole read alive.
+      const bytes = chunk.buffer.byteLength > waitingBytesMax ? Buffer.from(chunk) : chunk
+      this.inputByConnection.set(connection, { bytes, chunkCount: 1, sinceMs: this.nowMs() })
+    } else {
+      input.bytes = Buffer.concat([input.bytes, chunk])
+      input.chunkCount++
+    }
     return true
+  }
+
+  /** Handles the connection's waiting input now. Returns false if it has none. */
+  release(connection: InputTaker): boolean {
+    const input = this.inputByConnection.get(connection)
+    if (input === undefined) return false
+    this.inputByConnection.delete(connection)
+    connection.hasInputWaited = true
+    connection.runHandler(input.bytes)
+    return true
+  }
+
+  private hasPromptTime(): boolean {
+    if (this.promptCount++ === 0) this.beganMs = this.nowMs()
+    return this.promptCount <= promptChunks || this.nowMs() - this.beganMs < turnMsMax
   }
 
   private scheduleNext(): void {
@@ -65,14 +86,22 @@ export class InputLine {
     this.schedule(this.next)
   }
 
-  /** The waiting connections get the time that this turn's new input has left. */
   private readonly next = (): void => {
+    const hasUsedTurn = this.promptCount > 0
     this.isScheduled = false
-    if (!this.isEmpty) this.scheduleNext()
-    for (const connection of this.bytesByConnection.keys()) {
-      if (!this.hasTime()) break
+    this.promptCount = 0
+    if (this.isEmpty) return
+    this.scheduleNext()
+    if (!hasUsedTurn) this.releaseSome()
+    this.lastTurnEndedMs = this.nowMs()
+  }
+
+  private releaseSome(): void {
+    const fromMs = this.nowMs()
+    const overdueMsMax = Math.max(turnMsMax, fromMs - this.lastTurnEndedMs)
+    for (const [connection, { sinceMs }] of this.inputByConnection) {
       this.release(connection)
+      if (this.nowMs() - fromMs >= (fromMs - sinceMs > overdueMs ? overdueMsMax : turnMsMax)) return
     }
-    this.handledCount = 0
   }
 }

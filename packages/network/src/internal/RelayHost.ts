@@ -9,7 +9,6 @@ import type { Carrier } from "./Carrier.js"
 import { closeReasonOf } from "./closeReasonOf.js"
 import { endInSteps } from "./endInSteps.js"
 import { RelayOutput } from "./RelayOutput.js"
-import { open } from "./ConnectionState.js"
 import type { StreamConnection } from "./StreamConnection.js"
 
 /** Gives a connection to its protocol; undefined where nobody here speaks it. */
@@ -56,6 +55,7 @@ export class HostedConnection {
     const { connection } = this
     if (connection === undefined || this.isOver) return
     if (typeof next === "string") {
+      if (connection.handleWaitingInput() && !this.isReading) return void this.held.unshift(next)
       connection.onFailed(next)
       this.finish()
       return
@@ -124,9 +124,8 @@ export class RelayHost implements NodeLinkHandler {
     if (hosted === undefined) return
     if (kind === RelayKind.data) hosted.received(body)
     else if (kind === RelayKind.credit) hosted.output.credited(body.readUInt32BE(0))
-    else if (kind === RelayKind.shutdown) {
-      if (hosted.connection?.state === open) hosted.connection.handler.onShutdown()
-    } else hosted.received(closeReasonOf(body.toString()))
+    else if (kind === RelayKind.shutdown) hosted.connection?.onShutdown()
+    else hosted.received(closeReasonOf(body.toString()))
   }
 
   private open(number: number, body: Buffer): void {

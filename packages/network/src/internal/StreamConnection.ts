@@ -40,6 +40,9 @@ export class StreamConnection extends SlabWriter implements Connection {
   heard = false
   isEstablished = false
   isAnswering = false
+  hasInputWaited = false
+  /** The peer has ended, but the paused handler may still hold input. */
+  private isEndPending = false
   receivedBytes = 0
   sentBytes = 0
   private aborted = false
@@ -168,6 +171,8 @@ export class StreamConnection extends SlabWriter implements Connection {
     if (this.pauseBits !== 0 || this.state !== open) return
     this.hear()
     this.carrier.resumeReading(this)
+    // A handler may resume before it goes on with the input that it holds.
+    if (this.isEndPending) this.home.flush.later(() => this.onEnded())
   }
 
   tapOutput(listener: ((bytes: Buffer) => void) | undefined): number {
@@ -225,8 +230,20 @@ export class StreamConnection extends SlabWriter implements Connection {
     this.hear()
     this.home.receivedBytes.value += chunk.length
     this.receivedBytes += chunk.length
-    if (this.home.isCrowded || !this.home.input.isEmpty) this.home.input.receive(this, chunk)
-    else this.runHandler(chunk)
+    if (this.pauseBits === 0) this.hasInputWaited = false
+    const { input, isCrowded } = this.home
+    if ((isCrowded || !input.isEmpty) && input.keeps(this, chunk)) return
+    this.runHandler(chunk)
+  }
+
+  handleWaitingInput(): boolean {
+    return this.home.input.release(this)
+  }
+
+  /** Tells the handler that the node stops. */
+  onShutdown(): void {
+    this.handleWaitingInput()
+    if (this.state === open) this.handler.onShutdown()
   }
 
   /** Gives the handler a chunk, or runs its continuation. */
@@ -300,8 +317,9 @@ export class StreamConnection extends SlabWriter implements Connection {
 
   /** Called by the carrier after the peer's last bytes. */
   onEnded(): void {
-    this.home.input.release(this)
-    this.close("peer-closed")
+    this.handleWaitingInput()
+    this.isEndPending = this.hasInputWaited && this.pauseBits !== 0
+    if (!this.isEndPending) this.close("peer-closed")
   }
 
   /** Called by the carrier when it has noticed an error or the peer's end; the first reason that is known counts. */
@@ -311,7 +329,7 @@ export class StreamConnection extends SlabWriter implements Connection {
 
   /** Called by the carrier, once, when nothing is left. */
   onClosed(): void {
-    this.home.input.release(this)
+    this.handleWaitingInput()
     if (this.state === closed) return
     if (this.state === open && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.onClosed())
     this.state = closed

@@ -74,6 +74,7 @@ class WebSocketLink implements FrameHandler {
     // A text frame is answered with "unsupported data" [MQTT-6.0.0-1].
     if (fault === "text") this.closing = codePayload(1003)
     this.isOver = true
+    this.connection.handleWaitingInput()
     this.connection.close(fault === "text" ? "protocol-error" : fault)
   }
 

@@ -229,6 +229,7 @@ const admitAlive = (
   // The turn that is under way may be past reading.
   space.time.afterTick(() =>
     space.time.afterTick(() => {
+      registry.get(machine.clientId)?.client?.handleWaitingInput?.()
       if (machine.state === "authenticating") admit(machine, admission, data)
       settled()
     })
