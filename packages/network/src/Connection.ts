@@ -5,7 +5,7 @@
  * straight into the connection's output slab with `reserve` / `buffer` / `length`; the network writes every dirty
  * connection once per tick. No Effect, promise or closure per message.
  *
- * When thousands of a listener's connections are active at once, short input and output may wait for a few ticks, and chunks may be joined.
+ * When thousands of a listener's connections are active at once, short input and output may wait for a few ticks.
  */
 import type { ConnectionBudget } from "./ConnectionBudget.js"
 

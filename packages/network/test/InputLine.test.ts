@@ -28,6 +28,7 @@ const burst = (connectionCount = 600) => {
     onData: (chunk) => {
       heard.push(String(chunk))
       if (chunk.includes("pause")) connection.pause(1)
+      if (chunk.includes("login")) connection.established()
     },
     onClose: nothing,
     onDrain: nothing,
@@ -49,11 +50,11 @@ const burst = (connectionCount = 600) => {
 it("limits the time of each turn, and keeps the order in which the connections have sent", () => {
   const { endTurn, fleet, heard, last, settle } = burst()
   expect([endTurn(), endTurn()]).toEqual([promptChunks, promptChunks + turnMsMax])
-  last.onReceived(Buffer.from(" leaves"))
+  last.onReceived(Buffer.from("leaves"))
   fleet[500].onReceived(Buffer.from("returns"))
   settle()
   fleet[0].onReceived(Buffer.from("later"))
-  expect(heard).toEqual([...numbers.slice(0, -1), "95 leaves", "returns", "later"])
+  expect(heard).toEqual([...numbers, "leaves", "returns", "later"])
 })
 
 it("does not apply to a listener with few connections", () => {
@@ -65,7 +66,7 @@ it("keeps a connection's order when the listener loses most connections meanwhil
   for (const connection of fleet.slice(100)) connection.onClosed()
   last.onReceived(Buffer.from("!"))
   settle()
-  expect(heard.at(-1)).toBe("95!")
+  expect(heard.slice(-2)).toEqual(["95", "!"])
 })
 
 const long = "x".repeat(waitingBytesMax)
@@ -83,24 +84,35 @@ it.each<[string, (connection: StreamConnection) => void, Array<string>]>([
   expect(heard.filter((text) => text === "95")).toHaveLength(1)
 })
 
-it.each([true, false])(
-  "the peer's end waits for a handler that its input has paused (the input still waits: %s)",
-  (isWaiting) => {
-    const { last, settle } = burst()
-    last.onReceived(Buffer.from("pause"))
-    if (!isWaiting) settle()
-    last.onEnded()
-    last.resume(1)
-    last.pause(1)
-    settle()
-    expect(last.state).toBe(open)
-    last.resume(1)
-    settle()
-    expect([last.state, last.reasonGiven()]).toEqual([ending, "peer-closed"])
-  }
-)
+it.each([true, false])("the peer's end does not overtake input behind a pause (the input still waits: %s)", (isWaiting) => {
+  const { last, settle } = burst()
+  for (const text of ["pause", "more"]) last.onReceived(Buffer.from(text))
+  if (!isWaiting) settle()
+  last.onEnded()
+  last.resume(1)
+  last.pause(1)
+  settle()
+  expect(last.state).toBe(open)
+  last.resume(1)
+  settle()
+  expect([last.state, last.reasonGiven()]).toEqual([ending, "peer-closed"])
+})
 
-it("the end of a relayed client waits for such a handler too", () => {
+it("the peer's end is seen at once if its last chunk has caused the pause", () => {
+  const { last } = burst()
+  last.onReceived(Buffer.from("pause"))
+  last.onEnded()
+  expect(last.state).toBe(ending)
+})
+
+it("a connection that was handed on does not wait", () => {
+  const { heard, last } = burst()
+  last.handTo(last.handler)
+  last.onReceived(Buffer.from("relayed"))
+  expect(heard.slice(promptChunks)).toEqual(["95", "relayed"])
+})
+
+it("the end of a relayed client waits for a paused handler", () => {
   const { fleet, home, settle } = burst()
   const link = { peerNodeId: 2, peerAddress: "test", saturated: false, send: nothing, close: nothing }
   const host = new RelayHost(
@@ -118,10 +130,11 @@ it("the end of a relayed client waits for such a handler too", () => {
   expect(fleet[0].state).toBe(closed)
 })
 
-it("handles waiting input instead of ending its connection at a deadline", () => {
-  const { fleet, heard, home, last } = burst()
+it("handles waiting input before it decides whether a deadline has passed", () => {
+  const { fleet, home, last } = burst()
+  last.onReceived(Buffer.from("login"))
   for (const nowMs of [1, 2 * defaultConnectionOptions.connectTimeoutMs]) home.scan(nowMs)
-  expect([heard, last.state, fleet[100].reasonGiven()]).toEqual([numbers, open, "connect-timeout"])
+  expect([last.state, fleet[94].reasonGiven()]).toEqual([open, "connect-timeout"])
 })
 
 it.each([

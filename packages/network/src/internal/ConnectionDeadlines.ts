@@ -112,6 +112,7 @@ export class ConnectionDeadlines {
     if (this.isExpiring) this.rules.later(this.expireSome)
     for (const connection of connections) this.watch(connection)
     for (const connection of connections) {
+      connection.handleWaitingInput()
       // The connection may have sent something while it waited here.
       if (!this.isOverdue(connection)) continue
       // A handler may keep its idle connection, and is then told again after another timeout.

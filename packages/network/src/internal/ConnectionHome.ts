@@ -47,7 +47,6 @@ const answerTimeoutMs = 60_000
 const crowdedConnectionsMin = 512
 
 const expire = (connection: StreamConnection): void => {
-  if (connection.handleWaitingInput()) return
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
   else if (!connection.isEstablished) connection.close("connect-timeout")
   else if (connection.handler.onIdle === undefined) connection.close("idle-timeout")
@@ -169,7 +168,7 @@ export class ConnectionHome {
 
   /**
    * Has every handler say goodbye as at a shutdown, and closes the connections without waiting for the peers' answers. That happens in
-   * steps, but no handler gets further input.
+   * steps, but no handler gets further input, not even that which waits in the line.
    */
   dismissAll(): void {
     this.dismissedId = this.newestId

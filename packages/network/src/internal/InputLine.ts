@@ -9,19 +9,19 @@
 import { Buffer } from "node:buffer"
 
 export interface InputTaker {
-  /** Its latest input went through the line, so a pause by its handler came too late to hold anything back in the carrier. */
-  hasInputWaited: boolean
-  runHandler(chunk: Buffer): void
+  /** The input of a relayed client waits only on the node that has its session, where a takeover can ask for it. */
+  readonly isHandedOn: boolean
+  takeFromLine(chunk: Buffer): void
 }
 
 interface WaitingInput {
-  bytes: Buffer
-  chunkCount: number
+  readonly chunks: Array<Buffer>
+  sizeBytes: number
   readonly sinceMs: number
 }
 
 export const waitingBytesMax = 2048
-const waitingChunksMax = 16
+const waitingChunksMax = 8
 export const turnMsMax = 20
 /** So many chunks of a turn never begin a line, however long they take. */
 export const promptChunks = 32
@@ -45,23 +45,18 @@ export class InputLine {
     return this.inputByConnection.size === 0
   }
 
-  /** Returns false if the caller must handle the chunk now. The connection's earlier input has then been handled. */
+  /** Returns false if the caller must handle the chunk now. */
   keeps(connection: InputTaker, chunk: Buffer): boolean {
     this.scheduleNext()
     if (this.isEmpty && this.hasPromptTime()) return false
-    const input = this.inputByConnection.get(connection)
-    if ((input?.bytes.length ?? 0) + chunk.length > waitingBytesMax || input?.chunkCount === waitingChunksMax) {
-      this.release(connection)
-      return false
-    }
-    if (input === undefined) {
-      // A slice would keep a whole read alive.
-      const bytes = chunk.buffer.byteLength > waitingBytesMax ? Buffer.from(chunk) : chunk
-      this.inputByConnection.set(connection, { bytes, chunkCount: 1, sinceMs: this.nowMs() })
-    } else {
-      input.bytes = Buffer.concat([input.bytes, chunk])
-      input.chunkCount++
-    }
+    const input = this.inputByConnection.get(connection) ?? { chunks: [], sizeBytes: 0, sinceMs: this.nowMs() }
+    input.sizeBytes += chunk.length
+    const mayWait = input.sizeBytes <= waitingBytesMax && input.chunks.length < waitingChunksMax && !connection.isHandedOn
+    if (!mayWait && input.chunks.length === 0) return false
+    // A slice would keep a whole read alive.
+    input.chunks.push(mayWait && chunk.buffer.byteLength > waitingBytesMax ? Buffer.from(chunk) : chunk)
+    if (mayWait) this.inputByConnection.set(connection, input)
+    else this.release(connection)
     return true
   }
 
@@ -70,8 +65,7 @@ export class InputLine {
     const input = this.inputByConnection.get(connection)
     if (input === undefined) return false
     this.inputByConnection.delete(connection)
-    connection.hasInputWaited = true
-    connection.runHandler(input.bytes)
+    for (const chunk of input.chunks) connection.takeFromLine(chunk)
     return true
   }
 

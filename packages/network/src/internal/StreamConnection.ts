@@ -40,8 +40,9 @@ export class StreamConnection extends SlabWriter implements Connection {
   heard = false
   isEstablished = false
   isAnswering = false
-  hasInputWaited = false
-  /** The peer has ended, but the paused handler may still hold input. */
+  isHandedOn = false
+  /** The line gave the handler its latest chunk during a pause. The carrier would have held back that chunk, and the peer's end behind it. */
+  private hasEarlyChunk = false
   private isEndPending = false
   receivedBytes = 0
   sentBytes = 0
@@ -182,6 +183,7 @@ export class StreamConnection extends SlabWriter implements Connection {
 
   handTo(handler: ConnectionHandler): void {
     this.tap = undefined
+    this.isHandedOn = true
     this.handler = handler
   }
 
@@ -230,9 +232,15 @@ export class StreamConnection extends SlabWriter implements Connection {
     this.hear()
     this.home.receivedBytes.value += chunk.length
     this.receivedBytes += chunk.length
-    if (this.pauseBits === 0) this.hasInputWaited = false
+    if (this.pauseBits === 0) this.hasEarlyChunk = false
     const { input, isCrowded } = this.home
-    if ((isCrowded || !input.isEmpty) && input.keeps(this, chunk)) return
+    if ((isCrowded || !input.isEmpty) && this.state === open && input.keeps(this, chunk)) return
+    this.runHandler(chunk)
+  }
+
+  takeFromLine(chunk: Buffer): void {
+    this.hear()
+    this.hasEarlyChunk = this.pauseBits !== 0
     this.runHandler(chunk)
   }
 
@@ -318,7 +326,7 @@ export class StreamConnection extends SlabWriter implements Connection {
   /** Called by the carrier after the peer's last bytes. */
   onEnded(): void {
     this.handleWaitingInput()
-    this.isEndPending = this.hasInputWaited && this.pauseBits !== 0
+    this.isEndPending = this.hasEarlyChunk && this.pauseBits !== 0
     if (!this.isEndPending) this.close("peer-closed")
   }
 
