@@ -15,6 +15,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -50,6 +51,8 @@ const askAs =
       const source = requestOf(method, "/", text, { headers: Object.fromEntries(headers), socket: socketOf(client) })
       // The URL is set apart: `requestOf` would resolve a name such as `..` in it.
       const request = source.modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
+      // A request to a view may need thousands of reads that wait for nothing, and each route is slow when it first runs.
+      if (method === "GET") yield* nextTurn
       const response = yield* withErrors(api).pipe(
         Effect.provideService(HttpServerRequest.HttpServerRequest, request),
         Effect.provideService(IsViewCall, true),
