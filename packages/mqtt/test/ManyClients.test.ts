@@ -118,3 +118,22 @@ it("a takeover publishes no will if the old connection's DISCONNECT still waits 
   world.connect("device")
   expect([old.closed, world.tenant.registry.willsPublished]).toEqual([true, 0])
 })
+
+it("messages that one slow write commits are acknowledged in steps, which keep up with new messages", async () => {
+  const world = await MqttWorld.make({ sources: 1 })
+  world.connect("reader", { clean: false, properties: { sessionExpiryInterval: 60 } }).subscribe("news", { qos: 1 })
+  const clients = Array.from({ length: 100 }, (_, at) => world.connect(`device-${at}`))
+  const publishAll = (messageId: number) => {
+    for (const client of clients)
+      client.send({ cmd: "publish", topic: "news", payload: "x", qos: 1, messageId, retain: false, dup: false })
+    world.time.endTurn()
+  }
+  const takePubacks = () => clients.flatMap((client) => client.take()).length
+  for (let messageId = 1; messageId <= 30; messageId++) publishAll(messageId)
+  for (const shard of world.shards) shard.commit()
+  expect(takePubacks()).toBe(1000)
+  publishAll(31)
+  expect(takePubacks()).toBe(1100)
+  world.settle()
+  expect(takePubacks()).toBe(1000)
+})

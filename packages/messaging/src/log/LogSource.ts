@@ -57,7 +57,7 @@ interface ForeignEntry extends LogEntry {
 
 type Pass = CrowdPass<PendingPublish> | CrowdPass<ForeignEntry>
 
-/** Many batches can commit during a pass. After this many messages, the next batch waits for another turn. */
+/** Many batches can commit during a pass, or together after a slow write. After this many messages, the next batch waits for another turn. */
 const givenAtOnceMax = 1000
 /** How often a message that must wait is offered again. */
 const roomCheckMs = 10
@@ -74,6 +74,10 @@ export class LogSource {
   /** The crowds of the messages before this offset have got them. */
   private crowdsServedEnd = 0
   private isTurnAwaited = false
+  /** The messages that may still be given out before a turn is awaited. */
+  private allowance = givenAtOnceMax
+  /** Each message that is appended during that wait lets one more out, so the backlog cannot grow. */
+  private appendedWhileWaiting = 0
   private readonly afterPass: Array<() => void> = []
 
   constructor(
@@ -120,6 +124,8 @@ export class LogSource {
 
   append(publish: PendingPublish): void {
     if (isForwarded(publish)) this.forwarded.pending++
+    if (this.isTurnAwaited) this.appendedWhileWaiting++
+    else if (this.own.length === 0) this.allowance = givenAtOnceMax
     this.writer.append(publish)
   }
 
@@ -181,9 +187,8 @@ export class LogSource {
     const foreignPass = this.foreign.size > 0 ? this.giveOutForeign() : undefined
     if (this.foreign.size > 0) return foreignPass
     const { own, follower, source } = this
-    const from = follower.position
     for (let batch = own[0]; batch?.isCommitted === true && batch.baseOffset <= follower.position; batch = own[0]) {
-      if (follower.position - from >= givenAtOnceMax) return void this.giveOutNextTurn()
+      if (this.allowance <= 0) return void this.giveOutNextTurn()
       const { baseOffset, publishes } = batch
       while (batch.givenCount < publishes.length) {
         const publish = publishes[batch.givenCount] as PendingPublish
@@ -191,6 +196,7 @@ export class LogSource {
         const { crowd } = publish.route
         if (crowd !== undefined && crowd.loggedCount > 0 && offset >= this.crowdsServedEnd) return this.passFrom(offset, crowd)
         batch.givenCount++
+        this.allowance--
         publish.source = source
         publish.offset = offset
         follower.position = Math.max(follower.position, offset + 1)
@@ -229,6 +235,8 @@ export class LogSource {
     this.isTurnAwaited = true
     this.time.afterTick(() => {
       this.isTurnAwaited = false
+      this.allowance = givenAtOnceMax + this.appendedWhileWaiting
+      this.appendedWhileWaiting = 0
       this.giveOut()
     })
   }
