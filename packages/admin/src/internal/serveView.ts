@@ -52,7 +52,8 @@ const askAs =
       // The URL is set apart: `requestOf` would resolve a name such as `..` in it.
       const request = source.modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
       // A request to a view may need thousands of reads that wait for nothing, and each route is slow when it first runs.
-      if (method === "GET") yield* nextTurn
+      // Other requests do not wait, because Node discards an unread body when its client closes.
+      if (client.method === "GET") yield* nextTurn
       const response = yield* withErrors(api).pipe(
         Effect.provideService(HttpServerRequest.HttpServerRequest, request),
         Effect.provideService(IsViewCall, true),
