@@ -172,7 +172,7 @@ export class StreamConnection extends SlabWriter implements Connection {
     if (this.pauseBits !== 0 || this.state !== open) return
     this.hear()
     this.carrier.resumeReading(this)
-    // A handler may resume before it goes on with the input that it holds.
+    // The end is handled in a later task, because a handler may call `resume` before parsing its buffered input.
     if (this.isEndPending) this.home.flush.later(() => this.onEnded())
   }
 
