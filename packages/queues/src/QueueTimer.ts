@@ -14,23 +14,26 @@ const subscribeMsMax = 5000
 export class QueueTimer {
   hadConsumer = false
   /** When the queue was last used. */
-  usedAtMs = 0
+  usedAtMs: number
   /** Until then it is not idle. */
-  sparedUntilMs = 0
+  sparedUntilMs: number
   /** When the queue first read the clock, or last saw it go back. */
-  private clockSinceMs = 0
+  private clockSinceMs: number
   private highestReadingMs = Number.POSITIVE_INFINITY
   /** A client that has declared the queue is expected to subscribe by then. */
-  private expectedUntilMs = 0
+  private expectedUntilMs: number
   /** The same time, if a consumer was lost, so that the queue has to wait for that client. */
-  private awaitedUntilMs = 0
+  private awaitedUntilMs: number
   private dueMs = Number.POSITIVE_INFINITY
   private cancel: (() => void) | undefined
 
   constructor(
     private readonly time: Time,
     private readonly wake: () => void
-  ) {}
+  ) {
+    // V8 reserves a field that is declared as 0 for small integers, and converts every timer after the first time is stored in one.
+    this.usedAtMs = this.sparedUntilMs = this.clockSinceMs = this.expectedUntilMs = this.awaitedUntilMs = 0
+  }
 
   /** Takes each reading of the clock by which the queue stamps or expires messages, and returns it. */
   observe(nowMs: number): number {

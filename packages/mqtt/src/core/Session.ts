@@ -50,8 +50,8 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   version: ProtocolVersion
   expirySeconds = 0
   /** 0 while connected. */
-  disconnectedAtMs = 0
-  connectedAtMs = 0
+  disconnectedAtMs: number
+  connectedAtMs: number
   user: string | undefined = undefined
   external: ExternalIdentity | undefined = undefined
   address = ""
@@ -61,10 +61,10 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** How many connections it has had. */
   connection = 0
   /** Wall-clock ms at which the will is due; 0: it is not pending. */
-  willDueMs = 0
+  willDueMs: number
   /** The sum of the clock's corrections that its times already follow. */
-  clockShiftMs = 0
-  deadlineMs = 0
+  clockShiftMs: number
+  deadlineMs: number
   heapIndex = -1
   /** The connection that owns the session, also while its CONNACK waits; `outbound.output` once messages may flow. */
   client: SessionOutput | undefined = undefined
@@ -98,11 +98,11 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.incarnation = identity.incarnation
     this.createdAtMs = identity.createdAtMs
     this.durable = identity.durable
+    // V8 reserves a field that is declared as 0 for small integers, and converts every session after the first time is stored in one.
+    this.disconnectedAtMs = this.connectedAtMs = this.willDueMs = this.clockShiftMs = this.deadlineMs = 0
     this.crowdKey = context.space.routes.nextCrowdKey()
     this.outbound = new Outbound(this, context)
   }
-
-  // --- Subscriber, FeedReader and LogHolder
 
   get online(): boolean {
     return this.outbound.output !== undefined

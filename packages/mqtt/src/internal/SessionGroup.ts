@@ -5,6 +5,7 @@ import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { sessionGroups } from "@effectmq/messaging/BrokerNodes"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
+import { makePause } from "@effectmq/schemas/Ticks"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { rightsOf } from "@effectmq/security/Rights"
 import type { TenantQuotasService } from "@effectmq/security/TenantQuotas"
@@ -82,8 +83,11 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
         if (messaging.join !== undefined) yield* messaging.join
         // Before clients are let in: a late "offline" would overwrite their "online".
         yield* tenants.willsPublished
+        const pause = makePause()
         endRestore()
         active.isServing = true
+        // The expiry of many sessions begins with a long step, to which the rest of the node's start must not add.
+        yield* pause
       })
     )
     return active

@@ -44,8 +44,8 @@ export class StreamConnection extends SlabWriter implements Connection {
   /** The line gave the handler its latest chunk during a pause. The carrier would have held back that chunk, and the peer's end behind it. */
   private hasEarlyChunk = false
   private isEndPending = false
-  receivedBytes = 0
-  sentBytes = 0
+  receivedBytes: number
+  sentBytes: number
   private aborted = false
   pauseBits = 0
   idleTimeoutMs = 0
@@ -85,6 +85,8 @@ export class StreamConnection extends SlabWriter implements Connection {
   ) {
     super()
     this.id = nextId++
+    // V8 reserves a field that is declared as 0 for small integers, and converts every connection after one has passed 2 GiB.
+    this.receivedBytes = this.sentBytes = 0
     this.transport = home.transport
     this.remoteAddress = peer.remoteAddress
     this.remotePort = peer.remotePort
