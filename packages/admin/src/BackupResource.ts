@@ -22,9 +22,11 @@ import * as Stream from "effect/Stream"
 import { stringify } from "yaml"
 import { processFolder, processStep } from "./ProcessLayout.js"
 import { configuredNow, ServerSettings } from "./ServerSettings.js"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import { version } from "@effectmq/schemas/Version"
 import { AdminError, audited, badRequest, ofMetadata, query } from "./AdminRequest.js"
 import { BackupParticipant } from "./internal/backup/BackupParticipant.js"
+import { encodeContents } from "./internal/backup/contentsFile.js"
 import { coordinateBackup } from "./internal/backup/coordinateBackup.js"
 import { recordBackup } from "./internal/lastBackup.js"
 import { processBackupsOf, processCount } from "./ProcessBackups.js"
@@ -78,7 +80,10 @@ const archive = (
   const contents = Stream.suspend(() => {
     if (problems.length > problemsMax) problems.push(`and ${problems.splice(problemsMax - 1).length} more files are damaged`)
     const all = { ...about, problems: problems.length === 0 ? undefined : problems, files: listed }
-    const last = entry(fileOfBytes(backupNames.contents, Buffer.from(JSON.stringify(all, undefined, 2))))
+    const last = Stream.flatMap(
+      inSteps(() => encodeContents(all)),
+      (bytes) => entry(fileOfBytes(backupNames.contents, bytes))
+    )
     const warning = Effect.annotateLogs(Effect.logError("a backup is incomplete"), { problem: problems[0] })
     return problems.length === 0
       ? Stream.concat(last, Stream.execute(whenComplete))

@@ -3,7 +3,7 @@
  * loopback, and passes the bytes on.
  */
 import { TarReader } from "@effectmq/bytes/Tar"
-import { type BackupContents, backupNames } from "@effectmq/schemas/admin/Backup"
+import { backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -13,6 +13,7 @@ import { NodeState } from "./NodeState.js"
 import { processesIn, processFolder, processStep } from "./ProcessLayout.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { AdminError } from "./AdminRequest.js"
+import { problemsInContents } from "./internal/backup/contentsFile.js"
 
 const silent = (index: number) =>
   new AdminError({ status: 503, error: "NoBackup", message: `process ${index} of this node does not answer: try again later` })
@@ -36,7 +37,7 @@ const completePart = (
   }
   const readContents = Effect.try({
     try: () => {
-      if ((JSON.parse(Buffer.concat(contents).toString()) as BackupContents).problems === undefined) onSound()
+      if (problemsInContents(Buffer.concat(contents)) === undefined) onSound()
     },
     catch: () => silent(index)
   })
