@@ -38,7 +38,8 @@ export const sharedTierTopic = "__effectmq-tier"
 
 export const auditTopic = "__effectmq_audit"
 
-const prefixes = ["__effectmq", "__amqp.", "__amqp-passing.", "__moving.", "__node-"]
+const queuePrefixes = ["__amqp.", "__amqp-passing."]
+const prefixes = ["__effectmq", ...queuePrefixes, "__moving.", "__node-"]
 
 /** RocketMQ's retry and dead-letter topics. They belong to clients, but the broker copies messages of any topic into them. */
 export const holdsCopies = (name: string): boolean => /^\.(RETRY|DLQ)\.[^/]+$/.test(name)
@@ -48,3 +49,7 @@ export const isReadByKey = (name: string): boolean => name === "__mqtt"
 
 export const isReservedTopic = (name: string): boolean =>
   name.startsWith("__") && (names.has(name) || prefixes.some((prefix) => name.startsWith(prefix)))
+
+/** Whether the topic is reserved for anything but the messages of a queue. The number of such topics does not grow with queues or partitions. */
+export const holdsBrokerState = (name: string): boolean =>
+  !queuePrefixes.some((prefix) => name.startsWith(prefix)) && isReservedTopic(name)

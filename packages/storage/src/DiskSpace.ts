@@ -1,7 +1,7 @@
 /**
  * The free space of a directory's file system, and the space that the directory itself takes.
  */
-import { lstat, readdir, statfs } from "node:fs/promises"
+import { lstat, opendir, statfs } from "node:fs/promises"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 
@@ -43,7 +43,8 @@ export const directoryBytes = (directory: string, onEntry?: () => void): Effect.
     const linkedInodes = new Set<number>()
     const sizeOf = async (folder: string): Promise<number> => {
       let bytes = 0
-      for (const name of await readdir(folder)) {
+      // `readdir` would convert the names of all segments in one turn of the event loop.
+      for await (const { name } of await opendir(folder)) {
         if (signal.aborted) break
         onEntry?.()
         const path = join(folder, name)

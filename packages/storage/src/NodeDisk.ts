@@ -40,6 +40,17 @@ const settle = <A>(action: string, path: string, run: (done: (error: Error | nul
 
 const descriptorOf = (file: DiskFile): number => (file as OpenFile).descriptor
 
+/** `readdir` would convert all names in one turn of the event loop, which takes 100 ms for 200,000. */
+const listLater = async (directory: string): Promise<ReadonlyArray<string>> => {
+  const names: Array<string> = []
+  try {
+    for await (const { name } of await fs.promises.opendir(directory, { bufferSize: 1024 })) names.push(name)
+  } catch (cause) {
+    throw toDiskError("list", directory, cause)
+  }
+  return names
+}
+
 const lockDirectory = (directory: string): (() => void) => {
   const ownerPath = join(directory, "lock.owner")
   const database = attempt(
@@ -98,7 +109,7 @@ const space: NonNullable<DiskService["space"]> = (directory) => {
 export const make: DiskService = {
   makeDirectory: (path) => attempt("make the directory", path, () => makeDirectories(path)),
   list: (directory) => attempt("list", directory, () => fs.readdirSync(directory)),
-  listLater: (directory) => settle("list", directory, (done) => fs.readdir(directory, done)),
+  listLater,
   open: (path, mode) => {
     const flags = mode === "read" ? fs.constants.O_RDONLY : fs.constants.O_RDWR | fs.constants.O_CREAT
     const file: OpenFile = { path, descriptor: attempt("open", path, () => fs.openSync(path, flags, 0o640)) }

@@ -95,6 +95,8 @@ export interface ShardEngineService {
   readonly keys?: KeyStore
   /** The damage that reads or the engine's own checks have found, and that is not repaired yet. */
   damage?(): ReadonlyArray<ShardDamage>
+  /** Completes the checks that the engine's start has left to the background, and fails if they would have stopped the start. */
+  readonly finishStartChecks?: Effect.Effect<void, StorageError>
   /**
    * One pass that verifies all stored data, for an engine that has no scrub of its own. Each element is a number of bytes that were read, and the
    * caller sets the pace. Fails with the reason `corrupt` at the first damage.

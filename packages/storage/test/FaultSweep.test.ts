@@ -5,6 +5,7 @@
  */
 import { env } from "node:process"
 import { setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { DiskError } from "@effectmq/storage/Disk"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -20,7 +21,11 @@ const shardOptions: Record<string, ShardOptions> = {
 }
 
 const largeBatchBytes = 500
-const startEngine = (disk: SimulatedDisk) => startBare(disk, { largeBatchBytes, carriesTails: true, shortTailsMax: 0 })
+/** Half of the starts leave the audit of segments for later, so that the engine also works among the files that a crash has left. */
+const startEngine = (disk: SimulatedDisk) => {
+  const segmentsCheckedAtStartMax = disk.random() < 0.5 ? -1 : Number.POSITIVE_INFINITY
+  return startBare(disk, { largeBatchBytes, carriesTails: true, shortTailsMax: 0, segmentsCheckedAtStartMax })
+}
 
 type Started = Awaited<ReturnType<typeof startEngine>>
 
@@ -96,6 +101,7 @@ const workload = async (running: Started, ledgers: Ledgers, life: number): Promi
     for (let index = 0; index < 2; index++)
       work.push(attempt(compacted, ledgers.compacted, `k${index}`, value(index, index === 1)))
     work.push(attempt(quiet, ledgers.quiet, "k", value(0, false)))
+    if (round === life + 1) work.push(running.fileLog.audit.finish().catch((error) => expect(error).toBeInstanceOf(DiskError)))
     await Promise.all(work)
     if (plain.committedOffset() > plainEnd) ledgers.cached.syncedEnd = cachedEnd
     await Promise.all(
@@ -200,6 +206,7 @@ const runBroken = async (call: number, fault: Fault) => {
 const verifyStart = async (disk: SimulatedDisk, ledgers: Ledgers, unsynced: "lost" | "kept"): Promise<void> => {
   const running = await startEngine(disk)
   try {
+    await running.fileLog.audit.finish()
     await verify(running, ledgers, unsynced)
     await verifyAppends(running, ledgers)
     // What a start found is durable then, and so is what was built upon it.

@@ -34,6 +34,14 @@ describe("directories", () => {
     expect([await isCopy("copy"), await isCopy("renamed")]).toEqual([true, false])
   })
 
+  it("are listed completely in several parts, and a missing one is an error", async () => {
+    const names = Array.from({ length: 1100 }, (_, at) => `${at}.log`)
+    disk.makeDirectory(join(folder, "many"))
+    for (const name of names) writeFileSync(join(folder, "many", name), "")
+    expect((await disk.listLater?.(join(folder, "many")))?.toSorted()).toEqual(names.sort())
+    await expect(disk.listLater?.(join(folder, "absent"))).rejects.toMatchObject({ code: "ENOENT" })
+  })
+
   it("are not made where a file is in the way", () => {
     writeFileSync(join(folder, "file"), "")
     expect(() => disk.makeDirectory(join(folder, "file"))).toThrow(/cannot make the directory .*file: EEXIST/)

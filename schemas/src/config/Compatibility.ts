@@ -17,7 +17,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 5, release: "0.7.1" },
   { level: 6, release: "0.7.1" },
   { level: 7, release: "0.8.2" },
-  { level: 8, release: "0.8.4" }
+  { level: 8, release: "0.8.4" },
+  { level: 9, release: "0.8.8" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -164,6 +165,11 @@ const changesByName = {
     level: 8,
     description:
       "A partition of a Kafka share session counts 2 KiB in the memory budget instead of 1 KiB, so half as many fit. Raise limits.memoryBytesMax if a node's sessions have more than 100,000 partitions in total."
+  },
+  "deferred-segment-check": {
+    level: 9,
+    description:
+      "A node with more than 1,000 segments checks their files after its start, even if it has the only copy of some data. A missing or truncated segment then raises an alarm and fails reads, instead of stopping the start."
   }
 } satisfies Readonly<Record<string, Change>>
 

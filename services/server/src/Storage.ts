@@ -36,6 +36,8 @@ export const damagedRaftFolder = (settings: Settings): string => join(settings["
 export interface DamageOptions {
   /** Other nodes have all that this node stores, so damage to the file engine does not stop the start. */
   readonly isReplicated?: boolean
+  /** See the option of `FileEngine`. */
+  readonly segmentsCheckedAtStartMax?: number
   /**
    * Fails unless other nodes are known to have complete, undamaged replicas. RocksDB is given up only then, and so are the files that the file
    * engine has set aside in an earlier incident.
@@ -91,12 +93,13 @@ const others = (live: Live<Settings>, shared: SharedStores, options: DamageOptio
     shared.add(encrypted(live, HdfsStorage.layer(live.current, shared)))
   ].filter((engine) => engine !== undefined)
 
-const file = (live: Live<Settings>, toleratesDamagedSegments: boolean): EngineLayer =>
+const file = (live: Live<Settings>, { isReplicated, segmentsCheckedAtStartMax }: DamageOptions): EngineLayer =>
   FileEngine.layerDisk(
     live.map((now) => ({
       directory: shardsDirectory(now),
       witnessPath: witnessPath(now, "shards"),
-      toleratesDamagedSegments,
+      toleratesDamagedSegments: isReplicated,
+      segmentsCheckedAtStartMax,
       scrubBytesPerSecond: now["storage.scrub.bytesPerSecond"],
       scrubIntervalMs: now["storage.scrub.intervalSeconds"] * 1000,
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
@@ -107,7 +110,7 @@ const file = (live: Live<Settings>, toleratesDamagedSegments: boolean): EngineLa
 
 /** Opens and closes the local engines of a stopped node, and so fails for all damage that its start would find. */
 export const checkEngines = (settings: Settings): Effect.Effect<void, StorageError> =>
-  Effect.forEach([file(liveOf(settings), false), rocksdb(liveOf(settings))], (engine) => Effect.scoped(Layer.build(engine)), {
+  Effect.forEach([file(liveOf(settings), {}), rocksdb(liveOf(settings))], (engine) => Effect.scoped(Layer.build(engine)), {
     discard: true
   })
 
@@ -130,7 +133,7 @@ const setAsideFiles = (settings: Settings, damage: StorageError, { requireSoundC
 const fileWithTier = (live: Live<Settings>, options: DamageOptions): EngineLayer => {
   const { isReplicated = false } = options
   const engine = () =>
-    withTier(file(live, isReplicated), live.current, shardsDirectory(live.current), witnessPath(live.current, "tier"))
+    withTier(file(live, options), live.current, shardsDirectory(live.current), witnessPath(live.current, "tier"))
   return Layer.catchAll(engine(), (error) =>
     isReplicated && error.reason === "corrupt"
       ? Layer.provide(engine(), setAsideFiles(live.current, error, options))

@@ -8,6 +8,7 @@ import type { NodeState } from "@effectmq/admin/NodeState"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { soleReplicasOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
@@ -53,6 +54,26 @@ const hasShards = (storage: Context.Context<ShardEngines>): Effect.Effect<boolea
     ({ list }) => Effect.match(list, { onSuccess: (ids) => ids.length > 0, onFailure: () => false })
   )
 
+/** Looking at a segment's file takes about 30 µs, or a read of the disk after a reboot. */
+const segmentsCheckedAtStartMax = 1000
+
+/**
+ * Below the level of `deferred-segment-check`, a missing segment stops the start of a node that has the only copy of some data. The storage
+ * cannot decide that itself, because it opens before the level is known.
+ */
+const finishStartChecks = (settings: Settings, context: Context.Context<ShardEngines | Metadata>) => {
+  const image = Context.get(context, Metadata).image()
+  const isSingle = settings["cluster.nodes"].length === 0
+  const groupIds = soleReplicasOf(image, settings["node.id"])
+  if (hasChange(image, "deferred-segment-check") || (!isSingle && groupIds.length === 0)) return Effect.void
+  const checks = Context.get(context, ShardEngines).all.map((engine) => engine.finishStartChecks ?? Effect.void)
+  return Effect.catchIf(
+    Effect.all(checks, { discard: true }),
+    ({ reason }) => reason === "corrupt" && !isSingle,
+    ({ message }) => refuseFor(groupIds, `${message}. No other node has a replica`)
+  )
+}
+
 /** Why the metadata or the connections between nodes do not start. */
 export type ClusterStartError = Layer.Layer.Error<ReturnType<typeof Cluster.layer>>
 
@@ -72,12 +93,12 @@ export const layer = (
         requireSoundCopies: (engine, found) => Effect.provide(requireSoundCopies(nodeId, engine, found), context)
       })
     }).pipe(Layer.unwrapEffect, Layer.provideMerge(Cluster.layer(settings, { keepsShards: true })))
-  return Layer.match(Storage.layer(live, shared), {
+  return Layer.match(Storage.layer(live, shared, { segmentsCheckedAtStartMax }), {
     onSuccess: (storage) =>
       Layer.provideMerge(
         Layer.unwrapEffect(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
         Layer.succeedContext(storage)
-      ),
+      ).pipe(Layer.tap((context) => finishStartChecks(settings, context))),
     onFailure: (error): ReturnType<typeof afterDamage> =>
       error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Layer.fail(error)
   })

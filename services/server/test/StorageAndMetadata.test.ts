@@ -1,5 +1,5 @@
 /**
- * Three nodes that consist only of their storage and their metadata.
+ * Nodes that consist only of their storage and their metadata.
  */
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { type AddressInfo, createServer } from "node:net"
@@ -9,9 +9,13 @@ import * as NodeState from "@effectmq/admin/NodeState"
 import { SharedStores } from "@effectmq/cluster/SharedStores"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { implicitGroup } from "@effectmq/metadata/core/Groups"
+import * as Definitions from "@effectmq/metadata/Definitions"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { liveOf } from "@effectmq/schemas/config/Live"
-import { settingsWith } from "@effectmq/schemas/config/Settings"
+import { type Settings, settingsWith } from "@effectmq/schemas/config/Settings"
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -29,23 +33,27 @@ const freePort = () =>
     })
   })
 
+const startNode = async (settings: Settings) => {
+  const layer = StorageAndMetadata.layer(liveOf(settings), new SharedStores(settings["node.id"]))
+  const quiet = Logger.remove(Logger.defaultLogger)
+  const node = ManagedRuntime.make(Layer.provide(layer, [PrometheusMeters.layerMemory, NodeState.layer, quiet]))
+  onTestFinished(() => node.dispose())
+  await node.runtime()
+  return node
+}
+
 it("a node with damaged shards rebuilds its lost Raft store, although a group may need those shards", async () => {
   const root = mkdtempSync(join(tmpdir(), "effectmq-damage-"))
   onTestFinished(() => rmSync(root, { recursive: true }))
   const ports = await Promise.all(nodeIds.map(freePort))
-  const start = async (nodeId: number) => {
+  const start = (nodeId: number) => {
     const settings = settingsWith({
       "node.id": nodeId,
       "data.dir": join(root, String(nodeId)),
       "cluster.nodes": nodeIds.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`),
       "cluster.rpc.port": ports[nodeId - 1]
     })
-    const layer = StorageAndMetadata.layer(liveOf(settings), new SharedStores(nodeId))
-    const quiet = Logger.remove(Logger.defaultLogger)
-    const node = ManagedRuntime.make(Layer.provide(layer, [PrometheusMeters.layerMemory, NodeState.layer, quiet]))
-    onTestFinished(() => node.dispose())
-    await node.runtime()
-    return node
+    return startNode(settings)
   }
   const [first, , third] = await Promise.all([start(1), start(2), start(3)])
   // An empty data directory would have to wait, because node 2 is not in sync.
@@ -62,4 +70,38 @@ it("a node with damaged shards rebuilds its lost Raft store, although a group ma
   await start(3)
   expect(readdirSync(dataDir)).toContain("raft.sqlite")
   expect(readdirSync(join(dataDir, "shards", "damaged"))).toContain("catalog")
+})
+
+it("a single node starts without one of its many segments only from compatibility level 9 on", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "effectmq-segments-"))
+  onTestFinished(() => rmSync(dataDir, { recursive: true }))
+  const settings = settingsWith({ "data.dir": dataDir })
+  const engine = Effect.flatMap(ShardEngines, (engines) => engines.engine("file"))
+  const open = (partition: number) =>
+    Effect.flatMap(engine, (file) =>
+      file.open({ tenant: "default", topic: "t", partition }, { durability: "fsync", cleanup: "delete" })
+    )
+
+  const filled = await startNode(settings)
+  const shards = await filled.runPromise(Effect.all(Array.from({ length: 1001 }, (_, partition) => open(partition))))
+  const appends = shards.map((shard) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(Date.now(), "k", Buffer.from("v"))
+    return new Promise((resolve) => shard.append(builder.finish(), resolve))
+  })
+  await Promise.all(appends)
+  await filled.runPromise(Effect.flatMap(engine, ({ clean }) => clean))
+  await filled.dispose()
+  rmSync(join(dataDir, "shards", "segments", "500-0-0.log"))
+
+  const damaged = await startNode(settings)
+  const read = (partition: number) =>
+    damaged.runPromise(Effect.flatMap(open(partition), (shard) => shard.read(0, { bytesMax: 1000 })))
+  expect((await read(0)).batches).toHaveLength(1)
+  await expect(read(499)).rejects.toThrow("500-0-0.log is missing")
+  await damaged.runPromise(
+    Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 8 })])
+  )
+  await damaged.dispose()
+  await expect(startNode(settings)).rejects.toThrow("500-0-0.log is missing")
 })

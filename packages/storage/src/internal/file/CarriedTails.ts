@@ -27,6 +27,7 @@ const startGraceTicks = 60
 export interface CarryingLog {
   readonly disk: DiskService
   readonly options: { readonly carriesTails: boolean }
+  readonly audit: { beforeWrite(path: string): void }
   readonly segmentsDirectory: string
   readonly shardsByNumber: ReadonlyMap<number, FileShard>
   readonly tails: { readonly sizeBytes: number }
@@ -100,6 +101,7 @@ export class CarriedTails {
     const isNew = kept === undefined || kept.sizeBytes > 1.5 * carriedBytes
     const target = isNew ? tailsFileOf(++this.#generation) : kept
     try {
+      this.log.audit.beforeWrite(target.logPath(segmentsDirectory))
       const file = disk.open(target.logPath(segmentsDirectory), "write")
       const sizeBytes = await this.#write(file, target.sizeBytes, choice).finally(() => disk.close(file))
       if (isNew) await disk.syncDirectory(segmentsDirectory)

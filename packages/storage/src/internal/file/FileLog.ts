@@ -31,6 +31,7 @@ import { FrameChoice } from "./FrameChoice.js"
 import { LargeBatches } from "./LargeBatches.js"
 import { ReadAhead } from "./ReadAhead.js"
 import type { Segment } from "./Segment.js"
+import { SegmentAudit } from "./SegmentAudit.js"
 import { SegmentReader } from "./SegmentReader.js"
 import { SegmentTables } from "./SegmentTables.js"
 import { SegmentWriter } from "./SegmentWriter.js"
@@ -74,6 +75,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
   readonly #compactionWriter: SegmentWriter
   readonly compaction: Compaction
   readonly segmentsDirectory: string
+  readonly audit: SegmentAudit = new SegmentAudit(this)
   readonly carried = new CarriedTails(this)
   readonly #discarded = new DiscardedSegments(this)
   #checkpoint: Promise<void> | undefined

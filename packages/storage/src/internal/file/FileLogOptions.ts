@@ -21,6 +21,11 @@ export interface FileLogOptions {
   readonly witnessPath: string
   /** Whether the engine starts although a segment is missing or too short, because another replica can repair it; false. */
   readonly toleratesDamagedSegments: boolean
+  /**
+   * A start with more segments looks only at the files of the broker's own state. The others are checked in the background, and a missing
+   * or truncated one is then reported as damage instead of stopping the start. There is no limit by default.
+   */
+  readonly segmentsCheckedAtStartMax: number
   /** Size of one file of the write-ahead log; 64 MiB. */
   readonly walFileBytes: number
   /** Most files of the log; together with `walFileBytes` also about the most memory that tails take, apart from carried ones; 4. */
@@ -51,6 +56,7 @@ export interface FileLogOptions {
 
 export const fileLogDefaults: Omit<FileLogOptions, "directory" | "witnessPath"> = {
   toleratesDamagedSegments: false,
+  segmentsCheckedAtStartMax: Number.POSITIVE_INFINITY,
   walFileBytes: 64 * 1024 * 1024,
   walFilesMax: 4,
   groupBytesMax: 2 * 1024 * 1024,

@@ -62,6 +62,7 @@ export interface ShardHost {
   /** See `Shard.cleanings`. */
   readonly cleanings: { count: number }
   readonly candidates: { changed(shard: FileShard): void }
+  readonly audit: { beforeAppend(shard: FileShard): void }
   readonly snapshots: Iterable<{ preserve(shard: FileShard): void }>
   readonly reader: SegmentReader
   readonly readAhead: ReadAhead

@@ -79,6 +79,7 @@ export class FrameChoice {
 
   #query(shard: FileShard, baseOffset: number, expected: ReadonlyArray<ExpectedBatch>): PlaceQuery {
     const { largeBatchBytes } = this.parts
+    shard.host.audit.beforeAppend(shard)
     return { shard, baseOffset, expected, largeBatchBytes, segmentBytes: this.parts.segmentBytes(shard) }
   }
 

@@ -18,7 +18,6 @@ import { FileLog } from "./FileLog.js"
 import type { FileLogHooks, FileLogOptions } from "./FileLogOptions.js"
 import { definiteError } from "../../WriteOutcome.js"
 import { optionsUntilOpened, Replay } from "./Replay.js"
-import type { Segment } from "./Segment.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
 import { decodeWalHeader, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
@@ -108,50 +107,13 @@ const replayFile = async (
   return scan.end
 }
 
-const sizeOf = (disk: DiskService, path: string): number => {
-  const file = disk.open(path, "read")
-  try {
-    return disk.sizeBytes(file)
-  } finally {
-    disk.close(file)
-  }
-}
-
-function* segmentsOf({ shards }: Catalog): Generator<Segment> {
-  for (const { segments } of shards) yield* segments
-}
-
-/** Makes sure that each segment of the catalog is there, with its synced size. Returns the names of the other files. */
-const checkSegments = async ({ disk, options, segmentsDirectory, tables }: FileLog, catalog: Catalog): Promise<Set<string>> => {
-  const names = await (disk.listLater?.(segmentsDirectory) ?? disk.list(segmentsDirectory))
-  const others = new Set<string>()
-  const steps = new Steps()
-  for (const name of names) {
-    others.add(name)
-    if (steps.isDue()) await steps.pause()
-  }
-  for (const segment of segmentsOf(catalog)) {
-    if (steps.isDue()) await steps.pause()
-    const path = segment.logPath(segmentsDirectory)
-    const sizeBytes = others.delete(`${segment.name}.log`) ? sizeOf(disk, path) : undefined
-    others.delete(`${segment.name}.index`)
-    if (sizeBytes !== undefined && sizeBytes >= segment.sizeBytes) continue
-    const problem =
-      sizeBytes === undefined
-        ? `is missing; it had ${segment.sizeBytes} bytes`
-        : `is truncated to ${sizeBytes} of its ${segment.sizeBytes} bytes`
-    const error = tables.noteDamage(segment, corrupt(`${path} ${problem}`))
-    if (!options.toleratesDamagedSegments) throw error
-  }
-  return others
-}
-
 function* restore(log: FileLog, catalog: Catalog): Generator<undefined> {
   for (const known of catalog.shards) {
     const id = shardIdFromString(known.name)
     if (id === undefined) throw corrupt(`the catalog names a shard ${known.name}`)
     const shard = log.add(id, known.number, optionsUntilOpened, known.name)
     shard.segments = [...known.segments]
+    log.audit.expect(shard, known.segments)
     shard.start = known.startOffset
     shard.stored = known.storedOffset
     shard.committed = shard.stored
@@ -247,9 +209,10 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
   await disk.syncDirectory(join(options.directory, "wal"))
   await disk.syncDirectory(segmentsDirectory)
   await disk.syncDirectory(options.directory)
-  const unnamed = await checkSegments(log, catalog)
+  const auditsNow = log.audit.segmentCount <= options.segmentsCheckedAtStartMax
+  const damage = await log.audit.checkSizes(auditsNow ? "all" : "state")
+  if (damage !== undefined && !options.toleratesDamagedSegments) throw damage
   if (catalog.tails !== undefined) await log.carried.load(catalog.tails)
-  if (log.carried.file !== undefined) unnamed.delete(`${log.carried.file.name}.log`)
   const lastSequence = catalog.walSequence + sequence.length - 1
   const replay = new Replay(log, catalog, lastSequence)
   const ends: Array<number> = []
@@ -259,12 +222,9 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     if (steps.isDue()) await steps.pause()
     shard.replayed()
   }
-  for (const { segment } of log.large.files()) unnamed.delete(`${segment.name}.log`)
-  for (const name of unnamed) {
-    if (steps.isDue()) await steps.pause()
-    log.handles.drop(join(segmentsDirectory, name))
-    disk.unlink(join(segmentsDirectory, name))
-  }
+  log.audit.begin(Array.from(log.large.files(), ({ segment }) => segment).concat(log.carried.file ?? []))
+  // On a disk that is short of space, the log may need the room of leftover files.
+  if (auditsNow || log.reserve?.isLow() === true) await log.audit.finish()
   for (const [index, one] of sequence.entries()) {
     const { salt, sequence } = one.header as WalHeader
     files.adopt(one.file, one.sizeBytes, one.number, { sequence, salt, durable: ends[index] })

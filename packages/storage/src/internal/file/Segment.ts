@@ -20,6 +20,8 @@ export class Segment {
   hasGap = false
   /** True when the shard no longer has it: its files are going. */
   dropped = false
+  /** True from a start until `SegmentAudit` has compared the size of the file with `sizeBytes`. */
+  isUnchecked = false
 
   constructor(
     readonly shardNumber: number,

@@ -166,6 +166,7 @@ export class WriteBehind {
 
   /** The segment that takes what comes next; undefined where nothing does any more. */
   async #growing(shard: FileShard): Promise<Segment | undefined> {
+    shard.host.audit.beforeAppend(shard)
     const last = shard.segments[shard.segments.length - 1]
     if (last !== undefined && !last.sealed) {
       if (this.#takesMore(shard, last)) return last

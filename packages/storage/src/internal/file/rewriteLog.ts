@@ -49,6 +49,8 @@ const rewriteNext = async (log: FileLog, shard: FileShard, offset: number, rewri
 }
 
 export const rewriteLog = async (log: FileLog, rewrite: Rewrite): Promise<void> => {
+  // The files that a crash has left behind may hold batches in their old form.
+  await log.audit.finish()
   await flushLog(log)
   const shards = Array.from(log.shardsByNumber.values(), (shard) => ({ shard, end: shard.stored }))
   rewrite.plan(shards.reduce((bytes, { shard }) => bytes + shard.sizeBytes(), 0))

@@ -1,6 +1,6 @@
 /**
- * The file engine's handling of damage while it runs: the background scrub, the log lines and metrics, and the members `damage` and `repair`
- * of the engine's port.
+ * The file engine's handling of damage while it runs: the audit of segments and the scrub in the background, the log lines and metrics, and
+ * the members of the engine's port that concern damage.
  */
 import type { MetersService } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -27,6 +27,19 @@ export interface ScrubOptions {
  */
 const stepBytesMinOf = ({ shardsByNumber }: FileLog): number => (shardsByNumber.size > 1000 ? 256 : 16) * 1024
 
+/** The audit leaves the processor to the rest of the node's start at first. */
+const auditDelayMs = 10_000
+const auditRetryMs = 60_000
+
+const auditLater = ({ audit }: FileLog) =>
+  Effect.gen(function* () {
+    const finish = Effect.tryPromise({ try: () => audit.finish(), catch: (cause) => toStorageError("checking segments", cause) })
+    for (let delayMs = auditDelayMs; audit.isPending; delayMs = auditRetryMs) {
+      yield* Effect.sleep(delayMs)
+      yield* Effect.catchAll(finish, ({ message }) => Effect.logWarning(`the check of segment files ended early: ${message}`))
+    }
+  })
+
 export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: MetersService | undefined) =>
   Effect.gen(function* () {
     const counter = (name: string, help: string) => meters?.counter(name, help) ?? { value: 0 }
@@ -49,6 +62,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     }
     for (const message of log.tables.damaged.values()) reports.damaged(message)
     log.tables.onDamage = reports.damaged
+    if (log.audit.isPending) yield* Effect.forkScoped(Effect.interruptible(auditLater(log)))
 
     const rate = () => options.current.scrubBytesPerSecond ?? 2 * 1024 * 1024
     const pauseAfter = makeRatePause()
@@ -90,6 +104,13 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
           const shard = log.shardsByNumber.get(segment.shardNumber)
           return shard === undefined ? [] : [{ id: shard.id, message }]
         }),
+      finishStartChecks: Effect.tryPromise({
+        try: async () => {
+          const damage = await log.audit.checkSizes("all")
+          if (damage !== undefined && !log.options.toleratesDamagedSegments) throw damage
+        },
+        catch: (cause) => toStorageError(`opening ${log.options.directory}`, cause)
+      }),
       repair: (id, copy) =>
         Effect.tryPromise({
           try: async () => {
@@ -100,5 +121,5 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
           },
           catch: (cause) => toStorageError("repairing", cause)
         })
-    } satisfies Pick<ShardEngineService, "damage" | "repair"> & { readonly reports: ScrubReports }
+    } satisfies Pick<ShardEngineService, "damage" | "finishStartChecks" | "repair"> & { readonly reports: ScrubReports }
   })

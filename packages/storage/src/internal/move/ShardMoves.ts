@@ -94,6 +94,7 @@ export class ShardMoves {
       ...(engine.release === undefined ? {} : { release: engine.release.bind(engine) }),
       ...(engine.rewrite === undefined ? {} : { rewrite: engine.rewrite.bind(engine) }),
       ...(engine.scrub === undefined ? {} : { scrub: engine.scrub }),
+      ...(engine.finishStartChecks === undefined ? {} : { finishStartChecks: engine.finishStartChecks }),
       ...(damage === undefined ? {} : { damage: damage.bind(engine) }),
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),
       ...(sync === undefined ? {} : { sync }),
