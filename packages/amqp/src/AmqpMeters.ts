@@ -8,7 +8,7 @@ export const registerMeters = (meters: MetersService, counters: AmqpCounters, ho
   const gauge = (name: string, help: string, read: () => number) => meters.gauge(`effectmq_amqp_${name}`, help, read)
   const counter = (name: string, help: string, read: () => number) =>
     meters.observableCounter(`effectmq_amqp_${name}_total`, help, read)
-  const sums = new QueueSums((visit) => hosts.forEachStoredQueue(visit))
+  const sums = new QueueSums((visit) => hosts.visitStoredQueues(visit))
   /** A snapshot reads all gauges in one synchronous call, so they share one reading of the sums. */
   let current: ReturnType<QueueSums["read"]> | undefined
   const totals = () => {

@@ -3,7 +3,7 @@
  *
  * Durable definitions are changed through `Definitions`, and every node takes what it tells, its own changes included.
  */
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, inSteps } from "@effectmq/schemas/Ticks"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import type { AmqpMessage } from "./AmqpMessage.js"
@@ -94,6 +94,8 @@ type MakeHost<Host> = (name: string, ports: HostPorts, tenant: string) => Host
 
 const plainHost: MakeHost<VirtualHost> = (name, ports) => new VirtualHost(name, ports)
 
+const queuesPerStep = 256
+
 const noTopics: SharedTopics = { share: () => 0, delay: () => {}, follow: () => {} }
 
 const nameConflictWarnings = {
@@ -161,8 +163,17 @@ export class VirtualHosts implements SpaceHolder {
 
   /** Visits the same queues without making a list. */
   forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
-    for (const [tenant, { topology }] of this.hostsByTenant) {
-      for (const { queue } of topology.queuesByName.values()) if (!(queue instanceof RemoteQueue)) visit(queue, tenant)
+    finishAtOnce(this.visitStoredQueues(visit))
+  }
+
+  /** Does the same, and yields where its caller may pause. It may then visit a queue that has just been deleted. */
+  *visitStoredQueues(visit: (queue: Queue, tenant: string) => void): Generator<void> {
+    let count = 0
+    for (const [tenant, { topology }] of [...this.hostsByTenant]) {
+      for (const { queue } of [...topology.queuesByName.values()]) {
+        if (!(queue instanceof RemoteQueue)) visit(queue, tenant)
+        if (++count % queuesPerStep === 0) yield
+      }
     }
   }
 

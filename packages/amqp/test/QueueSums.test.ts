@@ -3,15 +3,18 @@ import { expect, it } from "vitest"
 import { QueueSums } from "../src/internal/metrics/QueueSums.js"
 
 const setUp = (queueCount: number) => {
-  const state = { ready: 2, countCalls: 0 }
+  const state = { ready: 2, countCalls: 0, queueCount, listedCount: 0 }
   const counts = () => {
     state.countCalls++
     return { ready: state.ready, unacknowledged: 3, consumers: 1, readyBytes: 0 }
   }
   const paused: Array<() => void> = []
   const sums = new QueueSums(
-    (visit) => {
-      for (let at = 0; at < queueCount; at++) visit({ counts })
+    function* (visit) {
+      for (let left = state.queueCount; left > 0; left--) {
+        visit({ counts })
+        if (++state.listedCount % 256 === 0) yield
+      }
     },
     () => ({ isDue: () => true, resume: (task) => void paused.push(task) })
   )
@@ -41,4 +44,16 @@ it("many queues are counted in steps, one pass at a time, and a reading never se
   finishPass()
   expect(sums.read().ready).toBe(20_000)
   expect(state.countCalls).toBe(5000)
+})
+
+it("many queues are also listed in steps, and a queue that is declared meanwhile is counted by the next pass", () => {
+  const { finishPass, state, sums } = setUp(5000)
+  sums.read()
+  expect(state.listedCount).toBeLessThan(500)
+  state.queueCount++
+  queueChanges.count++
+  finishPass()
+  expect(sums.read().queues).toBe(5000)
+  finishPass()
+  expect(sums.read().queues).toBe(5001)
 })

@@ -3,7 +3,7 @@
  */
 import { purgeQueue } from "@effectmq/queues/Queue"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
-import { run, start } from "@effectmq/testing/EngineHarness"
+import { plainOptions, run, start } from "@effectmq/testing/EngineHarness"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -43,7 +43,7 @@ const restarted = async () => {
     )
   const openCount = () => queues.filter(({ fault }) => fault === undefined).length
   const shardCount = async () => (await run(engine.list)).filter(({ topic }) => topic.startsWith("__amqp.")).length
-  return { nodeQueues, openCount, queues, shardCount, time, until }
+  return { engine, nodeQueues, openCount, queues, shardCount, time, until }
 }
 
 it("opens only the queues that are used, and keeps the order of stored and new messages", async () => {
@@ -73,4 +73,31 @@ it("opens the others in the background, with all their messages, and removes one
   await until(() => openCount() === count - 1)
   expect(queues.flatMap((queue, at) => (queue.counts().ready === 1 ? [] : [at]))).toEqual([5])
   expect(await shardCount()).toBe(count - 1)
+})
+
+it("the background slows down while the queues that it has opened wait for their first messages", async () => {
+  const { engine, openCount, queues, time, until } = await restarted()
+  const readsMayEnd = Effect.unsafeMakeLatch()
+  for (const id of await run(engine.list)) {
+    const shard = await run(engine.open(id, plainOptions))
+    const read = shard.read.bind(shard)
+    shard.read = (...given) => readsMayEnd.whenOpen(read(...given))
+  }
+  time.advance(100)
+  time.advance(100)
+  await until(() => openCount() > 250)
+  let ticks = 0
+  await until(() => ++ticks === 100)
+  const waitingCount = openCount()
+  expect(waitingCount).toBeLessThan(600)
+  queues.at(-1)?.whenCurrent?.(() => {})
+  await until(() => openCount() === waitingCount + 1)
+  time.advance(100)
+  await until(() => openCount() === waitingCount + 26)
+  await run(readsMayEnd.open)
+  time.advance(100)
+  await until(() => {
+    time.advance(1)
+    return openCount() === count
+  })
 })

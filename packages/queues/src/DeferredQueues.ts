@@ -17,6 +17,8 @@ import type { WritePressure } from "./WritePressure.js"
 const openedPerTurn = 25
 /** The background begins no queue while so many are in their first try, so that a client's queue does not wait behind all their reads. */
 const firstTriesMax = 250
+/** A queue that has opened reads its first messages. While the store is busy the background slows down, but consumers cannot stop it. */
+const busyPauseMs = 100
 /**
  * The background waits until no queue has been handed to it for a while, so that it does not slow the rest of the node's start. With more
  * queues it waits longer, because the wait is then a small part of the time that it needs to open them.
@@ -28,6 +30,7 @@ export interface DeferredQueuesPorts {
   readonly pressure: WritePressure
   /** Runs the effect in a fiber of its own. */
   readonly run: (effect: Effect.Effect<void>) => void
+  isStoreBusy?(): boolean
   open(tenant: string, declaration: QueueDeclaration, host: QueueHost, queueId?: string): Effect.Effect<Queue, StorageError>
   /** Forgets the messages of a queue that is deleted before it is open. */
   discard(tenant: string, name: string): Effect.Effect<void, StorageError>
@@ -180,7 +183,8 @@ export class DeferredQueues {
   private scheduleTurn(): void {
     if (this.isTurnDue || (this.wanted.size === 0 && !this.hasBackgroundWork)) return
     this.isTurnDue = true
-    this.ports.time.afterTick(() => this.takeTurn())
+    if (this.wanted.size === 0 && this.ports.isStoreBusy?.() === true) this.ports.time.after(busyPauseMs, () => this.takeTurn())
+    else this.ports.time.afterTick(() => this.takeTurn())
   }
 
   private takeTurn(): void {

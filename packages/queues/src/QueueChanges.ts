@@ -25,9 +25,9 @@ export class QueuePasses {
     return performance.now() - this.passedAtMs > (queueChanges.hasStreams ? skipMsMaxWithStreams : skipMsMax)
   }
 
-  /** A pass over about so many queues begins. */
-  begin(queueCount: number): void {
-    this.changeCount = queueChanges.count
+  /** A pass over about so many queues begins. `changeCount` is the count from before they were listed. */
+  begin(queueCount: number, changeCount = queueChanges.count): void {
+    this.changeCount = changeCount
     this.queueCount = queueCount
     this.passedAtMs = performance.now()
   }

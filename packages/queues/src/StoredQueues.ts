@@ -63,12 +63,15 @@ const passingOptions: ShardOptions = { durability: "os", cleanup: "delete" }
 
 /** While so many queues have shards and are not open, their virtual hosts do not wait for them. */
 const fewUnopenedMax = 1000
+const fewReadsMax = 250
 
 export class StoredQueues {
   private readonly found: FoundShards
   private readonly pressureByEngine = new Map<string, WritePressure>()
   private readonly lanePortsByEngine = new Map<string, ShardLanePorts>()
   private made = 0
+  private readCount = 0
+  private readonly endRead = Effect.sync(() => this.readCount--)
   private readonly ports: QueueShardsPorts
 
   private constructor(
@@ -156,6 +159,11 @@ export class StoredQueues {
     return this.found.count > fewUnopenedMax
   }
 
+  /** Whether so many queues wait for stored messages that another read would wait long. */
+  get hasManyReads(): boolean {
+    return this.readCount > fewReadsMax
+  }
+
   /** The storage of a durable queue that has stored nothing. Returns undefined if only `storageOf` can tell. */
   emptyStorageOf(tenant: string, declaration: QueueDeclaration, queueId?: string): QueueStorage | undefined {
     const engine = this.engineOf(declaration)
@@ -223,7 +231,10 @@ export class StoredQueues {
       sources: { table: this.sources, engineName },
       flushLater: (writer) => turns.addWriter(writer),
       changed: (lane) => this.journal.change(lane),
-      run,
+      run: (read) => {
+        this.readCount++
+        run(Effect.ensuring(read, this.endRead))
+      },
       after: (delayMs, task) => void turns.time.after(delayMs, task)
     }
     this.lanePortsByEngine.set(engineName, ports)

@@ -153,8 +153,8 @@ export class NodeHosts extends VirtualHosts {
     return this.groups.all().flatMap((hosts) => [...hosts.mirrors()])
   }
 
-  override forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
-    for (const hosts of this.groups.all()) hosts.forEachStoredQueue(visit)
+  override *visitStoredQueues(visit: (queue: Queue, tenant: string) => void): Generator<void> {
+    for (const hosts of this.groups.all()) yield* hosts.visitStoredQueues(visit)
   }
 
   /** Whether this node can serve a client of a virtual host that is elsewhere. A limit of connections is counted at the home. */

@@ -63,6 +63,7 @@ export class NodeQueues {
       time: turns.time,
       pressure: waiting,
       run: options.run,
+      isStoreBusy: () => stored.hasManyReads,
       open: (...given) => this.openOnce(...given),
       discard: (tenant, name) => stored.discard(tenant, name)
     })

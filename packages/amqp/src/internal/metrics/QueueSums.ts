@@ -5,7 +5,7 @@
  * the sums of the previous pass until it ends.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import { QueuePasses } from "@effectmq/queues/QueueChanges"
+import { QueuePasses, queueChanges } from "@effectmq/queues/QueueChanges"
 import { runInSteps, Steps } from "@effectmq/schemas/Ticks"
 
 type CountedQueue = Pick<Queue, "counts">
@@ -21,7 +21,7 @@ export class QueueSums {
   private isPassing = false
 
   constructor(
-    private readonly forEachQueue: (visit: (queue: CountedQueue) => void) => void,
+    private readonly visitQueues: (visit: (queue: CountedQueue) => void) => Iterable<void>,
     private readonly makeSteps: () => Pick<Steps, "isDue" | "resume"> = () => new Steps()
   ) {}
 
@@ -31,11 +31,13 @@ export class QueueSums {
   }
 
   private *pass(): Generator<void> {
-    const queues: Array<CountedQueue> = []
-    this.forEachQueue((queue) => queues.push(queue))
-    this.passes.begin(queues.length)
     this.isPassing = true
     try {
+      const queues: Array<CountedQueue> = []
+      // A queue that comes or goes while they are listed must cause another pass.
+      const changeCount = queueChanges.count
+      yield* this.visitQueues((queue) => queues.push(queue))
+      this.passes.begin(queues.length, changeCount)
       const sums = noSums()
       for (const queue of queues) {
         const { consumers, ready, unacknowledged } = queue.counts()

@@ -7,6 +7,7 @@ import { processStep } from "@effectmq/admin/ProcessLayout"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { AmqpNodeSummary } from "@effectmq/schemas/admin/AmqpCluster"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { inSteps } from "@effectmq/schemas/Ticks"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
 import type { AmqpServerService } from "../../AmqpServer.js"
@@ -145,7 +146,9 @@ export const rabbitMetrics = (sources: MetricSources, wanted: MetricsWanted): Ef
     const prefix = isDetailed ? "rabbitmq_detailed_" : "rabbitmq_"
     const metrics = queueMetrics.filter(([, family]) => !isDetailed || wanted.families.includes(family))
     const vhosts = isDetailed && wanted.vhosts !== undefined ? new Set(wanted.vhosts) : undefined
-    const queues = metrics.length === 0 ? [] : sources.server.hosts.storedQueuesWithTenants()
+    const queues: Array<{ readonly queue: Queue; readonly tenant: string }> = []
+    if (metrics.length > 0)
+      yield* inSteps(() => sources.server.hosts.visitStoredQueues((queue, tenant) => queues.push({ queue, tenant })))
     const sums = new Map(metrics.map(([name]) => [name, 0]))
     for (const [at, { queue, tenant }] of queues.entries()) {
       if (at % queuesPerTurn === queuesPerTurn - 1) yield* nextTurn

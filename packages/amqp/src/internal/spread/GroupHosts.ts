@@ -102,8 +102,8 @@ export class GroupHosts extends VirtualHosts {
     return this.mirrorsByTenant
   }
 
-  override forEachStoredQueue(visit: (queue: Queue, tenant: string) => void): void {
-    super.forEachStoredQueue(visit)
+  override *visitStoredQueues(visit: (queue: Queue, tenant: string) => void): Generator<void> {
+    yield* super.visitStoredQueues(visit)
     this.group.server.forEachKept(visit)
   }
 
