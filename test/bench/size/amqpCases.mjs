@@ -44,7 +44,8 @@ const publishEach = async (channel, count, publish) => {
   }
 }
 
-const sendToEach = (channel, count) => publishEach(channel, count, (at) => channel.sendToQueue(`q-${at}`, payload, persistent))
+const sendToEach = (channel, count, body = payload) =>
+  publishEach(channel, count, (at) => channel.sendToQueue(`q-${at}`, body, persistent))
 
 /** Declares and deletes queues while the many others exist. */
 const comeAndGo = async (run, exchange) => {
@@ -59,11 +60,11 @@ const comeAndGo = async (run, exchange) => {
   await channelStep(run, "50 durable queues come and go", (channel) => pooled(50, 1, (at) => cycle(channel, `extra-${at}`)))
 }
 
-const queues = (given) => async (run, count) => {
+const queues = (given, secondBody) => async (run, count) => {
   await run.step("import", () => defineQueues(run, count, given))
   await run.memory("declared", count)
   await channelStep(run, "first message to each", (channel) => sendToEach(channel, count))
-  await channelStep(run, "second message to each", (channel) => sendToEach(channel, count))
+  await channelStep(run, "second message to each", (channel) => sendToEach(channel, count, secondBody))
   await run.memory("filled", count)
   await run.settleAndIdle()
   await comeAndGo(run, "amq.direct")
@@ -205,6 +206,13 @@ const churn = async (run, count) => {
 export const amqpCases = {
   queues: { size: 100_000, objects: "durable queues", run: queues({}) },
   quorum: { size: 100_000, objects: "quorum queues", run: queues({ "x-queue-type": "quorum" }) },
+  // At the full size, the second messages fill a file of the write-ahead log, which causes a checkpoint.
+  queueFiles: {
+    size: 100_000,
+    objects: "queues with segment files",
+    run: queues({}, Buffer.alloc(400, "a")),
+    settings: { "storage.sharedTails": false }
+  },
   deep: { size: 10_000, objects: "queues of 300 KB", run: deep },
   bindings: { size: 1_000_000, objects: "bindings", run: bindings },
   backlog: { size: 20_000_000, objects: "messages in one queue", run: backlog },
