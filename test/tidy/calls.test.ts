@@ -77,6 +77,16 @@ describe("calls", () => {
     expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/schemas/limits/Timeouts")).toEqual([])
   })
 
+  it("no direct read of an HTTP request's body, which may never end", () => {
+    const among = product.filter(
+      (source) =>
+        source.path !== "packages/admin/src/bodyText.ts" &&
+        source.imports.some((one) => one.specifier.endsWith("/HttpServerRequest"))
+    )
+    const pattern = /\b(request|client)\.(text|json|arrayBuffer|urlParamsBody)\b|\bschemaBody\w+/g
+    expect(callsOf(among, pattern, "use bodyText of @effectmq/admin/bodyText")).toEqual([])
+  })
+
   it("no timeouts by setConfig, which works only in the first test file of a process", () => {
     expect(callsOf(sources, /\bvi\.setConfig\(/g, "give the timeout to describe, it or the hook")).toEqual([])
   })

@@ -14,19 +14,17 @@ import type { JsonLimits } from "@effectmq/schemas/limits/JsonLimits"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/AuditActor"
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
-import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import { AdminCaller } from "./AdminCaller.js"
+import { bodyText } from "./bodyText.js"
 import { firstPortionOf, type LazyFragment, responseOf } from "./internal/Portion.js"
 import { encodeList, encodeObject, type Items, parseInSlices } from "./internal/slicedJson.js"
 import { TenantQuery } from "./Queries.js"
@@ -147,10 +145,7 @@ export const body = <A, I>(
     const tooLarge = new AdminError({ status: 413, error: "BodyTooLarge", message })
     const request = yield* HttpServerRequest.HttpServerRequest
     if (Number(request.headers["content-length"] ?? 0) > bytesMax) return yield* Effect.fail(tooLarge)
-    const text = yield* Effect.mapError(
-      HttpIncomingMessage.withMaxBodySize(request.text, Option.some(FileSystem.Size(bytesMax))),
-      () => tooLarge
-    )
+    const text = yield* Effect.mapError(bodyText(request, bytesMax), () => tooLarge)
     const content = yield* Effect.mapError(
       parseInSlices(text.trim() === "" ? "{}" : text, { ...bodyLimits, valuesMax }, hasBigInts ? parseWithBigInts : JSON.parse),
       (fault) => badRequest(`the body ${fault}${fault.includes("values") ? advice : ""}`)

@@ -25,9 +25,7 @@ import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import * as FileSystem from "@effect/platform/FileSystem"
 import type * as HttpApp from "@effect/platform/HttpApp"
-import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
 import type { RouteNotFound } from "@effect/platform/HttpServerError"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
@@ -41,6 +39,7 @@ import { AdminCaller, administrator } from "./AdminCaller.js"
 import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
+import { bodyText } from "./bodyText.js"
 import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
 import { joinLongLists } from "./internal/joinLists.js"
 import { type Answered, textOf } from "./internal/longAnswers.js"
@@ -299,7 +298,7 @@ export const make = (
       const retained = standIn && (yield* ask(standIn, read))
       if (retained !== undefined) return responseOf(retained)
       if (resources.length === 0 && ofBrokers.has(resource) && others().length > 0) {
-        const body = yield* Effect.mapError(request.text, () => unavailable("the body could not be read"))
+        const body = yield* Effect.mapError(bodyText(request, bodyBytesMax), () => unavailable("the body could not be read"))
         return yield* forwarded({ ...read, body })
       }
       const isTrial = pathname === "/api/v1/acl/try/rule"
@@ -311,8 +310,7 @@ export const make = (
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const bytesMax = Option.some(FileSystem.Size(isUpload ? importBytesMax : bodyBytesMax))
-      const body = yield* Effect.mapError(HttpIncomingMessage.withMaxBodySize(request.text, bytesMax), () =>
+      const body = yield* Effect.mapError(bodyText(request, isUpload ? importBytesMax : bodyBytesMax), () =>
         isUpload ? importTooLarge(importBytesMax) : unavailable("the body could not be read")
       )
       const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }

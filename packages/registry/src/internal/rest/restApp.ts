@@ -1,13 +1,12 @@
 /**
  * Confluent's Schema Registry API as an HTTP app. `/tenants/NAME` before a path chooses the tenant.
  */
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
 import { addressOf, type Gate } from "@effectmq/admin/AdminGuard"
 import { AdminError, bodyBytesMax, bodyLimits, knownTenant, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { bodyText } from "@effectmq/admin/bodyText"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -17,7 +16,6 @@ import { actingAs, actorOf } from "@effectmq/security/AuditActor"
 import { AuditTrail } from "@effectmq/security/AuditTrail"
 import { requesterOf } from "@effectmq/security/core/Address"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { limits } from "../../limits.js"
 import { type RegistryError, refusal } from "../../RegistryError.js"
 import { decided } from "../decided.js"
@@ -65,8 +63,7 @@ const bodyOf = (request: HttpServerRequest.HttpServerRequest) =>
   Effect.gen(function* () {
     if (request.method !== "POST" && request.method !== "PUT") return {}
     if (Number(request.headers["content-length"] ?? 0) > bodyBytesMax) return yield* tooLarge
-    const limited = HttpIncomingMessage.withMaxBodySize(request.text, Option.some(FileSystem.Size(bodyBytesMax)))
-    const text = yield* Effect.mapError(limited, () => tooLarge)
+    const text = yield* Effect.mapError(bodyText(request, bodyBytesMax), () => tooLarge)
     return yield* decided(() => parsedBody(text))
   })
 

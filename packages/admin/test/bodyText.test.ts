@@ -1,0 +1,103 @@
+/** Reading a request's body always ends, whenever its client disconnects and however often it is read. */
+import { once } from "node:events"
+import { createServer, type IncomingMessage } from "node:http"
+import { type AddressInfo, connect } from "node:net"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { emptyImage } from "@effectmq/metadata/core/Image"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
+import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import { it } from "@effect/vitest"
+import { expect, onTestFinished } from "vitest"
+import { body, ok } from "../src/AdminRequest.js"
+import { type ApiApp, withErrors } from "../src/AdminServer.js"
+import { bodyText } from "../src/bodyText.js"
+import * as OtherNodes from "../src/OtherNodes.js"
+import * as WholeChanges from "../src/WholeChanges.js"
+
+const echo = Effect.map(body(Schema.Struct({ a: Schema.Number })), ok)
+const router = HttpRouter.empty.pipe(HttpRouter.post("/things", echo), HttpRouter.prefixAll("/api/v1"))
+
+/** The API of a node that serves no protocol and knows a broker. No request gets as far as that broker. */
+const withoutProtocols = (app: ApiApp) =>
+  Effect.gen(function* () {
+    const broker = { nodeId: 2, version: "0.8.4", roles: ["broker"], rpcAddress: "127.0.0.1:0" }
+    const image = { ...emptyImage, nodesById: emptyImage.nodesById.set("2", broker as never) }
+    const transport = SocketNodeTransport.layer({
+      nodeId: 1,
+      secret: "the secret of this test",
+      listen: { host: "127.0.0.1", port: 0 }
+    })
+    return yield* OtherNodes.make(app, [], {}).pipe(
+      Effect.provide(yield* Layer.build(Layer.provide(transport, PrometheusMeters.layerMemory))),
+      Effect.provideService(Metadata, { image: () => image } as MetadataService)
+    )
+  })
+
+type Disconnect = "before the read" | "during the read" | "never"
+
+/** Posts to `app` over a socket, and returns the status with which the handler ends. */
+const statusOf = (app: ApiApp, resource: string, disconnect: Disconnect) =>
+  Effect.promise(async () => {
+    const mayRead = Effect.unsafeMakeLatch(disconnect !== "before the read")
+    let status: number | undefined
+    const observed = Effect.tap(mayRead.whenOpen(withErrors(app)), (response) => {
+      status = response.status
+    })
+    const server = createServer(Effect.runSync(NodeHttpServer.makeHandler(observed))).listen(0, "127.0.0.1")
+    onTestFinished(() => void server.close())
+    await once(server, "listening")
+    const client = connect((server.address() as AddressInfo).port, "127.0.0.1")
+    onTestFinished(() => void client.destroy())
+    const sent = disconnect === "during the read" ? '{"a"' : '{"a":1}'
+    client.write(`POST /api/v1/${resource} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 7\r\n\r\n${sent}`)
+    const [request] = (await once(server, "request")) as [IncomingMessage]
+    if (disconnect === "during the read") await expect.poll(() => request.readableDidRead).toBe(true)
+    if (disconnect !== "never") {
+      client.destroy()
+      await new Promise((resolve) => request.once("close", resolve))
+    }
+    mayRead.unsafeOpen()
+    await expect.poll(() => status).toBeDefined()
+    return status
+  })
+
+for (const disconnect of ["before the read", "during the read"] as const) {
+  it.scopedLive(`ends a change whose client disconnects ${disconnect}`, () =>
+    Effect.gen(function* () {
+      const whole = yield* WholeChanges.make
+      expect(yield* statusOf(whole(router), "things", disconnect)).toBe(413)
+    })
+  )
+
+  for (const resource of ["records", "things"]) {
+    it.scopedLive(`ends a request for a broker's ${resource} whose client disconnects ${disconnect}`, () =>
+      Effect.gen(function* () {
+        expect(yield* statusOf(yield* withoutProtocols(router), resource, disconnect)).toBe(503)
+      })
+    )
+  }
+}
+
+it.scopedLive("gives a route the body that was already read for forwarding", () =>
+  Effect.gen(function* () {
+    expect(yield* statusOf(yield* withoutProtocols(router), "things", "never")).toBe(200)
+  })
+)
+
+it.live("fails for a body above the limit", () =>
+  Effect.gen(function* () {
+    const limitedTo = (bytesMax: number) =>
+      Effect.flatMap(HttpServerRequest, (request) => bodyText(request, bytesMax)).pipe(
+        Effect.match({ onSuccess: ok, onFailure: () => HttpServerResponse.empty({ status: 413 }) })
+      )
+    expect(yield* statusOf(limitedTo(7), "things", "never")).toBe(200)
+    expect(yield* statusOf(limitedTo(6), "things", "never")).toBe(413)
+  })
+)
