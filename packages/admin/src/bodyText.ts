@@ -25,8 +25,16 @@ export const bodyText = (request: HttpServerRequest, bytesMax: number): Effect.E
     // The request of a view or of another node has its body in memory.
     if (!(source instanceof Readable)) return request.text
     if (source.readableAborted) return Effect.fail(new RequestError({ request, reason: "Transport", cause: source.errored }))
+    const isFirst = !readsBySource.has(source)
     // The platform caches the result of this effect.
     const read = readsBySource.get(source) ?? request.text
     readsBySource.set(source, read)
-    return HttpIncomingMessage.withMaxBodySize(read, Option.some(bytesMax))
+    const limited = HttpIncomingMessage.withMaxBodySize(read, Option.some(bytesMax))
+    if (isFirst) return limited
+    // The first call may have had a higher limit.
+    return Effect.filterOrFail(
+      limited,
+      (text) => Buffer.byteLength(text) <= bytesMax,
+      () => new RequestError({ request, reason: "Decode" })
+    )
   }).pipe(withoutYielding)

@@ -99,5 +99,6 @@ it.live("fails for a body above the limit", () =>
       )
     expect(yield* statusOf(limitedTo(7), "things", "never")).toBe(200)
     expect(yield* statusOf(limitedTo(6), "things", "never")).toBe(413)
+    expect(yield* statusOf(Effect.zipRight(limitedTo(7), limitedTo(6)), "things", "never")).toBe(413)
   })
 )
