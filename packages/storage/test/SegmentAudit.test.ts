@@ -59,6 +59,24 @@ it.each([
   await expect(restart(disk, { segmentsCheckedAtStartMax })).rejects.toThrow(`${first} is missing`)
 })
 
+it.each(["os", "fsync"] as const)(
+  "a missing segment that the log refers to stops the start, and cuts nothing: %s",
+  async (durability) => {
+    const killed = await diskWith(["a"])
+    const before = await restart(killed)
+    for (const topic of ["a", "b"])
+      await append(await before.open(topic, { ...plainOptions, durability }), [{ key: "k", value: large }])
+    killed.crash()
+    const disk = killed.restarted("kept")
+    const whole = disk.content(first)
+    disk.replace(first, undefined)
+    await expect(restart(disk)).rejects.toThrow(`${first} is missing`)
+    disk.replace(first, whole)
+    const { values } = await restart(disk)
+    expect([await values("a"), await values("b")]).toEqual([[large, large], [large]])
+  }
+)
+
 it("the engine finds a missing segment and removes a leftover file by itself", async () => {
   const disk = await diskWith(["a"])
   disk.replace(first, undefined)

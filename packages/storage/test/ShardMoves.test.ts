@@ -97,6 +97,20 @@ it("refuses a topic of which a part lies in an engine that is not here", async (
   expect(await readAll(await openIn(ShardEngines.make([old, next]), "next", moved))).toHaveLength(1)
 })
 
+it.each([false, true])("keeps the source of a finished move only if the copy has lost a segment: %s", async (isLost) => {
+  const options = { ...plainOptions, cleanup: "compact", formerEngines: ["old"] } as const
+  const disk = new SimulatedDisk(seeded(1))
+  const [old, before] = [await memory("old"), await start(fileLayer(disk))]
+  for (const engine of [old, before.engine])
+    await append(await Effect.runPromise(engine.open(idOf("a"), options)), [{ key: "k", value: "v" }])
+  await Effect.runPromise(before.engine.clean)
+  await before.close()
+  for (const path of disk.paths()) if (isLost && path.endsWith(".log")) disk.replace(path, undefined)
+  const file = await started(fileLayer(disk, { segmentsCheckedAtStartMax: 0 }))
+  await openIn(ShardEngines.make([old, file]), "file", options)
+  expect(await topicsIn(old)).toEqual(isLost ? ["a"] : [])
+})
+
 it("goes on with what was copied where a stop has ended a move out of memory", async () => {
   const [emptied, next] = [await memory("memory"), await memory("next")]
   await Effect.runPromise(next.open(markerOf(idOf("a")), plainOptions))

@@ -210,8 +210,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
   await disk.syncDirectory(segmentsDirectory)
   await disk.syncDirectory(options.directory)
   const auditsNow = log.audit.segmentCount <= options.segmentsCheckedAtStartMax
-  const damage = await log.audit.checkSizes(auditsNow ? "all" : "state")
-  if (damage !== undefined && !options.toleratesDamagedSegments) throw damage
+  await log.audit.requireSizes(auditsNow ? "all" : "state")
   if (catalog.tails !== undefined) await log.carried.load(catalog.tails)
   const lastSequence = catalog.walSequence + sequence.length - 1
   const replay = new Replay(log, catalog, lastSequence)

@@ -19,6 +19,7 @@ import { corrupt, isNoSpace } from "./StorageFailure.js"
 
 export interface AuditedLog {
   readonly disk: DiskService
+  readonly options: { readonly toleratesDamagedSegments: boolean }
   readonly handles: FileHandles
   readonly tables: SegmentTables
   readonly segmentsDirectory: string
@@ -88,17 +89,21 @@ export class SegmentAudit {
     }
   }
 
-  /** Checks the segments that are still unchecked, and returns the first damage that any check has found. */
-  async checkSizes(which: "all" | "state"): Promise<Error | undefined> {
+  /** Checks the segments that are still unchecked. Unless the log tolerates damage, it rejects with the first that any check has found. */
+  async requireSizes(which: "all" | "state"): Promise<void> {
+    await this.#checkSizes(which)
+    if (this.#firstDamage !== undefined && !this.log.options.toleratesDamagedSegments) throw this.#firstDamage
+  }
+
+  async #checkSizes(which: "all" | "state"): Promise<void> {
     const steps = new Steps()
     for (const segments of which === "all" ? this.#segmentsByShard.values() : this.#stateSegments) {
       for (const segment of segments) {
         if (steps.isDue()) await steps.pause()
-        if (this.log.wal.error?.reason === "closed") return this.#firstDamage
+        if (this.log.wal.error?.reason === "closed") return
         if (segment.isUnchecked && !segment.dropped) this.#check(segment)
       }
     }
-    return this.#firstDamage
   }
 
   /** Does all that remains. If it rejects while `isPending`, it can be called again. */
@@ -109,7 +114,7 @@ export class SegmentAudit {
   }
 
   async #finish(): Promise<void> {
-    await this.checkSizes("all")
+    await this.#checkSizes("all")
     if (!this.isPending) return
     const { disk, segmentsDirectory } = this.log
     const names = await (disk.listLater?.(segmentsDirectory) ?? disk.list(segmentsDirectory))

@@ -141,7 +141,10 @@ export class SegmentTables {
       .use(path, "read", (file) => readFully(this.disk, file, bytes, position))
       .catch((error) => {
         if (!(error instanceof DiskError) || error.code === "ENOSPC") throw error
-        throw this.noteDamage(segment, error.code === "ENOENT" ? corrupt(`${path} is missing`) : error)
+        throw this.noteDamage(
+          segment,
+          error.code === "ENOENT" ? corrupt(`${path} is missing; it had ${segment.sizeBytes} bytes`) : error
+        )
       })
     if (got < count)
       throw this.noteDamage(segment, corrupt(`${path} ends at ${position + got}, before the ${segment.sizeBytes} bytes it had`))

@@ -105,10 +105,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
           return shard === undefined ? [] : [{ id: shard.id, message }]
         }),
       finishStartChecks: Effect.tryPromise({
-        try: async () => {
-          const damage = await log.audit.checkSizes("all")
-          if (damage !== undefined && !log.options.toleratesDamagedSegments) throw damage
-        },
+        try: () => log.audit.requireSizes("all"),
         catch: (cause) => toStorageError(`opening ${log.options.directory}`, cause)
       }),
       repair: (id, copy) =>

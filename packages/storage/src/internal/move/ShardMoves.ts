@@ -222,8 +222,11 @@ export class ShardMoves {
         isHere && !isPart && (yield* hasAllOf(yield* engine.open(id, options), yield* older.open(id, options), options))
       // What was copied may be of a topic that had the name before, unless the marker says whose it is.
       if (isHere && !isWhole && !isPart) yield* this.forget(engine, id)
-      for (const one of holders) if (isWhole || one !== older) yield* this.forget(one, id)
-      return isWhole ? engine : older
+      const home = isWhole ? engine : older
+      const others = holders.filter((one) => one !== home)
+      if (others.length > 0 && (yield* isDamagedIn(home, id))) return home
+      for (const one of others) yield* this.forget(one, id)
+      return home
     })
   }
 
@@ -372,6 +375,13 @@ const isSameAt = (one: Shard, other: Shard, offset: number): Effect.Effect<boole
     Effect.catchTag("OffsetOutOfRange", () => Effect.succeed(true))
   )
 }
+
+/** An engine may not have looked at its files since its start. Another copy of a damaged shard may be the only sound one. */
+const isDamagedIn = (engine: ShardEngineService, id: ShardId): Effect.Effect<boolean> =>
+  Effect.map(
+    Effect.ignore(engine.finishStartChecks ?? Effect.void),
+    () => engine.damage?.().some((one) => shardIdToString(one.id) === shardIdToString(id)) === true
+  )
 
 /** Whether a shard that was copied once is the copy of the other one, and not what a topic of the same name had before. */
 const hasAllOf = (copy: Shard, source: Shard, { cleanup }: ShardOptions): Effect.Effect<boolean, StorageError> => {
