@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { inTurnWithRoom, turnMsMax } from "./internal/inTurnWithRoom.js"
 
+export { SpareTime } from "./internal/SpareTime.js"
 export { inTurnWithRoom }
 
 /** A timer may fire slightly before its tick, and must not then fire again for the same tick. */

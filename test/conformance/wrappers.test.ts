@@ -42,6 +42,7 @@ const engineMembers: Record<OptionalKey<ShardEngineService>, unknown> = {
   batchBytesMax: 4096,
   damage: uncalled,
   definitions: {},
+  finishStartChecks: Effect.void,
   hasTier: true,
   isShared: false,
   keys: {},

@@ -5,7 +5,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import * as IdlePartitions from "../src/internal/IdlePartitions.js"
 
 const hourMs = 3_600_000
@@ -44,4 +44,20 @@ it("partitions are opened together, so that their forks can share a sync", () =>
     const engines = ShardEngines.make([{ ...(yield* MemoryEngine.make()), list: Effect.succeed(ids), open }])
     yield* Effect.provideService(Layer.build(IdlePartitions.layer(1)), ShardEngines.ShardEngines, engines)
     yield* Effect.promise(() => expect.poll(() => openingCount, { timeout: 20_000 }).toBe(8))
+  }).pipe(Effect.scoped, Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
+
+it("a busy process rests longer between the later partitions, and still opens all", () =>
+  Effect.gen(function* () {
+    const topic = { tenant: "default", name: "idle", engine: "memory" }
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic })
+    const load = vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 0, active: 1, utilization: 1 })
+    onTestFinished(() => load.mockRestore())
+    const memory = yield* MemoryEngine.make()
+    const open = vi.fn(memory.open)
+    const engine = { ...memory, list: Effect.succeed(Array(1025).fill({ tenant: "default", topic: "idle", partition: 0 })), open }
+    const engines = { ...ShardEngines.make([engine]), all: [engine] }
+    yield* Effect.provideService(Layer.build(IdlePartitions.layer(1)), ShardEngines.ShardEngines, engines)
+    yield* Effect.promise(() => expect.poll(() => open.mock.calls.length, { timeout: 20_000 }).toBe(1025))
+    // Each rest ends with one comparison of two readings.
+    expect(load.mock.calls.filter((readings) => readings.length === 2).length).toBeGreaterThanOrEqual(10)
   }).pipe(Effect.scoped, Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))

@@ -6,9 +6,10 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { asStorageError, Writes } from "../src/internal/calls.js"
 import { isEntryLog, JournalStore } from "../src/internal/JournalStore.js"
+import { makeCatalogReader } from "../src/internal/makeCatalogReader.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-journal-1.txt", import.meta.url), "utf8")
 
@@ -35,4 +36,22 @@ it("refuses an unreadable checkpoint without calling it damage, for which a repl
     reason: "io",
     message: expect.stringContaining("the field offset is missing or invalid")
   })
+})
+
+it("parses equal options of the catalog once, and reads every value as JSON does", () => {
+  const [short, long] = [1, 2].map((retentionMs) => ({ durability: "fsync", cleanup: "delete", retentionMs }))
+  const values = [0, 7, 2 ** 40].flatMap((born) => [short, long].map((options) => ({ born, options })))
+  const parse = vi.spyOn(JSON, "parse")
+  onTestFinished(() => parse.mockRestore())
+  const read = makeCatalogReader()
+  expect(values.map((value) => read(JSON.stringify(value)))).toEqual(values)
+  expect(parse).toHaveBeenCalledTimes(2)
+  for (const value of [
+    { born: -1, options: short },
+    { born: 1.5, options: short },
+    { options: long, born: 3 }
+  ])
+    expect(read(JSON.stringify(value))).toEqual(value)
+  for (const start of ['{"born":07,', '{"born":"7",', "{", ""])
+    expect(() => read(`${start}"options":${JSON.stringify(short)}}`)).toThrow(SyntaxError)
 })

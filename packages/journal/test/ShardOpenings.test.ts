@@ -4,12 +4,13 @@
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
-import type { ShardOptions } from "@effectmq/storage/Shard"
+import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { batchOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
+import { ShardOpenings } from "../src/internal/ShardOpenings.js"
 import { journalTopic, Replica } from "../src/Replica.js"
 
 const shardCount = 100
@@ -112,4 +113,24 @@ it("keeps the records of a shard that was opening when the journal was dissolved
   await run(latch.open)
   await Promise.all([opening, dissolving])
   expect((await run(engine.open({ tenant: "t", topic: "orders", partition: last }, options))).endOffset()).toBe(1)
+})
+
+it.each([
+  { count: 2000, utilization: 0.5, openedCount: 320 },
+  { count: 2000, utilization: 1, openedCount: 32 },
+  { count: 1000, utilization: 1, openedCount: 320 }
+])("ten rounds open $openedCount of $count shards at a load of $utilization", async ({ count, openedCount, utilization }) => {
+  const load = vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 0, active: 0, utilization })
+  onTestFinished(() => load.mockRestore())
+  const opened = vi.fn()
+  const openings = new ShardOpenings({
+    held: new Map(),
+    run,
+    optionsVersion: () => 0,
+    open: () => Effect.succeed({} as Shard),
+    opened
+  })
+  for (let partition = 0; partition < count; partition++) openings.add(keyOf(partition), { born: 0, options })
+  for (let round = 0; round < 10; round++) await openings.openSome()
+  expect(opened).toHaveBeenCalledTimes(openedCount)
 })

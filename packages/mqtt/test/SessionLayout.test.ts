@@ -12,7 +12,7 @@ const haveSameLayout = new Function("one", "other", "return %HaveSameMap(one, ot
 setFlagsFromString("--no-allow-natives-syntax")
 
 it("a session keeps its layout when it gets its times", async () => {
-  const { context } = (await MqttWorld.make()).tenant.registry
+  const context = (await MqttWorld.make()).tenant.registry["context"]
   // A subclass has layouts of its own, which the sessions of other tests have not changed.
   class Unused extends Session {}
   const make = () => new Unused({ clientId: "a", version: 5, incarnation: 1, createdAtMs: 0, durable: true }, context)

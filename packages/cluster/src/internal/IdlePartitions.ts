@@ -4,7 +4,7 @@
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
  * The pass at the start runs slowly in the background. Clients open the partitions that they use themselves, and never wait for it.
  */
-import { forEachInSteps, makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, makePause, SpareTime, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"
@@ -51,8 +51,10 @@ class IdlePartitions {
         const ids: Array<ShardId> = []
         yield* visitInSteps(yield* this.engine.list, (id) => this.topicOf(id) !== undefined && ids.push(id))
         yield* this.open(ids.slice(0, promptPartitions))
+        const spareTime = new SpareTime()
         for (let at = promptPartitions; at < ids.length; at += partitionsAtOnce) {
-          yield* Effect.sleep(restMs)
+          do yield* Effect.sleep(restMs)
+          while (!spareTime.allowsStep())
           yield* this.open(ids.slice(at, at + partitionsAtOnce))
         }
       })

@@ -8,7 +8,7 @@
  */
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
-import { Catalogued, Checkpoint } from "@effectmq/schemas/journal/JournalState"
+import { type Catalogued, Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -22,7 +22,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { TailEntry } from "../core/EntryTail.js"
 import { type Run, toJson, Writes } from "./calls.js"
-import { sharedOptions } from "./sharedOptions.js"
+import { makeCatalogReader } from "./makeCatalogReader.js"
 
 export const journalTopic = "__effectmq-journal"
 
@@ -84,9 +84,9 @@ export class JournalStore {
     values.delete(checkpointKey)
     const catalog = new Map<string, Catalogued>()
     const steps = new Steps()
+    const read = makeCatalogReader()
     for (const [key, value] of values) {
-      const { born, options } = parseChecked(Catalogued, value)
-      catalog.set(key, { born, options: sharedOptions(options) })
+      catalog.set(key, read(value.toString()))
       if (steps.isDue()) await steps.pause()
     }
     return { checkpoint: checkpoint && parseChecked(Checkpoint, checkpoint), catalog }

@@ -5,7 +5,7 @@
  * Invariant: a shard is opened before it is changed or removed, so an opening never undoes such a change.
  */
 import type { Catalogued } from "@effectmq/schemas/journal/JournalState"
-import { inTurnWithRoom, Steps } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom, SpareTime, Steps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -31,6 +31,8 @@ export interface OpeningHost {
 
 const shardsPerStep = 32
 const restMs = 25
+/** So few shards are opened however busy the process is. */
+const promptShardsMax = 1024
 
 /** The rests of a node's replicas often end together, so their next steps share the limit for long work. */
 const rest = (): Promise<void> => new Promise((resolve) => setTimeout(() => inTurnWithRoom(resolve), restMs))
@@ -41,6 +43,7 @@ export class ShardOpenings {
   private unopenedCount = 0
   private readonly openingsByKey = new Map<string, Promise<void>>()
   private background: Iterator<string> | undefined
+  private readonly spareTime = new SpareTime()
 
   constructor(private readonly host: OpeningHost) {}
 
@@ -82,6 +85,7 @@ export class ShardOpenings {
   /** Opens a few shards and then rests. Returns undefined if all are open. */
   openSome(): Promise<void> | undefined {
     if (!this.hasUnopened) return undefined
+    if (this.unopenedCount > promptShardsMax && !this.spareTime.allowsStep()) return rest()
     const step = this.nextUnopened((this.background ??= this.host.held.keys()))
     // The shards of a step that has failed are found by the next pass.
     if (step.length < shardsPerStep) this.background = undefined

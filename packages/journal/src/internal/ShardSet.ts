@@ -11,7 +11,7 @@ import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/j
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
-import { forEachInSteps, nextTurn, SharedSteps, Steps, slicesOf } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurn, SharedSteps, Steps, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/denseBatches"
 import { setDestination } from "@effectmq/storage/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/FrameMemory"
@@ -139,10 +139,12 @@ export class ShardSet {
     const missing: Array<string> = []
     for (const engine of this.engines) {
       if (engine.name === this.storeEngine || engine.sync === undefined) continue
-      const named = [...catalog].filter(([key, { born }]) => born <= applied && placeOf(key).engine === engine.name)
+      const prefix = `${engine.name}/`
+      const named: Array<string> = []
+      await this.run(visitInSteps(catalog, ([key, { born }]) => born <= applied && key.startsWith(prefix) && named.push(key)))
       if (named.length === 0) continue
       const stored = new Set((await this.run(engine.list)).map((id) => keyOf(engine.name, id)))
-      for (const [key] of named) if (!stored.has(key)) missing.push(key)
+      for (const key of named) if (!stored.has(key)) missing.push(key)
     }
     return missing
   }

@@ -29,6 +29,7 @@ export const real = {
   Date: globalThis.Date,
   now: Date.now,
   performanceNow: performance.now,
+  eventLoopUtilization: performance.eventLoopUtilization,
   random: Math.random,
   hrtime: process.hrtime.bigint,
   hrtimeTuple: process.hrtime,
@@ -179,7 +180,7 @@ export const isReplaced = (): boolean => globalThis.setImmediate !== real.setImm
 /** Answers how to give everything back. */
 export const replace = (running: () => Running): (() => void) => {
   if (isReplaced()) throw new Error("another simulation has taken the host's place already")
-  const { now, performanceNow, random, hrtime, hrtimeTuple, uptime, ...globals } = real
+  const { now, performanceNow, eventLoopUtilization, random, hrtime, hrtimeTuple, uptime, ...globals } = real
   const services = DefaultServices.liveServices.unsafeMap
   const realRandom: unknown = services.get(Random.Random.key)
   installed = running
@@ -189,6 +190,8 @@ export const replace = (running: () => Running): (() => void) => {
   randomFunctions.simulated = cryptoOf(running)
   real.Date.now = () => Math.floor(running().wallMs())
   performance.now = () => running().uptimeMs()
+  // The load of the host must not decide when background work runs.
+  performance.eventLoopUtilization = () => ({ idle: 0, active: 0, utilization: 0 })
   Math.random = () => running().random()
   process.hrtime = hrtimeOf(running)
   hrtimeTuple.bigint = process.hrtime.bigint
@@ -208,6 +211,7 @@ export const replace = (running: () => Running): (() => void) => {
     randomFunctions.simulated = undefined
     Date.now = now
     performance.now = performanceNow
+    performance.eventLoopUtilization = eventLoopUtilization
     Math.random = random
     process.hrtime = Object.assign(hrtimeTuple, { bigint: hrtime })
     process.uptime = uptime
