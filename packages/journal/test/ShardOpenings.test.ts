@@ -118,19 +118,24 @@ it("keeps the records of a shard that was opening when the journal was dissolved
 it.each([
   { count: 2000, utilization: 0.5, openedCount: 320 },
   { count: 2000, utilization: 1, openedCount: 32 },
+  { count: 2000, utilization: 1, openedCount: 320, roomBytes: 0 },
   { count: 1000, utilization: 1, openedCount: 320 }
-])("ten rounds open $openedCount of $count shards at a load of $utilization", async ({ count, openedCount, utilization }) => {
-  const load = vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 0, active: 0, utilization })
-  onTestFinished(() => load.mockRestore())
-  const opened = vi.fn()
-  const openings = new ShardOpenings({
-    held: new Map(),
-    run,
-    optionsVersion: () => 0,
-    open: () => Effect.succeed({} as Shard),
-    opened
-  })
-  for (let partition = 0; partition < count; partition++) openings.add(keyOf(partition), { born: 0, options })
-  for (let round = 0; round < 10; round++) await openings.openSome()
-  expect(opened).toHaveBeenCalledTimes(openedCount)
-})
+])(
+  "ten rounds open $openedCount of $count shards at a load of $utilization",
+  async ({ count, openedCount, roomBytes, utilization }) => {
+    const load = vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 0, active: 0, utilization })
+    onTestFinished(() => load.mockRestore())
+    const opened = vi.fn()
+    const openings = new ShardOpenings({
+      held: new Map(),
+      run,
+      optionsVersion: () => 0,
+      roomBytes: () => roomBytes,
+      open: () => Effect.succeed({} as Shard),
+      opened
+    })
+    for (let partition = 0; partition < count; partition++) openings.add(keyOf(partition), { born: 0, options })
+    for (let round = 0; round < 10; round++) await openings.openSome()
+    expect(opened).toHaveBeenCalledTimes(openedCount)
+  }
+)

@@ -107,7 +107,8 @@ it.each([false, true])("keeps the source of a finished move only if the copy has
   await before.close()
   for (const path of disk.paths()) if (isLost && path.endsWith(".log")) disk.replace(path, undefined)
   const file = await started(fileLayer(disk, { segmentsCheckedAtStartMax: 0 }))
-  await openIn(ShardEngines.make([old, file]), "file", options)
+  const opening = openIn(ShardEngines.make([old, file]), "file", options)
+  await (isLost ? expect(opening).rejects.toThrow("is missing") : opening)
   expect(await topicsIn(old)).toEqual(isLost ? ["a"] : [])
 })
 

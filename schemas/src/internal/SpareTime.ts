@@ -6,16 +6,18 @@ import { performance } from "node:perf_hooks"
 
 const busyUtilization = 0.8
 const restsMax = 10
+const ampleRoomBytesMin = 64 * 1024 * 1024
 
 export class SpareTime {
   private last = performance.eventLoopUtilization()
   private restCount = 0
 
-  allowsStep(): boolean {
+  /** A job that leads to retention passes the room on its disk. It does not give way while that is short. */
+  allowsStep(roomBytes = Number.POSITIVE_INFINITY): boolean {
     const now = performance.eventLoopUtilization()
     const { utilization } = performance.eventLoopUtilization(now, this.last)
     this.last = now
-    if (utilization > busyUtilization && ++this.restCount < restsMax) return false
+    if (utilization > busyUtilization && roomBytes >= ampleRoomBytesMin && ++this.restCount < restsMax) return false
     this.restCount = 0
     return true
   }

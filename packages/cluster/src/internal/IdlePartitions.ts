@@ -54,7 +54,7 @@ class IdlePartitions {
         const spareTime = new SpareTime()
         for (let at = promptPartitions; at < ids.length; at += partitionsAtOnce) {
           do yield* Effect.sleep(restMs)
-          while (!spareTime.allowsStep())
+          while (!spareTime.allowsStep(this.engine.space?.roomBytes()))
           yield* this.open(ids.slice(at, at + partitionsAtOnce))
         }
       })

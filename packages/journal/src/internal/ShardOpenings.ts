@@ -27,11 +27,12 @@ export interface OpeningHost {
   optionsVersion(): unknown
   open(key: string, held: HeldShard): Effect.Effect<Shard, StorageError>
   opened(key: string): void
+  roomBytes(): number | undefined
 }
 
 const shardsPerStep = 32
 const restMs = 25
-/** So few shards are opened however busy the process is. */
+/** The last shards are opened at the usual speed even in a busy process, so a small group never gives way. */
 const promptShardsMax = 1024
 
 /** The rests of a node's replicas often end together, so their next steps share the limit for long work. */
@@ -44,6 +45,7 @@ export class ShardOpenings {
   private readonly openingsByKey = new Map<string, Promise<void>>()
   private background: Iterator<string> | undefined
   private readonly spareTime = new SpareTime()
+  private hasStepFailed = false
 
   constructor(private readonly host: OpeningHost) {}
 
@@ -85,11 +87,17 @@ export class ShardOpenings {
   /** Opens a few shards and then rests. Returns undefined if all are open. */
   openSome(): Promise<void> | undefined {
     if (!this.hasUnopened) return undefined
-    if (this.unopenedCount > promptShardsMax && !this.spareTime.allowsStep()) return rest()
+    // A rest counts as a successful round, which would hide the replica's fault.
+    const mayGiveWay = this.unopenedCount > promptShardsMax && !this.hasStepFailed
+    if (mayGiveWay && !this.spareTime.allowsStep(this.host.roomBytes())) return rest()
     const step = this.nextUnopened((this.background ??= this.host.held.keys()))
     // The shards of a step that has failed are found by the next pass.
     if (step.length < shardsPerStep) this.background = undefined
-    return this.openEach(step).then(() => (this.hasUnopened ? rest() : undefined))
+    this.hasStepFailed = true
+    return this.openEach(step).then(() => {
+      this.hasStepFailed = false
+      return this.hasUnopened ? rest() : undefined
+    })
   }
 
   private nextUnopened(keys: Iterator<string>): ReadonlyArray<string> {

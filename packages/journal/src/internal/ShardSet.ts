@@ -83,6 +83,7 @@ export class ShardSet {
       run,
       optionsVersion: () => this.commonOptions,
       open: (key, { options }) => this.opening(key, options),
+      roomBytes: () => engines.find(({ name }) => name === storeEngine)?.space?.roomBytes(),
       opened: (key) => this.primary.opened(key)
     })
   }

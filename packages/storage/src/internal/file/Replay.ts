@@ -161,7 +161,7 @@ export class Replay {
       .use(path, "read", (file) => readFully(disk, file, batch, position))
       .catch((error) => (error instanceof DiskError && error.code === "ENOENT" ? 0 : Promise.reject(error)))
     if (count < batch.length || !isReferenced(reference, batch)) {
-      // A file that was deleted or truncated must not be taken for a power loss, because putting it back would not undo the cut.
+      // A deleted or truncated segment of the catalog must not be taken for a power loss, because putting it back would not undo the cut.
       if (this.#missing.length === 0) await this.log.audit.requireSizes("all")
       this.#missing.push({ path, reference, sequence: part.sequence, position: frame.start })
       return false

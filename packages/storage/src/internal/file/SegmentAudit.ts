@@ -42,6 +42,7 @@ export class SegmentAudit {
   #stateSegments: Array<ReadonlyArray<Segment>> = []
   /** The names of other files that must stay. It is undefined unless leftovers wait for their removal. */
   #keptNames: Set<string> | undefined
+  #areAllChecked = false
   #firstDamage: Error | undefined
   #finishing: Promise<void> | undefined
 
@@ -96,6 +97,7 @@ export class SegmentAudit {
   }
 
   async #checkSizes(which: "all" | "state"): Promise<void> {
+    if (this.#areAllChecked) return
     const steps = new Steps()
     for (const segments of which === "all" ? this.#segmentsByShard.values() : this.#stateSegments) {
       for (const segment of segments) {
@@ -104,6 +106,7 @@ export class SegmentAudit {
         if (segment.isUnchecked && !segment.dropped) this.#check(segment)
       }
     }
+    if (which === "all") this.#areAllChecked = true
   }
 
   /** Does all that remains. If it rejects while `isPending`, it can be called again. */

@@ -220,11 +220,11 @@ export class ShardMoves {
       const isHere = here.has(id)
       const isWhole =
         isHere && !isPart && (yield* hasAllOf(yield* engine.open(id, options), yield* older.open(id, options), options))
-      // What was copied may be of a topic that had the name before, unless the marker says whose it is.
-      if (isHere && !isWhole && !isPart) yield* this.forget(engine, id)
       const home = isWhole ? engine : older
       const others = holders.filter((one) => one !== home)
-      if (others.length > 0 && (yield* isDamagedIn(home, id))) return home
+      // What was copied may be of a topic that had the name before, unless the marker says whose it is.
+      if (isHere && !isWhole && !isPart) others.unshift(engine)
+      if (others.length > 0) yield* requireUndamaged(home, id)
       for (const one of others) yield* this.forget(one, id)
       return home
     })
@@ -376,12 +376,21 @@ const isSameAt = (one: Shard, other: Shard, offset: number): Effect.Effect<boole
   )
 }
 
-/** An engine may not have looked at its files since its start. Another copy of a damaged shard may be the only sound one. */
-const isDamagedIn = (engine: ShardEngineService, id: ShardId): Effect.Effect<boolean> =>
-  Effect.map(
-    Effect.ignore(engine.finishStartChecks ?? Effect.void),
-    () => engine.damage?.().some((one) => shardIdToString(one.id) === shardIdToString(id)) === true
-  )
+/**
+ * Another copy of a damaged shard may be the only sound one, and the engine may not have looked at its files since its start. The shard stays
+ * closed until it is repaired, because the other copy would otherwise become stale.
+ */
+const requireUndamaged = (engine: ShardEngineService, id: ShardId): Effect.Effect<void, StorageError> =>
+  Effect.gen(function* () {
+    // The checks also fail for the damage of other shards.
+    yield* Effect.catchIf(
+      engine.finishStartChecks ?? Effect.void,
+      ({ reason }) => reason === "corrupt",
+      () => Effect.void
+    )
+    const damage = engine.damage?.().find((one) => shardIdToString(one.id) === shardIdToString(id))
+    if (damage !== undefined) return yield* definiteError({ reason: "corrupt", message: damage.message })
+  })
 
 /** Whether a shard that was copied once is the copy of the other one, and not what a topic of the same name had before. */
 const hasAllOf = (copy: Shard, source: Shard, { cleanup }: ShardOptions): Effect.Effect<boolean, StorageError> => {
