@@ -8,7 +8,7 @@
 import type { Time } from "./Time.js"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import { replayShard } from "@effectmq/storage/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 
@@ -35,8 +35,10 @@ const beyondAllOffsets = 2 ** 50
 const retryMs = 1000
 const batchBytesMax = 512 * 1024
 const lanesPerTickMax = 200
+const recordsPerPutMax = 2000
 
-type Records = ReadonlyArray<readonly [key: string, value: Buffer | undefined]>
+type KeyedValue = readonly [key: string, value: Buffer | undefined]
+type Records = Iterable<KeyedValue>
 
 interface Restored {
   head: LaneHead | undefined
@@ -165,11 +167,21 @@ export class SettledJournal {
     if (!this.hasBegun) return
     const isDurable = yield* Effect.async<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
     if (!isDurable || this.isPartial) return
-    const unopened = [...(this.hasCrashed ? this.restoredByShard : [])].flatMap(([name, { head }]) =>
-      head === undefined ? [] : [[headKey(name), encodeHead({ ...head, givenOut: beyondAllOffsets })] as const]
-    )
-    yield* this.put([...unopened, [runningKey, undefined]])
+    yield* this.putInSteps(this.closingRecords())
   })
+
+  /**
+   * The lanes that were not opened since a crash must still count as given out. The mark of a crash is removed last, so that it stays if
+   * the close is cut short.
+   */
+  private *closingRecords(): Generator<KeyedValue> {
+    for (const [name, { head }] of this.hasCrashed ? this.restoredByShard : []) {
+      if (head !== undefined && head.givenOut !== beyondAllOffsets)
+        yield [headKey(name), encodeHead({ ...head, givenOut: beyondAllOffsets })]
+    }
+    // A lane that has opened meanwhile may not have written its head yet.
+    if (!this.hasCrashed || this.changed.size === 0) yield [runningKey, undefined]
+  }
 
   change(lane: ShardLane): void {
     this.changed.add(lane)
@@ -298,13 +310,27 @@ export class SettledJournal {
 
   /** Clears the records of shards that are neither marked as found nor known to `exists`. */
   clear(exists?: (shard: string) => boolean): Effect.Effect<void, StorageError> {
-    const keys: Array<string> = []
+    const removals: Array<KeyedValue> = []
     const look = visitInSteps(this.restoredByShard, ([name, { isFound, pagesByNumber }]) => {
       if (isFound || exists?.(name) === true) return
-      keys.push(headKey(name), ...[...(pagesByNumber?.keys() ?? [])].map((page) => pageKey(name, page)))
+      removals.push([headKey(name), undefined])
+      for (const page of pagesByNumber?.keys() ?? []) removals.push([pageKey(name, page), undefined])
       this.restoredByShard.delete(name)
     })
-    return Effect.andThen(look, () => (keys.length === 0 ? Effect.void : this.put(keys.map((key) => [key, undefined]))))
+    return Effect.zipRight(look, this.putInSteps(removals))
+  }
+
+  /** Each batch is appended in the turn in which its records are read, so it cannot overwrite a later change of a lane. */
+  private putInSteps(records: Records): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const batch: Array<KeyedValue> = []
+      for (const record of records) {
+        if (batch.push(record) < recordsPerPutMax) continue
+        yield* this.put(batch.splice(0))
+        yield* nextTurn
+      }
+      if (batch.length > 0) yield* this.put(batch)
+    })
   }
 
   private putDurably(records: Records): Effect.Effect<void, StorageError> {
