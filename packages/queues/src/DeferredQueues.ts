@@ -3,12 +3,13 @@
  * is an `OpeningQueue`. The others are opened in the background, because only an open queue expires its messages and knows its counts.
  * The background leaves a queue alone until its virtual host is restored, because clients wait for that restore.
  */
+import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
 import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
-import { untilOpen } from "./internal/untilOpen.js"
+import { makeFailureLines, untilOpen } from "./internal/untilOpen.js"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { Time } from "./Time.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -17,7 +18,10 @@ import type { WritePressure } from "./WritePressure.js"
 const openedPerTurn = 25
 /** The background begins no queue while so many are in their first try, so that a client's queue does not wait behind all their reads. */
 const firstTriesMax = 250
-/** A queue that has opened reads its first messages. While the store is busy the background slows down, but consumers cannot stop it. */
+/**
+ * The background slows down while the store is busy with the first messages of opened queues, and while queues fail to open, as all do
+ * once their shard group has left the node. Neither can stop it.
+ */
 const busyPauseMs = 100
 /**
  * The background waits until no queue has been handed to it for a while, so that it does not slow the rest of the node's start. With more
@@ -98,8 +102,13 @@ export class DeferredQueues {
   private hasJustDeferred = false
   private isQuiet = true
   private isTurnDue = false
+  /** A first try has failed since the background last rested. */
+  private hasJustFailed = false
+  private readonly failureLines: ClientLines
 
-  constructor(readonly ports: DeferredQueuesPorts) {}
+  constructor(readonly ports: DeferredQueuesPorts) {
+    this.failureLines = makeFailureLines(ports.time)
+  }
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     this.unbegun.clear()
@@ -183,8 +192,11 @@ export class DeferredQueues {
   private scheduleTurn(): void {
     if (this.isTurnDue || (this.wanted.size === 0 && !this.hasBackgroundWork)) return
     this.isTurnDue = true
-    if (this.wanted.size === 0 && this.ports.isStoreBusy?.() === true) this.ports.time.after(busyPauseMs, () => this.takeTurn())
-    else this.ports.time.afterTick(() => this.takeTurn())
+    const { ports } = this
+    if (this.wanted.size === 0 && (this.hasJustFailed || ports.isStoreBusy?.() === true)) {
+      this.hasJustFailed = false
+      ports.time.after(busyPauseMs, () => this.takeTurn())
+    } else ports.time.afterTick(() => this.takeTurn())
   }
 
   private takeTurn(): void {
@@ -210,7 +222,8 @@ export class DeferredQueues {
     queue.isInFirstTry = true
     this.firstTryCount++
     const open = () => ports.open(tenant, declaration, host, queueId)
-    const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, (fault) => {
+    const trying = untilOpen({ tenant, name: declaration.name, open }, ports.time, this.failureLines, (fault) => {
+      this.hasJustFailed ||= queue.isInFirstTry
       this.endFirstTry(queue)
       host.standIn?.failed(fault)
     })

@@ -1,6 +1,7 @@
 /**
  * Opens queues that are declared already. One that fails or takes long becomes an `OpeningQueue`, and is tried until it is open or deleted.
  */
+import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Time } from "./Time.js"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -8,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { WritePressure } from "./WritePressure.js"
 import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
-import { untilOpen } from "./internal/untilOpen.js"
+import { makeFailureLines, untilOpen } from "./internal/untilOpen.js"
 import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
 
 /** How long a virtual host waits for a queue, unless another is overdue already. */
@@ -22,18 +23,21 @@ export interface DeclaredQueue extends Pick<OpeningQueuePorts, "discard" | "fore
 
 export class QueueOpener {
   private readonly tries = new Set<Fiber.Fiber<void>>()
+  private readonly failureLines: ClientLines
 
   constructor(
     private readonly time: Time,
     private readonly pressure: WritePressure
-  ) {}
+  ) {
+    this.failureLines = makeFailureLines(time)
+  }
 
   readonly close: Effect.Effect<void> = Effect.suspend(() =>
     Effect.forEach([...this.tries], Fiber.interruptFork, { discard: true })
   )
 
   open(declared: DeclaredQueue, host: QueueHost): Effect.Effect<Queue> {
-    const { pressure, time, tries } = this
+    const { failureLines, pressure, time, tries } = this
     const { declaration, foreignTopic, ownTopic, tenant } = declared
     const ownHost = new HostBehindStandIn(host)
     let opened: Queue | undefined
@@ -45,7 +49,7 @@ export class QueueOpener {
         answered.unsafeOpen()
       }
       const attempt = { tenant, name: declaration.name, open: () => declared.open(ownHost) }
-      const trying = Effect.map(untilOpen(attempt, time, failed), (queue) => {
+      const trying = Effect.map(untilOpen(attempt, time, failureLines, failed), (queue) => {
         opened = queue
         ownHost.standIn?.opened(queue)
         answered.unsafeOpen()

@@ -1,7 +1,9 @@
 /**
  * Queues that are opened on demand, on a store that answers when the test says so.
  */
+import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { DeferredQueues } from "../src/DeferredQueues.js"
 import { MemoryBudget } from "../src/MemoryBudget.js"
@@ -137,4 +139,41 @@ it("lets the background wait longer after the restore of very many queues, but n
   expect(opening.length).toBe(1)
   for (let waitedMs = 0; waitedMs < 1000; waitedMs += 100) await world.settle(100)
   await until(() => opening.length > 1)
+})
+
+it("slows the background down while all queues fail, and logs their error once", async () => {
+  const { pressure, time } = new LinkedWorld()
+  const tried = new Set<string>()
+  const lines: Array<unknown> = []
+  const logger = Logger.replace(
+    Logger.defaultLogger,
+    Logger.make(({ message }) => lines.push(message))
+  )
+  const deferred = new DeferredQueues({
+    time,
+    pressure,
+    run: (effect) => void Effect.runFork(Effect.provide(effect, logger)),
+    open: (_, { name }) => {
+      tried.add(name)
+      return Effect.fail(new StorageError({ reason: "closed", message: "the shard is no longer served by this node" }))
+    },
+    discard: () => Effect.void
+  })
+  onTestFinished(() => Effect.runPromise(deferred.close))
+  const host = { deadLetter: () => {}, ended: () => {} }
+  for (let at = 0; at < 1000; at++)
+    deferred.add("t", { name: `q${at}`, kind: "classic", durable: true, autoDelete: false, settings: plainSettings }, host)
+  const pass = async (ms: number) => {
+    time.advance(ms)
+    for (let tick = 0; tick < 50; tick++) {
+      time.endTick()
+      await new Promise(setImmediate)
+    }
+  }
+  await pass(100)
+  await pass(100)
+  expect(tried.size).toBeGreaterThan(0)
+  expect(tried.size).toBeLessThanOrEqual(250)
+  while (tried.size < 1000) await pass(100)
+  expect(lines.length).toBe(1)
 })

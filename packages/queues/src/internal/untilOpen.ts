@@ -1,6 +1,7 @@
 /**
  * Tries to open a queue until that succeeds.
  */
+import { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -8,8 +9,10 @@ import type { Queue } from "../Queue.js"
 import type { Time } from "../Time.js"
 
 const retryMs = 1000
-/** Failed tries for each line in the log. */
-const triesPerLine = 60
+const failure = "a queue cannot be opened; retrying"
+
+/** A store that is down fails all its queues alike, so one line of the log stands for all tries with the same error. */
+export const makeFailureLines = (time: Time): ClientLines => new ClientLines(() => time.uptimeMs?.() ?? time.nowMs())
 
 interface Attempt {
   readonly tenant: string
@@ -20,17 +23,16 @@ interface Attempt {
 export const untilOpen = Effect.fnUntraced(function* (
   { name, open, tenant }: Attempt,
   time: Time,
+  lines: ClientLines,
   failed: (fault: string) => void
 ) {
-  for (let count = 0; ; count++) {
+  for (;;) {
     const exit = yield* Effect.exit(open())
     if (exit._tag === "Success") return exit.value
     const error = Cause.prettyErrors(exit.cause)[0]?.message ?? "interrupted"
     failed(error)
-    if (count % triesPerLine === 0) {
-      const line = Effect.logError("a queue cannot be opened; retrying")
-      yield* Effect.annotateLogs(line, { tenant, queue: name, error })
-    }
+    const count = lines.take(tenant, error)
+    if (count > 0) yield* Effect.annotateLogs(Effect.logError(failure), { tenant, queue: name, error, count })
     yield* Effect.async<void>((resume) => Effect.sync(time.after(retryMs, () => resume(Effect.void))))
   }
 })
