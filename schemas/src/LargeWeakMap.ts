@@ -1,5 +1,5 @@
 /**
- * A weak map with an entry for each topic or partition. V8 rehashes a whole weak map at once when it grows, which takes 30 ms at 90,000 entries,
+ * A weak map with an entry for each topic, partition or queue. V8 rehashes a whole weak map at once when it grows, which takes 30 ms at 90,000 entries,
  * and the maps of all layers reach that size in the same turn. This map consists of parts, which grow at different times.
  */
 import type { ShardId } from "./ShardId.js"
@@ -36,9 +36,14 @@ export class LargeWeakMap<K extends object, V> {
 /** The integer of a key that belongs to a topic. */
 export const byTopicId = ({ topicId = 0 }: { readonly topicId?: number | undefined }): number => topicId
 
-/** The integer of a shard. */
-export const byShardId = ({ id: { partition, topic } }: { readonly id: ShardId }): number => {
-  let hash = partition
-  for (let at = 0; at < topic.length; at++) hash = (Math.imul(hash, 31) + topic.charCodeAt(at)) | 0
+const integerOfText = (text: string, seed: number): number => {
+  let hash = seed
+  for (let at = 0; at < text.length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0
   return hash
 }
+
+/** The integer of a shard. */
+export const byShardId = ({ id }: { readonly id: ShardId }): number => integerOfText(id.topic, id.partition)
+
+/** The integer of a key whose name never changes. */
+export const byName = ({ name }: { readonly name: string }): number => integerOfText(name, 0)

@@ -5,9 +5,9 @@ import * as fc from "effect/FastCheck"
 import { expect, it } from "vitest"
 import { QueueHistory } from "../src/internal/admin/QueueHistory.js"
 
-const makeQueue = () => {
+const makeQueue = (name = "q") => {
   const values = { ready: 0, unacknowledged: 0, published: 0, delivered: 0 }
-  return { values, counts: () => values, totals: () => values }
+  return { name, values, counts: () => values, totals: () => values }
 }
 
 const field = fc.constantFrom(...(["ready", "unacknowledged", "published", "delivered", undefined] as const))

@@ -9,10 +9,12 @@
  */
 import { QueuePasses } from "@effectmq/queues/QueueChanges"
 import type { AmqpQueueSample } from "@effectmq/schemas/admin/AmqpDetails"
+import { byName, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 
 type Values = Omit<AmqpQueueSample, "atMs">
 
 export interface SampledQueue {
+  readonly name: string
   counts(): Pick<Values, "ready" | "unacknowledged">
   totals?(): Pick<Values, "published" | "delivered">
 }
@@ -41,7 +43,7 @@ const noTotals = { published: 0, delivered: 0 }
 export class QueueHistory {
   /** A round in which no queue can have changed needs no samples. */
   readonly passes = new QueuePasses()
-  private readonly latestByQueue = new WeakMap<SampledQueue, Latest>()
+  private readonly latestByQueue = new LargeWeakMap<SampledQueue, Latest>(byName)
   private readonly frames: Array<Frame> = []
   /** The changes of the round that is in progress. */
   private pending: Array<number> = []
