@@ -78,6 +78,8 @@ export class Topology implements Routes {
   private readonly queuesByOwner = new Map<object, Set<HostedQueue>>()
   readonly exchangesByName = new Map<string, Exchange>()
   readonly queuesByName = new Map<string, HostedQueue>()
+  /** The number of queues without an owner in each shard group. The key undefined stands for the group of the virtual host. */
+  readonly sharedQueueCountsByGroup = new Map<number | undefined, number>()
   /** Exchanges that have ended for clients, and wait for `removeExchange`. */
   readonly abandonedExchangesByName = new Map<string, Exchange>()
   /** Removed exchanges that are still the source of bindings. */
@@ -178,9 +180,16 @@ export class Topology implements Routes {
     return exchange
   }
 
+  private countQueue(hosted: HostedQueue, change: 1 | -1): void {
+    if (!isKept(hosted)) this.transientQueueCount += change
+    if (hosted.owner !== undefined) return
+    const group = hosted.definition.placement?.group
+    this.sharedQueueCountsByGroup.set(group, (this.sharedQueueCountsByGroup.get(group) ?? 0) + change)
+  }
+
   addQueue(hosted: HostedQueue): void {
     this.queuesByName.set(hosted.definition.name, hosted)
-    if (!isKept(hosted)) this.transientQueueCount++
+    this.countQueue(hosted, 1)
     queueChanges.count++
     this.argumentBytes += argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
@@ -260,7 +269,7 @@ export class Topology implements Routes {
     if (hosted === undefined) return []
     this.queuesByName.delete(name)
     hosted.isDeleted = true
-    if (!isKept(hosted)) this.transientQueueCount--
+    this.countQueue(hosted, -1)
     this.argumentBytes -= argumentBytesOf(hosted.definition.arguments)
     const { owner } = hosted
     const owned = owner && this.queuesByOwner.get(owner)

@@ -29,7 +29,10 @@ export interface Choice {
   readonly isRequired: boolean
 }
 
-/** Beyond so many queues the count of each group is not taken anew for every queue. */
+/**
+ * The topology lacks the queues whose declarations are still under way, as many are during an import. In a virtual host with this many queues,
+ * the placer therefore counts its own choices, and reads the topology's counts again only after this many of them.
+ */
 const recountEvery = 1000
 
 export class QueuePlacer {
@@ -82,10 +85,8 @@ export class QueuePlacer {
     if (topology.queuesByName.size >= recountEvery && this.placedSinceCount++ < recountEvery) return countsByGroup
     this.placedSinceCount = 0
     countsByGroup.clear()
-    for (const { definition, owner } of topology.queuesByName.values()) {
-      const group = definition.placement?.group ?? home
-      if (owner === undefined) countsByGroup.set(group, (countsByGroup.get(group) ?? 0) + 1)
-    }
+    for (const [group = home, count] of topology.sharedQueueCountsByGroup)
+      countsByGroup.set(group, (countsByGroup.get(group) ?? 0) + count)
     return countsByGroup
   }
 
