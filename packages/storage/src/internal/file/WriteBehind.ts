@@ -5,6 +5,7 @@
  * where it began. A crash at any moment leaves the last catalog and the log from its point on, which is enough.
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { compacts } from "../../Shard.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import type { FileShard } from "./FileShard.js"
@@ -54,7 +55,9 @@ export class WriteBehind {
   async flushAll(shards: ReadonlyArray<FileShard>): Promise<void> {
     const [short, long]: [Array<FileShard>, Array<FileShard>] = [[], []]
     const journalEnds = new Map<FileShard, number>()
+    const steps = new Steps()
     for (const shard of shards) {
+      if (steps.isDue()) await steps.pause()
       if (shard.options.syncsAlone === true) journalEnds.set(shard, shard.committed)
       else (shard.tail.sizeBytes <= shortTailBytesMax && shard.tail.count <= shortTailBatchesMax ? short : long).push(shard)
     }
@@ -75,11 +78,14 @@ export class WriteBehind {
   /** Ends only when no flush runs any more, also where one fails. */
   async #flushEach(shards: ReadonlyArray<FileShard>, atOnce: number, limits?: ReadonlyMap<FileShard, number>): Promise<void> {
     const failures: Array<unknown> = []
+    const steps = new Steps()
     let next = 0
     const work = async () => {
       while (next < shards.length && failures.length === 0 && this.goOn()) {
         const shard = shards[next++]
         await this.flush(shard, limits?.get(shard)).catch((error) => failures.push(error))
+        // A shard that was trimmed or removed meanwhile needs no write, so its flush does not let the event loop turn.
+        if (steps.isDue()) await steps.pause()
       }
     }
     await Promise.all(Array.from({ length: atOnce }, work))
