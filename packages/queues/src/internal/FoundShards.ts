@@ -1,7 +1,7 @@
 /**
  * The shards of queues that were in the engines at the start, until their queues are open. An engine that is down holds up only its own.
  */
-import * as crypto from "node:crypto"
+import { digestOf } from "@effectmq/schemas/digestOf"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -18,11 +18,7 @@ export interface FoundShard {
   readonly id: ShardId
 }
 
-/** `crypto.hash` exists since Node 20.12. It creates no native object, which the garbage collector would have to finalize. */
-const sha256Of = (text: string): string =>
-  crypto.hash === undefined ? crypto.createHash("sha256").update(text).digest("hex") : crypto.hash("sha256", text, "hex")
-
-export const hashOf = (name: string): string => sha256Of(name).slice(0, 32)
+export const hashOf = (name: string): string => digestOf("sha256", name, "hex").slice(0, 32)
 export const queueOf = ({ tenant, topic }: ShardId): string => `${tenant}/${topic}`
 export const idSuffixOf = (queueId: string | undefined): string =>
   queueId === undefined ? "" : `_${hashOf(queueId).slice(0, 16)}`

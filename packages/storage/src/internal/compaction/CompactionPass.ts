@@ -16,7 +16,7 @@
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
 import { untilNextTurn } from "@effectmq/schemas/Ticks"
-import { createHash } from "node:crypto"
+import { digestOf } from "@effectmq/schemas/digestOf"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -72,10 +72,13 @@ type Key = Pick<RecordCursor, "bytes" | "keyStart" | "keyEnd">
 
 const isHashed = ({ keyEnd, keyStart }: Key): boolean => keyEnd - keyStart > keyBytesMax
 
+const hashedKey: Key = { bytes: Buffer.alloc(keyBytesMax + 1), keyStart: 0, keyEnd: keyBytesMax + 1 }
+
+/** The result is valid until the next call. */
 const heldKeyOf = (key: Key): Key => {
   if (!isHashed(key)) return key
-  const bytes = createHash("sha512").update(key.bytes.subarray(key.keyStart, key.keyEnd)).digest()
-  return { bytes, keyStart: 0, keyEnd: bytes.length }
+  hashedKey.bytes.write(digestOf("sha512", key.bytes.subarray(key.keyStart, key.keyEnd), "binary"), "latin1")
+  return hashedKey
 }
 
 const textOf = ({ bytes, keyEnd, keyStart }: Key): string => bytes.toString("latin1", keyStart, keyEnd)
