@@ -139,6 +139,7 @@ const make = (options: MovingGroupsOptions) =>
       run,
       takesGroups: () => phase === "running" && isBroker(),
       isStarved,
+      takeDiscardRequest: () => logEngine.takeDiscardRequest?.() === true,
       fork: (effect) => void fork(Effect.interruptible(effect))
     })
 

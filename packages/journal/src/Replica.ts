@@ -5,6 +5,7 @@
  * - One writer at a time. A newer epoch evicts an older one, and sees the replica only when nothing of the older is being written.
  * - The promised epoch is not stored. After a start the caller reads the epoch from the metadata leader before it admits a writer.
  * - A replica that is not whole acknowledges nothing and cannot become the owner. One whose disk was lost does not say where it ended.
+ * - A damaged journal may have the only copy of some entries. It is kept until the group has opened without it, or the operator gives it up.
  * - A write that fails is tried again: an entry is never skipped.
  */
 import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
@@ -12,40 +13,20 @@ import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { refusalToDiscard } from "@effectmq/storage/DamagedFiles"
 import type { ShardOptions } from "@effectmq/storage/Shard"
-import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardIncarnation } from "@effectmq/storage/SharedTier"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import { EntryTail } from "./core/EntryTail.js"
 import { smallEntryBytes } from "./core/limits.js"
-import { asStorageError, keyOf, type Run } from "./internal/calls.js"
+import { asStorageError, keyOf } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
+import type { ReplicaOptions, ReplicaWriter } from "./internal/ReplicaOptions.js"
 import { Rounds } from "./internal/Rounds.js"
 import { type Cleaning, type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
 
 export { journalTopic } from "./internal/JournalStore.js"
-
-export interface ReplicaOptions {
-  /** The group's namespace in the engines that are replicated. */
-  readonly engines: ReadonlyArray<ShardEngineService>
-  /** The one of them that stores the log. A sync of one shard must sync all earlier appends to the others. */
-  readonly logEngine: ShardEngineService
-  /** Not replicated, but handed to the next owner in a planned move. */
-  readonly volatileEngines: ReadonlyArray<ShardEngineService>
-  readonly run: Run
-  readonly warn: (message: string) => void
-  /** Applied entries that stay in memory for replicas that lag; 64 MiB. */
-  readonly tailBytesMax?: number | undefined
-}
-
-export interface ReplicaWriter {
-  readonly epoch: number
-  /** The writer is another node, and reports what it has cleaned. This replica then deletes nothing else. */
-  readonly reportsCleaning?: boolean
-  /** More is synced or applied, or the fault has changed. */
-  progressed(): void
-  evicted(): void
-}
+export type { ReplicaOptions, ReplicaWriter }
 
 const mebibyte = 1024 * 1024
 const roundBytesMax = 4 * mebibyte
@@ -82,6 +63,8 @@ export class Replica {
   private followsCleaning = false
   private readonly compactionHolds = new Set<object>()
   private isLoaded = false
+  /** Why the stored journal could not be loaded. The replica then acts as one whose disk was lost. */
+  private damage: StorageError | undefined
   private turns: Promise<unknown> = Promise.resolve()
   private readonly rounds: Rounds
 
@@ -195,6 +178,8 @@ export class Replica {
     shards: ReadonlyArray<ShardState<ShardOptions>>
   ): Promise<ReadonlyArray<number>> {
     return this.exclusively(writer, async () => {
+      // An owner copies only after it has proved that it has every committed entry.
+      if (this.damage !== undefined) await this.removeStore()
       await this.openStore()
       // The owner repeats this call for as long as the disk is full, so the ballast is used only if that frees space.
       const hasEntries = this.isWhole || !this.store.isTrimmedTo(this.state.offset)
@@ -264,6 +249,7 @@ export class Replica {
   /** Stores its state anew, so that one of the journal's own shards needs no record before `offset`. Rejects if that is not possible yet. */
   supersedeStored(id: ShardId, offset: number): Promise<void> {
     return this.exclusively(undefined, async () => {
+      if (this.damage !== undefined) throw new Error("the journal could not be loaded, so its content is not in memory")
       await this.shards.catalogueAll()
       await (this.unsavedBytes > 0 && this.isWhole ? this.checkpoint() : this.save(this.state))
       if (isEntryLog(id) && this.state.offset < offset) throw new Error("the damaged entries are not applied yet")
@@ -273,7 +259,9 @@ export class Replica {
   /** For a group's only replica, where all that is stored counts. Applies the log and removes it, so that the shards may be written directly. */
   dissolve(): Promise<void> {
     return this.withoutWriter(async () => {
-      if (this.state.lineage >= 0 && !this.isWhole)
+      const refusal = this.damage && refusalToDiscard(this.options.logEngine, "the journal of the only replica", this.damage)
+      if (refusal !== undefined) throw refusal
+      if (this.damage !== undefined || (this.state.lineage >= 0 && !this.isWhole))
         this.options.warn("the group continues from an incomplete replica: it may lack records")
       const entries = this.tail.slice(this.applied, this.synced, Number.POSITIVE_INFINITY)
       for (const entry of entries) await this.shards.apply([entry], this.removalsUpTo(this.synced))
@@ -356,6 +344,11 @@ export class Replica {
   private async removeStore(): Promise<void> {
     await this.shards.store?.remove()
     this.shards.store = undefined
+    this.damage = undefined
+    await this.unload()
+  }
+
+  private async unload(): Promise<void> {
     await this.shards.openings.clear()
     this.state = noCopy
     this.resetToCheckpoint()
@@ -367,8 +360,9 @@ export class Replica {
     } catch (error) {
       // The log may also end before the checkpoint that refers to it.
       if (asStorageError(error).reason !== "corrupt" && !(error instanceof OffsetOutOfRange)) throw error
-      this.options.warn(`its journal is damaged, so this replica counts as lost: ${asStorageError(error).message}`)
-      await this.removeStore()
+      this.damage = asStorageError(error)
+      this.options.warn(`its journal is damaged, so this replica counts as lost: ${this.damage.message}`)
+      await this.unload()
     }
     this.isLoaded = true
   }

@@ -17,10 +17,10 @@ import { repairReplica } from "../src/repairReplica.js"
 const key = "file/default/orders/0"
 const values = Array.from({ length: 20 }, (_, index) => `record ${index} `.padEnd(100, "."))
 
-const open = async (disk: SimulatedDisk) => {
+const open = async (disk: SimulatedDisk, warn: (message: string) => void = expect.fail) => {
   const options = { directory: "/data", walFileBytes: 64 * 1024, scrubIntervalMs: 1, scrubBytesPerSecond: 2 ** 30 }
   const { close, engine } = await start(Layer.provide(FileEngine.layerDisk(options), Layer.succeed(Disk, disk)))
-  const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn: expect.fail })
+  const replica = new Replica({ engines: [engine], logEngine: engine, volatileEngines: [], run, warn })
   const stop = () => replica.close().then(close)
   onTestFinished(stop)
   await replica.loaded()
@@ -110,4 +110,56 @@ it("writes the journal's own shards again from memory", async () => {
   const restarted = await open(one.disk)
   expect(restarted.replica.position).toMatchObject({ isWhole: true, end: { epoch: 1, index: 1 } })
   expect(await valuesOf(restarted)).toEqual(values)
+})
+
+/** Restarts a replica whose journal is damaged, and has the only copy of the value "last". `restore` puts the sound file back. */
+const withDamagedJournal = async (shardNumber: number, text: string) => {
+  const before = await filled()
+  const payload = batchOf([{ key: "k", value: "last" }])
+  payload.writeBigInt64BE(BigInt(values.length))
+  before.replica.append(encodeEntry(2, 1, [{ kind: "append", key, payload }]))
+  await vi.waitUntil(() => before.replica.synced === 2, 30_000)
+  await run(before.engine.clean)
+  await before.stop()
+  const { disk } = before
+  const path = disk.paths().findLast((one) => one.startsWith(`/data/segments/${shardNumber}-`) && one.endsWith(".log")) as string
+  const bit = 8 * disk.content(path).indexOf(text)
+  disk.flipBit(path, bit)
+  return { ...(await open(disk, () => {})), path, restore: () => disk.flipBit(path, bit) }
+}
+
+it.each([
+  { part: "log", shardNumber: 1, text: "last" },
+  { part: "state", shardNumber: 2, text: "born" }
+])("keeps the journal of the only replica if its $part is damaged", async ({ shardNumber, text }) => {
+  const one = await withDamagedJournal(shardNumber, text)
+  expect(one.replica.position).toMatchObject({ isWhole: false, end: undefined })
+  await expect(one.replica.dissolve()).rejects.toThrow(one.path)
+  expect(await repair(one, [])).toEqual([expect.stringContaining("cannot be repaired yet")])
+  expect(one.engine.damage?.()).toHaveLength(1)
+  await one.stop()
+
+  one.restore()
+  const restarted = await open(one.disk)
+  await restarted.replica.dissolve()
+  await restarted.replica.found(2)
+  expect(await valuesOf(restarted)).toEqual([...values, "last"])
+})
+
+it("gives up a damaged journal when the operator asks for that, and keeps the shards", async () => {
+  const one = await withDamagedJournal(2, "born")
+  one.disk.close(one.disk.open("/data/discard-damaged", "write"))
+  await one.replica.dissolve()
+  await one.replica.found(2)
+  expect([await valuesOf(one), one.engine.damage?.()]).toEqual([values, []])
+  expect(one.disk.paths()).not.toContain("/data/discard-damaged")
+})
+
+it("replaces a damaged journal when an owner begins a copy", async () => {
+  const { engine, replica } = await withDamagedJournal(2, "born")
+  const writer = { epoch: 2, progressed: () => {}, evicted: () => {} }
+  await replica.admit(writer)
+  expect(engine.damage?.()).toHaveLength(1)
+  await replica.beginCopy(writer, 1, [])
+  expect([replica.position.lineage, engine.damage?.()]).toEqual([1, []])
 })

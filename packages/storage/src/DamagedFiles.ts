@@ -1,16 +1,21 @@
 /**
  * Moves the files of a file engine that cannot start into its folder `damaged`, so that it starts empty and can be rebuilt from other
  * replicas. The operator removes that folder once the node has its data back. The node itself does so only to make room for a later incident.
+ *
+ * The requests with which an operator lets the node delete data after damage are here too.
  */
 import { basename, dirname, join } from "node:path"
 import { DiskError, type DiskService, writeFully } from "./Disk.js"
 import { corrupt } from "./internal/file/StorageFailure.js"
+import type { ShardEngineService } from "./ShardEngine.js"
+import type { StorageError } from "./StorageError.js"
 
 const folders = ["wal", "segments"]
 /** Written last, so its presence means that the move is complete. */
 const reasonName = "reason.txt"
 
 const sweepRequestName = "delete-tier-orphans"
+const discardRequestName = "discard-damaged"
 
 const namesIn = (disk: DiskService, directory: string): ReadonlyArray<string> => {
   try {
@@ -26,20 +31,41 @@ export const damagedFolder = (directory: string): string => join(directory, "dam
 export const hasDamagedFiles = (disk: DiskService, directory: string): boolean =>
   namesIn(disk, damagedFolder(directory)).includes(reasonName)
 
-/**
- * Whether the operator has created the file that asks for the tier's orphans to be deleted. The file is removed, so that it does not reach a later
- * copy of the directory. The request waits while there are damaged files, because those may be put back and would need their objects.
- */
-export const takeSweepRequest = (disk: DiskService, directory: string): boolean => {
+/** An operator makes a request by creating a file. The file is removed, so that it counts once and does not reach a later copy of the directory. */
+const takeRequest = (disk: DiskService, directory: string, name: string, mustWait = () => false): boolean => {
   try {
-    if (!namesIn(disk, directory).includes(sweepRequestName) || hasDamagedFiles(disk, directory)) return false
-    disk.unlink(join(directory, sweepRequestName))
+    if (!namesIn(disk, directory).includes(name) || mustWait()) return false
+    disk.unlink(join(directory, name))
     return true
   } catch (error) {
     if (error instanceof DiskError) return false
     throw error
   }
 }
+
+/**
+ * Whether the operator has asked for the tier's orphans to be deleted. The request waits while there are damaged files, because those may be
+ * put back and would need their objects.
+ */
+export const takeSweepRequest = (disk: DiskService, directory: string): boolean =>
+  takeRequest(disk, directory, sweepRequestName, () => hasDamagedFiles(disk, directory))
+
+/** See the member of `ShardEngineService`. */
+export const takeDiscardRequest = (disk: DiskService, directory: string): boolean =>
+  takeRequest(disk, directory, discardRequestName)
+
+/** Returns the error with which damaged state stays closed, or undefined if the operator has given it up. The caller must then remove it. */
+export const refusalToDiscard = (
+  engine: Pick<ShardEngineService, "takeDiscardRequest">,
+  subject: string,
+  damage: StorageError
+): StorageError | undefined =>
+  engine.takeDiscardRequest?.() === true
+    ? undefined
+    : corrupt(
+        `${subject} is damaged and stays closed: ${damage.message}. If no replica or backup has a sound copy, ` +
+          `you can give it up by creating the file shards/${discardRequestName} in this node's data directory`
+      )
 
 /** Deletes the files of an earlier incident. After a crash in the middle they still count as present, and another call finishes the work. */
 export const discardDamagedFiles = async (disk: DiskService, directory: string): Promise<void> => {

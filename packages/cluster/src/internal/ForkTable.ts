@@ -65,7 +65,7 @@ export class ForkTable {
   private open() {
     return Effect.gen(this, function* () {
       this.opened ??= yield* Effect.mapError(
-        openGroupTable(this.engine, forksId, codec, "the histories of partitions are damaged, so connectors may repeat records"),
+        openGroupTable(this.engine, forksId, codec, "the table of partition histories"),
         (error) => ("reason" in error ? error : definiteError({ reason: "io", message: `${forksId.topic} cannot be read` }))
       )
       return this.opened

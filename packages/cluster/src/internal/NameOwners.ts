@@ -54,10 +54,9 @@ export class NameOwners {
     readonly byKey: Map<string, NameOwner>
   ) {}
 
-  /** Damaged records are discarded: shards without a record are never removed. */
   static open(engine: ShardEngineService) {
     return Effect.map(
-      openGroupTable(engine, nameOwnersId, codec, "the list of stored topics is damaged and is rebuilt from the metadata"),
+      openGroupTable(engine, nameOwnersId, codec, "the table of stored topics"),
       ({ byKey, table }) => new NameOwners(table, byKey)
     )
   }

@@ -16,6 +16,8 @@ export interface RemoteGroupsHost extends ActivationHost, Pick<RemoteOwnerHost, 
   /** It has the role, has started, and is not stopping. */
   takesGroups(): boolean
   isStarved(): boolean
+  /** The owner opens a group's tables, so the request to give one up is made on its node. */
+  readonly takeDiscardRequest: () => boolean
   fork(effect: Effect.Effect<void>): void
 }
 
@@ -70,7 +72,8 @@ export class RemoteGroups {
       if (!isNamed(host.metadata.image()) || !host.takesGroups() || remote.failure !== undefined) return
       this.open.add(follow)
       activation = new Activation(groupId, epoch, host, () => remote.readBarrier())
-      const serving = yield* Effect.fork(activation.run(remote.engines))
+      const engines = remote.engines.map((engine) => ({ ...engine, takeDiscardRequest: host.takeDiscardRequest }))
+      const serving = yield* Effect.fork(activation.run(engines))
       yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch, primary }))
       for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups(); ) {
         if (serving.unsafePoll() !== null) return yield* Fiber.join(serving)

@@ -1,11 +1,15 @@
 /**
- * Opens a table that a shard group keeps about its own shards. If the table is damaged, it is emptied, so that the shards stay available.
+ * Opens a table that a shard group keeps about its own shards.
+ *
+ * A damaged table stays closed until it is repaired or the operator gives it up. Nothing else has its content, and its removal would go
+ * through the journal, which also removes the sound copies on the other replicas.
  */
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
 import type { WriterTime } from "@effectmq/eventsource/StateWriter"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { refusalToDiscard } from "@effectmq/storage/DamagedFiles"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 
@@ -15,7 +19,7 @@ const time: WriterTime = {
   after: (delayMs, task) => setTimeout(task, delayMs)
 }
 
-export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec: StateCodec<V>, damageWarning: string) => {
+export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec: StateCodec<V>, subject: string) => {
   const read = Effect.gen(function* () {
     const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
     const byKey = new Map<string, V>()
@@ -23,10 +27,10 @@ export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec
     yield* table.replay()
     return { table, byKey }
   })
-  return Effect.catchIf(
-    read,
-    (error) => error._tag === "StorageError" && error.reason === "corrupt",
-    ({ message }) =>
-      Effect.logWarning(`${damageWarning}: ${message}`).pipe(Effect.zipRight(engine.remove(id)), Effect.zipRight(read))
-  )
+  return Effect.catchTag(read, "StorageError", (error) => {
+    const refusal = error.reason === "corrupt" ? refusalToDiscard(engine, subject, error) : error
+    if (refusal !== undefined) return Effect.fail(refusal)
+    const warning = Effect.logWarning(`${subject} is damaged, and is discarded on request: ${error.message}`)
+    return warning.pipe(Effect.zipRight(engine.remove(id)), Effect.zipRight(read))
+  })
 }

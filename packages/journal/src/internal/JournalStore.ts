@@ -69,7 +69,7 @@ export class JournalStore {
     return this.log.startOffset() === offset && this.endOffset === offset
   }
 
-  /** Rejects if a value is unreadable. That is not damage, for which the replica would discard its journal, and skipping it could lose shards. */
+  /** Rejects if a value is unreadable. That is not damage, for which the replica would count as lost, and skipping it could lose shards. */
   async readState(): Promise<{ checkpoint: Checkpoint | undefined; catalog: ReadonlyMap<string, Catalogued> }> {
     const values = new Map<string, Buffer>()
     await this.run(

@@ -8,6 +8,7 @@ import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { makeRatePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
+import { takeDiscardRequest } from "../../DamagedFiles.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
 import type { FileLog } from "./FileLog.js"
 import { repairShard } from "./repairShard.js"
@@ -108,6 +109,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         try: () => log.audit.requireSizes("all"),
         catch: (cause) => toStorageError(`opening ${log.options.directory}`, cause)
       }),
+      takeDiscardRequest: () => takeDiscardRequest(log.disk, log.options.directory),
       repair: (id, copy) =>
         Effect.tryPromise({
           try: async () => {
@@ -118,5 +120,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
           },
           catch: (cause) => toStorageError("repairing", cause)
         })
-    } satisfies Pick<ShardEngineService, "damage" | "finishStartChecks" | "repair"> & { readonly reports: ScrubReports }
+    } satisfies Pick<ShardEngineService, "damage" | "finishStartChecks" | "repair" | "takeDiscardRequest"> & {
+      readonly reports: ScrubReports
+    }
   })

@@ -97,6 +97,7 @@ export class ShardMoves {
       ...(engine.finishStartChecks === undefined ? {} : { finishStartChecks: engine.finishStartChecks }),
       ...(damage === undefined ? {} : { damage: damage.bind(engine) }),
       ...(repair === undefined ? {} : { repair: repair.bind(engine) }),
+      ...(engine.takeDiscardRequest === undefined ? {} : { takeDiscardRequest: engine.takeDiscardRequest.bind(engine) }),
       ...(sync === undefined ? {} : { sync }),
       ...(backup === undefined ? {} : { backup }),
       ...(prepareBackup === undefined ? {} : { prepareBackup }),
