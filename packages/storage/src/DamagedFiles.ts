@@ -5,6 +5,7 @@
  * The requests with which an operator lets the node delete data after damage are here too.
  */
 import { basename, dirname, join } from "node:path"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { DiskError, type DiskService, writeFully } from "./Disk.js"
 import { corrupt } from "./internal/file/StorageFailure.js"
 import type { ShardEngineService } from "./ShardEngine.js"
@@ -17,12 +18,16 @@ const reasonName = "reason.txt"
 const sweepRequestName = "delete-tier-orphans"
 const discardRequestName = "discard-damaged"
 
+const noneIfAbsent = (error: unknown): ReadonlyArray<string> => {
+  if (error instanceof DiskError && error.code === "ENOENT") return []
+  throw error
+}
+
 const namesIn = (disk: DiskService, directory: string): ReadonlyArray<string> => {
   try {
     return disk.list(directory)
   } catch (error) {
-    if (error instanceof DiskError && error.code === "ENOENT") return []
-    throw error
+    return noneIfAbsent(error)
   }
 }
 
@@ -67,12 +72,20 @@ export const refusalToDiscard = (
           `you can give it up by creating the file shards/${discardRequestName} in this node's data directory`
       )
 
+/** For a folder that may have very many files. */
+const namesLater = (disk: DiskService, directory: string): Promise<ReadonlyArray<string>> =>
+  disk.listLater?.(directory).catch(noneIfAbsent) ?? Promise.resolve(namesIn(disk, directory))
+
 /** Deletes the files of an earlier incident. After a crash in the middle they still count as present, and another call finishes the work. */
 export const discardDamagedFiles = async (disk: DiskService, directory: string): Promise<void> => {
   const target = damagedFolder(directory)
+  const steps = new Steps()
   for (const folder of folders.map((name) => join(target, name))) {
-    const names = namesIn(disk, folder)
-    for (const name of names) disk.unlink(join(folder, name))
+    const names = await namesLater(disk, folder)
+    for (const name of names) {
+      disk.unlink(join(folder, name))
+      if (steps.isDue()) await steps.pause()
+    }
     if (names.length > 0) await disk.syncDirectory(folder)
   }
   for (const name of ["catalog", reasonName]) if (namesIn(disk, target).includes(name)) disk.unlink(join(target, name))
@@ -81,12 +94,11 @@ export const discardDamagedFiles = async (disk: DiskService, directory: string):
 
 /** Whether `setAside` has files to move, for which those of an earlier incident would have to be discarded. */
 export const isSecondIncident = (disk: DiskService, directory: string): boolean =>
-  hasDamagedFiles(disk, directory) && enginePaths(disk, directory).length > 0
+  hasDamagedFiles(disk, directory) && hasEngineFiles(disk, directory)
 
-const enginePaths = (disk: DiskService, directory: string): ReadonlyArray<string> => [
-  ...namesIn(disk, directory).filter((name) => name === "catalog"),
-  ...folders.flatMap((folder) => namesIn(disk, join(directory, folder)).map((name) => join(folder, name)))
-]
+/** The many segments are listed only if there is no other file. */
+const hasEngineFiles = (disk: DiskService, directory: string): boolean =>
+  namesIn(disk, directory).includes("catalog") || folders.some((folder) => namesIn(disk, join(directory, folder)).length > 0)
 
 export interface DamagedEngine {
   readonly directory: string
@@ -101,14 +113,20 @@ export interface DamagedEngine {
  */
 export const setAside = async (disk: DiskService, { directory, reason, witnessPath }: DamagedEngine): Promise<void> => {
   const target = damagedFolder(directory)
-  const paths = enginePaths(disk, directory)
-  if (paths.length > 0) {
+  if (hasEngineFiles(disk, directory)) {
     if (hasDamagedFiles(disk, directory))
       throw corrupt(
         `${reason}. To rebuild this node from other replicas, first delete ${target}, which holds earlier damaged files`
       )
     for (const folder of ["", ...folders]) disk.makeDirectory(join(target, folder))
-    for (const path of paths) disk.rename(join(directory, path), join(target, path))
+    if (namesIn(disk, directory).includes("catalog")) disk.rename(join(directory, "catalog"), join(target, "catalog"))
+    const steps = new Steps()
+    for (const folder of folders) {
+      for (const name of await namesLater(disk, join(directory, folder))) {
+        disk.rename(join(directory, folder, name), join(target, folder, name))
+        if (steps.isDue()) await steps.pause()
+      }
+    }
     for (const base of [target, directory]) for (const folder of [...folders, ""]) await disk.syncDirectory(join(base, folder))
     const file = disk.open(join(target, reasonName), "write")
     try {

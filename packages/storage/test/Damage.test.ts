@@ -2,8 +2,8 @@
  * Files of the file engine that were damaged at rest: a start has all that was acknowledged or names the file, the scrub finds what a start
  * does not read, and a segment can be replaced from a sound copy.
  */
-import { describe, expect, it, vi } from "vitest"
-import { hasDamagedFiles, setAside } from "../src/DamagedFiles.js"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
+import { discardDamagedFiles, hasDamagedFiles, setAside } from "../src/DamagedFiles.js"
 import { scrubTails } from "../src/internal/file/Scrub.js"
 import type { Shard, ShardOptions } from "../src/Shard.js"
 import type { SoundCopy } from "../src/ShardDamage.js"
@@ -105,6 +105,24 @@ describe("a start", () => {
     expect(await run(engine.engine.list)).toEqual([])
     await engine.close()
     await expect(setAside(disk, damaged)).rejects.toThrow(/first delete \/data\/damaged/)
+  })
+
+  it("sets many files aside in several turns, and deletes them in several turns", async () => {
+    const disk = new SimulatedDisk(seeded(1))
+    for (const folder of ["/data", "/data/wal", "/data/segments"]) disk.makeDirectory(folder)
+    for (let at = 0; at < 100; at++) disk.close(disk.open(`/data/segments/${at}-0-0.log`, "write"))
+    let nowMs = performance.now()
+    const slowMachine = vi.spyOn(performance, "now").mockImplementation(() => nowMs++)
+    onTestFinished(() => slowMachine.mockRestore())
+    const filesAfterOneTurn = async (work: Promise<void>, folder: string) => {
+      await new Promise(setImmediate)
+      const left = disk.list(folder).length
+      await work
+      return [left > 0, disk.list(folder).length]
+    }
+    const moving = setAside(disk, { directory: "/data", witnessPath, reason: "a test" })
+    expect(await filesAfterOneTurn(moving, "/data/segments")).toEqual([true, 0])
+    expect(await filesAfterOneTurn(discardDamagedFiles(disk, "/data"), "/data/damaged/segments")).toEqual([true, 0])
   })
 })
 
