@@ -5,6 +5,7 @@ import { Steps } from "@effectmq/schemas/Ticks"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { writeFully } from "../src/Disk.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
+import { Segment } from "../src/internal/file/Segment.js"
 import { SimulatedDisk } from "../src/SimulatedDisk.js"
 import { append, idOf, readAll, seeded, startBare } from "./Support.js"
 
@@ -44,13 +45,23 @@ it("has the shards as they were at the capture, although they change between its
     target.close(written)
     expect(file.damage).toBeUndefined()
   }
-  const sizes = (await captured).filter(({ path }) => path.endsWith("-0-0.log")).map(({ sizeBytes }) => sizeBytes)
+  const sizes = [...(await captured)].filter(({ path }) => path.endsWith("-0-0.log")).map(({ sizeBytes }) => sizeBytes)
   expect([sizes.length, new Set(sizes).size]).toEqual([count, 1])
   await copy.release()
   const restored = await startBare(target)
   onTestFinished(restored.close)
   for (const at of [0, count - 2, count - 1])
     expect((await readAll(await restored.open(`t${at}`))).map(({ value }) => value)).toEqual(["before"])
+})
+
+it("makes the objects of the segments' files only when they are reached", async () => {
+  const { copy } = await prepared()
+  const files = await copy.capture()
+  const names = vi.spyOn(Segment.prototype, "name", "get")
+  onTestFinished(() => names.mockRestore())
+  const [, first] = files
+  expect([first.path, names.mock.calls.length]).toEqual(["segments/1-0-0.index", 1])
+  await copy.release()
 })
 
 it("removes the files of the shards that were deleted meanwhile in several turns", async () => {

@@ -228,7 +228,7 @@ describe("the file of carried tails", () => {
     await fileLog.checkpoint("segments")
     const target = new SimulatedDisk(seeded(1))
     for (const folder of ["/data", "/data/wal", "/data/segments"]) target.makeDirectory(folder)
-    for (const { path, read, sizeBytes } of files.map((file) => ({ ...file, read: file.read.bind(file) })))
+    for (const { path, read, sizeBytes } of Array.from(files, (file) => ({ ...file, read: file.read.bind(file) })))
       target.writev(target.open(`/data/${path}`, "write"), [await read(0, sizeBytes)], 0)
     await copy.release()
     expect(tailsFiles(disk)).toEqual([])

@@ -18,7 +18,7 @@ import type { NeededFile } from "./LargeBatches.js"
 import { type ScrubReports, scrubTails } from "./Scrub.js"
 import type { Segment } from "./Segment.js"
 import { SegmentCheck } from "./SegmentCheck.js"
-import type { ShardsSnapshot } from "./ShardsSnapshot.js"
+import type { ShardsSnapshot, SnapshotSegment } from "./ShardsSnapshot.js"
 import { corrupt } from "./StorageFailure.js"
 import { withCatalog } from "./withCatalog.js"
 
@@ -32,7 +32,7 @@ export interface CopiedFile {
 
 export interface FileLogCopy {
   /** Fixes the content of the copy within the call, and resolves when its files can be read. It can be called once, before `release`. */
-  capture(): Promise<ReadonlyArray<CopiedFile>>
+  capture(): Promise<Iterable<CopiedFile>>
   release(): Promise<void>
 }
 
@@ -74,13 +74,19 @@ const ofSegment = ({ tables }: FileLog, segment: Segment, startOffset: number, s
   }
 }
 
+/** The files of one copy that are being read, which its release closes. */
+interface OpenFiles {
+  readonly disk: DiskService
+  readonly files: Set<OnDisk>
+}
+
 /** The first bytes of a file on disk, which is open from the first read to the last. */
 class OnDisk implements CopiedFile {
   damage: string | undefined
   private file: DiskFile | undefined
 
   constructor(
-    private readonly disk: DiskService,
+    private readonly open: OpenFiles,
     private readonly from: string,
     readonly path: string,
     readonly sizeBytes: number,
@@ -93,8 +99,9 @@ class OnDisk implements CopiedFile {
     const target = Buffer.alloc(Math.min(bytesMax, this.sizeBytes - position))
     let problem: string | undefined
     try {
-      this.file ??= this.disk.open(this.from, "read")
-      const count = await readFully(this.disk, this.file, target, position)
+      this.file ??= this.open.disk.open(this.from, "read")
+      this.open.files.add(this)
+      const count = await readFully(this.open.disk, this.file, target, position)
       if (count < target.length) problem = `${this.from} is shorter than it was`
     } catch (error) {
       // A lack of descriptors says nothing about the file.
@@ -111,7 +118,8 @@ class OnDisk implements CopiedFile {
   }
 
   close(): void {
-    if (this.file !== undefined) this.disk.close(this.file)
+    if (this.file !== undefined) this.open.disk.close(this.file)
+    this.open.files.delete(this)
     this.file = undefined
   }
 }
@@ -140,7 +148,7 @@ const copyFile = async (disk: DiskService, from: DiskFile, path: string, sizeByt
 }
 
 /** Copies what has been written to the write-ahead log at the time of the call. */
-const copyWal = async (log: FileLog, walSequence: number): Promise<ReadonlyArray<OnDisk>> => {
+const copyWal = async (log: FileLog, walSequence: number, open: OpenFiles): Promise<ReadonlyArray<OnDisk>> => {
   const { disk, files, options } = log
   const directory = join(options.directory, folder)
   const copies: Array<OnDisk> = []
@@ -149,7 +157,7 @@ const copyWal = async (log: FileLog, walSequence: number): Promise<ReadonlyArray
     for (const [index, { file, sizeBytes }] of files.written(walSequence).entries()) {
       const name = `${String(index + 1).padStart(8, "0")}.wal`
       await copyFile(disk, file, join(directory, name), sizeBytes)
-      copies.push(new OnDisk(disk, join(directory, name), `wal/${name}`, sizeBytes, ofWal))
+      copies.push(new OnDisk(open, join(directory, name), `wal/${name}`, sizeBytes, ofWal))
     }
     return copies
   } finally {
@@ -159,54 +167,52 @@ const copyWal = async (log: FileLog, walSequence: number): Promise<ReadonlyArray
   }
 }
 
-/** Adds the files to `onDisk`, so that the caller can close them. */
-const captureFiles = async (
-  log: FileLog,
-  catalog: Catalog<ShardsSnapshot>,
-  onDisk: Array<OnDisk>
-): Promise<ReadonlyArray<CopiedFile>> => {
+/** The object of a segment's file takes about a kilobyte, so it is made only when the iteration reaches it. */
+const captureFiles = async (log: FileLog, catalog: Catalog<ShardsSnapshot>, open: OpenFiles): Promise<Iterable<CopiedFile>> => {
+  const source = (name: string, bytes: number, inspection: Inspection, overlays?: NeededFile["unadopted"]) =>
+    new OnDisk(open, join(log.segmentsDirectory, name), `segments/${name}`, bytes, inspection, overlays)
   // The sizes of all other files are noted before the first `await`, at the moment of the catalog. The rest reads only these notes.
-  const logsByName = new Map<string, { readonly bytes: number; readonly inspection: Inspection }>()
-  const overlaysByName = new Map<string, NeededFile["unadopted"]>()
-  const source = (name: string, bytes: number, inspection: Inspection) => {
-    const from = join(log.segmentsDirectory, name)
-    onDisk.push(new OnDisk(log.disk, from, `segments/${name}`, bytes, inspection, overlaysByName.get(name)))
-  }
-  for (const { segment, sizeBytes, unadopted } of log.large.files()) {
-    logsByName.set(segment.name, { bytes: sizeBytes, inspection: ofSegment(log, segment, 0) })
-    overlaysByName.set(`${segment.name}.log`, unadopted)
-  }
+  const largeByName = new Map(Array.from(log.large.files(), (file) => [file.segment.name, file]))
   const { file: tails } = log.carried
-  if (tails !== undefined) source(`${tails.name}.log`, tails.sizeBytes, ofWal)
-  const walCopies = await copyWal(log, catalog.walSequence)
+  const tailsCopies = tails === undefined ? [] : [source(`${tails.name}.log`, tails.sizeBytes, ofWal)]
+  const walCopies = await copyWal(log, catalog.walSequence, open)
 
   const encoded = await encodeCatalogInSteps(catalog)
   const steps = new Steps()
-  for (const { indexBytes, segment, sizeBytes, startOffset } of catalog.shards.segments()) {
-    const { name } = segment
-    const bytes = Math.max(sizeBytes, logsByName.get(name)?.bytes ?? 0)
-    logsByName.set(name, { bytes, inspection: ofSegment(log, segment, startOffset, sizeBytes) })
-    source(`${name}.index`, indexBytes, ofIndex)
+  const segments: Array<SnapshotSegment> = []
+  for (const noted of catalog.shards.segments()) {
+    segments.push(noted)
     if (steps.isDue()) await steps.pause()
   }
-  for (const [name, { bytes, inspection }] of logsByName) {
-    source(`${name}.log`, bytes, inspection)
-    if (steps.isDue()) await steps.pause()
+  function* files(): Generator<CopiedFile> {
+    const unlisted = new Map(largeByName)
+    yield inMemory("catalog", encoded)
+    yield* tailsCopies
+    for (const { indexBytes, segment, sizeBytes, startOffset } of segments) {
+      const { name } = segment
+      const large = unlisted.get(name)
+      unlisted.delete(name)
+      const bytes = Math.max(sizeBytes, large?.sizeBytes ?? 0)
+      yield source(`${name}.index`, indexBytes, ofIndex)
+      yield source(`${name}.log`, bytes, ofSegment(log, segment, startOffset, sizeBytes), large?.unadopted)
+    }
+    for (const [name, { segment, sizeBytes, unadopted }] of unlisted)
+      yield source(`${name}.log`, sizeBytes, ofSegment(log, segment, 0), unadopted)
+    yield* walCopies
   }
-  for (const copy of walCopies) onDisk.push(copy)
-  return [inMemory("catalog", encoded), ...onDisk]
+  return { [Symbol.iterator]: files }
 }
 
 export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<FileLogCopy> => {
   const { disk, options } = log
   if (log.isCopied) throw definiteError({ reason: "locked", message: "another copy is being made" })
-  const onDisk: Array<OnDisk> = []
+  const open: OpenFiles = { disk, files: new Set() }
   const releaseSegments = log.holdSegments()
-  let captured: Promise<ReadonlyArray<CopiedFile>> | undefined
+  let captured: Promise<Iterable<CopiedFile>> | undefined
   const release = async () => {
     captured ??= Promise.reject(definiteError({ reason: "closed", message: "the copy was cancelled" }))
     await captured.catch(() => undefined)
-    for (const file of onDisk) file.close()
+    for (const file of open.files) file.close()
     removeLeftCopy(disk, options.directory)
     await releaseSegments()
   }
@@ -220,5 +226,5 @@ export const prepareCopy = async (log: FileLog, reports: ScrubReports): Promise<
     await release()
     throw error
   }
-  return { capture: () => (captured ??= withCatalog(log, (catalog) => captureFiles(log, catalog, onDisk))), release }
+  return { capture: () => (captured ??= withCatalog(log, (catalog) => captureFiles(log, catalog, open))), release }
 }

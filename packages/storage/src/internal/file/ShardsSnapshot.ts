@@ -19,6 +19,13 @@ export interface SnapshotSource {
   readonly snapshots: Set<ShardsSnapshot>
 }
 
+export interface SnapshotSegment {
+  readonly segment: Segment
+  readonly sizeBytes: number
+  readonly indexBytes: number
+  readonly startOffset: number
+}
+
 interface ShardState extends CatalogShard {
   /** The shard's own growing segment, of which `segments` has a copy. */
   readonly growing: Segment | undefined
@@ -75,7 +82,7 @@ export class ShardsSnapshot implements Iterable<CatalogShard> {
   }
 
   /** The segments themselves rather than copies, with their sizes and their shard's start as they were. */
-  *segments(): Generator<{ segment: Segment; sizeBytes: number; indexBytes: number; startOffset: number }> {
+  *segments(): Generator<SnapshotSegment> {
     for (const { growing, segments, startOffset } of this) {
       for (const segment of segments) {
         const { indexBytes, sealed, sizeBytes } = segment
