@@ -55,6 +55,7 @@ const engineMembers: Record<OptionalKey<ShardEngineService>, unknown> = {
   sharedTier: {},
   space: {},
   sync: Effect.void,
+  takeDiscardRequest: uncalled,
   tierFault: uncalled,
   tierWriters: writers,
   unsupported: uncalled
