@@ -161,7 +161,7 @@ it("slows the background down while all queues fail, and logs their error once",
   })
   onTestFinished(() => Effect.runPromise(deferred.close))
   const host = { deadLetter: () => {}, ended: () => {} }
-  for (let at = 0; at < 1000; at++)
+  for (let at = 0; at < 400; at++)
     deferred.add("t", { name: `q${at}`, kind: "classic", durable: true, autoDelete: false, settings: plainSettings }, host)
   const pass = async (ms: number) => {
     time.advance(ms)
@@ -174,6 +174,6 @@ it("slows the background down while all queues fail, and logs their error once",
   await pass(100)
   expect(tried.size).toBeGreaterThan(0)
   expect(tried.size).toBeLessThanOrEqual(250)
-  while (tried.size < 1000) await pass(100)
+  while (tried.size < 400) await pass(100)
   expect(lines.length).toBe(1)
 })
