@@ -112,6 +112,8 @@ const parseErrorToString = (error: ParseResult.ParseError): string => {
 
 /** Of one request. */
 export const bodyBytesMax = 1024 * 1024
+/** The limit of a request that publishes an AMQP message. Such a body fits into one frame between nodes. */
+export const publishBytesMax = 12 * 1024 * 1024
 export const bodyLimits: JsonLimits = { valuesMax: 100_000, depthMax: 200 }
 
 /** Of the line and the headers of one request: a client id of 65,535 bytes fits into its path, however it is escaped. */
@@ -128,6 +130,18 @@ interface BodyOptions {
   readonly hasBigInts?: boolean
 }
 
+const adviceOf = (setting: string | undefined): string => (setting === undefined ? "" : `: see ${setting}`)
+
+/** The text of a body, or the refusal 413. `checkLength` refuses a body by its declared length, and does not read it. */
+export const limitedBody = (request: HttpServerRequest.HttpServerRequest, bytesMax: number, setting?: string) => {
+  const tooLarge = () => {
+    const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
+    return new AdminError({ status: 413, error: "BodyTooLarge", message })
+  }
+  const checkLength = Number(request.headers["content-length"] ?? 0) > bytesMax ? Effect.failSync(tooLarge) : Effect.void
+  return { checkLength, text: Effect.zipRight(checkLength, Effect.mapError(bodyText(request, bytesMax), tooLarge)) }
+}
+
 /** The JSON body; refused where it has a field too many. An absent body is an empty object. */
 export const body = <A, I>(
   schema: Schema.Schema<A, I>,
@@ -140,15 +154,10 @@ export const body = <A, I>(
   }: BodyOptions = {}
 ): Effect.Effect<A, AdminError, HttpServerRequest.HttpServerRequest> =>
   Effect.gen(function* () {
-    const advice = setting === undefined ? "" : `: see ${setting}`
-    const message = `the body has more than ${bytesMax} bytes, or could not be read${advice}`
-    const tooLarge = new AdminError({ status: 413, error: "BodyTooLarge", message })
-    const request = yield* HttpServerRequest.HttpServerRequest
-    if (Number(request.headers["content-length"] ?? 0) > bytesMax) return yield* Effect.fail(tooLarge)
-    const text = yield* Effect.mapError(bodyText(request, bytesMax), () => tooLarge)
+    const text = yield* limitedBody(yield* HttpServerRequest.HttpServerRequest, bytesMax, setting).text
     const content = yield* Effect.mapError(
       parseInSlices(text.trim() === "" ? "{}" : text, { ...bodyLimits, valuesMax }, hasBigInts ? parseWithBigInts : JSON.parse),
-      (fault) => badRequest(`the body ${fault}${fault.includes("values") ? advice : ""}`)
+      (fault) => badRequest(`the body ${fault}${fault.includes("values") ? adviceOf(setting) : ""}`)
     )
     return yield* decoded(schema, content, ignoresOthers)
   })

@@ -36,14 +36,14 @@ import type { Scope } from "effect/Scope"
 import { faultOf, NodeState } from "./NodeState.js"
 import { processStep } from "./ProcessLayout.js"
 import { AdminCaller, administrator } from "./AdminCaller.js"
-import { AdminError, bodyBytesMax, errorResponse } from "./AdminRequest.js"
+import { AdminError, errorResponse } from "./AdminRequest.js"
 import { currentTraceparent, tracedAnswer } from "./AdminSpans.js"
 import { withErrors } from "./AdminServer.js"
-import { bodyText } from "./bodyText.js"
+import { forwardedBody } from "./internal/forwardedBody.js"
 import { bodyOf, requestOf } from "./internal/forwardedHttp.js"
 import { joinLongLists } from "./internal/joinLists.js"
 import { type Answered, textOf } from "./internal/longAnswers.js"
-import { mayImport, takesNoParts } from "./internal/longBodies.js"
+import { takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import * as Portion from "./internal/Portion.js"
@@ -60,12 +60,6 @@ const ofBrokers: ReadonlySet<string> = new Set(["records", "routing", "subscribe
 
 /** A node that keeps giving signs of life may take so long for a list or an object that only it has. */
 const readMsMax = 120_000
-const importTooLarge = (bytesMax: number) =>
-  new AdminError({
-    status: 413,
-    error: "BodyTooLarge",
-    message: `the body has more than ${bytesMax} bytes, or could not be read: see admin.importBytesMax`
-  })
 /** Probes of readiness often give up after a second. */
 const faultMsMax = 500
 const progressMsMax = 2_000
@@ -133,7 +127,7 @@ export const together = (answers: ReadonlyArray<Listed>, limit: number, order: L
 
 const resourceOf = (path: string): string => path.split("/")[1] ?? ""
 
-/** An import beyond `importBytesMax` is not passed on, and its route refuses it. */
+/** An import beyond `importBytesMax` is refused, and is not passed on. */
 export const make = (
   app: Api,
   resources: ReadonlyArray<Resources>,
@@ -274,7 +268,7 @@ export const make = (
         const isRead = asked.method === "GET"
         for (const target of others().slice(0, isRead ? undefined : 1)) {
           const answer = yield* within(isRead ? readMsMax : importMsMax, begin(target, { ...asked, isForwarded: true }))
-          if (answer !== undefined) return responseOf(answer)
+          if (answer !== undefined && answer !== takesNoParts) return responseOf(answer)
         }
         return yield* Effect.fail(unavailable("this node serves no protocol, and no broker answers: try again later"))
       })
@@ -285,10 +279,9 @@ export const make = (
       const [resource = "", ...rest] = pathname.split("/").slice(3)
       const homes = homesByResource.get(resource)
       const isImport = pathname === homes?.importPath
-      const isUpload = isImport && request.method === "POST"
-      const isTooLarge = Number(request.headers["content-length"] ?? 0) > importBytesMax
-      // This node's route refuses these without reading the body.
-      if (isUpload && (isTooLarge || !mayImport(yield* AdminCaller))) return yield* app
+      const body = forwardedBody(request, pathname, yield* AdminCaller, { path: homes?.importPath, bytesMax: importBytesMax })
+      // The home refuses what the other nodes cannot pass on, even if the route would ignore the body.
+      if (homes !== undefined) yield* body.checkLength
       if (resource === "retained" && request.method === "DELETE") {
         return yield* deletedEverywhere({ method: "DELETE", url: request.url, body: "", caller: yield* AdminCaller })
       }
@@ -298,8 +291,7 @@ export const make = (
       const retained = standIn && (yield* ask(standIn, read))
       if (retained !== undefined) return responseOf(retained)
       if (resources.length === 0 && ofBrokers.has(resource) && others().length > 0) {
-        const body = yield* Effect.mapError(bodyText(request, bodyBytesMax), () => unavailable("the body could not be read"))
-        return yield* forwarded({ ...read, body })
+        return yield* forwarded({ ...read, body: yield* body.text })
       }
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const list = lists.get(resource)
@@ -310,10 +302,7 @@ export const make = (
       if (home?.is === "lost") {
         return yield* Effect.fail(unavailable(`the ${homes?.noun} is on node ${home.nodeId}, which is lost: try again later`))
       }
-      const body = yield* Effect.mapError(bodyText(request, isUpload ? importBytesMax : bodyBytesMax), () =>
-        isUpload ? importTooLarge(importBytesMax) : unavailable("the body could not be read")
-      )
-      const asked: Asked = { method: request.method, url: request.url, body, caller: yield* AdminCaller }
+      const asked: Asked = { ...read, body: yield* body.text }
       // The router also knows other spellings of this node's own paths, such as streams, which cannot be passed on.
       if (isElsewhere) return yield* Effect.catchTag(app, "RouteNotFound", () => forwarded(asked))
       if (home?.is === "there") {

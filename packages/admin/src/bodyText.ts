@@ -1,40 +1,63 @@
 /**
- * Reads the body of an HTTP request. Handlers use this instead of the platform's `text`, which waits forever for a stream that has closed:
+ * Reads the body of an HTTP request. Handlers use this instead of the platform's `text`, which resets the connection if a body is too
+ * large, so that the client gets no refusal. It also waits forever for a stream that has closed:
  *
  * - Node destroys an unread body when its client disconnects. That does not interrupt a change, or any code outside a route.
  * - A router with a prefix gives its routes a copy of the request, which does not know that the body was already read.
  */
-import { Readable } from "node:stream"
-import * as HttpIncomingMessage from "@effect/platform/HttpIncomingMessage"
+import { finished, Readable } from "node:stream"
 import { RequestError } from "@effect/platform/HttpServerError"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
-import * as RuntimeFlags from "effect/RuntimeFlags"
-import * as RuntimeFlagsPatch from "effect/RuntimeFlagsPatch"
+import * as FiberId from "effect/FiberId"
 
-const readsBySource = new WeakMap<Readable, HttpServerRequest["text"]>()
+type Read = Effect.Effect<string, RequestError>
 
-/** If the fiber yielded between checking the stream and listening to it, it could miss a disconnect. */
-const withoutYielding = Effect.withRuntimeFlagsPatch(RuntimeFlagsPatch.disable(RuntimeFlags.CooperativeYielding))
+const readsBySource = new WeakMap<Readable, Read>()
+
+const tooLarge = (request: HttpServerRequest) => new RequestError({ request, reason: "Decode" })
+
+/** The rest of a body that is too large is discarded until the connection closes. */
+const startReading = (request: HttpServerRequest, source: Readable, bytesMax: number): Read => {
+  const text = Deferred.unsafeMake<string, RequestError>(FiberId.none)
+  const chunks: Array<Buffer> = []
+  let sizeBytes = 0
+  const end = (result: Read): void => {
+    source.off("data", take)
+    chunks.length = 0
+    Deferred.unsafeDone(text, result)
+  }
+  const take = (chunk: Buffer): void => {
+    sizeBytes += chunk.length
+    if (sizeBytes > bytesMax) end(Effect.fail(tooLarge(request)))
+    else chunks.push(chunk)
+  }
+  source.on("data", take)
+  finished(source, (cause) =>
+    end(
+      cause
+        ? Effect.fail(new RequestError({ request, reason: "Transport", cause }))
+        : Effect.succeed(Buffer.concat(chunks).toString())
+    )
+  )
+  return Deferred.await(text)
+}
 
 /** Fails if the body exceeds `bytesMax`, or if the client disconnects before it is read. A later call returns the text of the first. */
-export const bodyText = (request: HttpServerRequest, bytesMax: number): Effect.Effect<string, RequestError> =>
+export const bodyText = (request: HttpServerRequest, bytesMax: number): Read =>
   Effect.suspend(() => {
     const { source } = request
     // The request of a view or of another node has its body in memory.
     if (!(source instanceof Readable)) return request.text
     if (source.readableAborted) return Effect.fail(new RequestError({ request, reason: "Transport", cause: source.errored }))
-    const isFirst = !readsBySource.has(source)
-    // The platform caches the result of this effect.
-    const read = readsBySource.get(source) ?? request.text
+    const read = readsBySource.get(source) ?? startReading(request, source, bytesMax)
     readsBySource.set(source, read)
-    const limited = HttpIncomingMessage.withMaxBodySize(read, Option.some(bytesMax))
-    if (isFirst) return limited
-    // The first call may have had a higher limit.
-    return Effect.filterOrFail(
-      limited,
+    return read
+  }).pipe(
+    // Another node, or an earlier call, may have read the body with a higher limit.
+    Effect.filterOrFail(
       (text) => Buffer.byteLength(text) <= bytesMax,
-      () => new RequestError({ request, reason: "Decode" })
+      () => tooLarge(request)
     )
-  }).pipe(withoutYielding)
+  )

@@ -15,9 +15,11 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { it } from "@effect/vitest"
 import { expect, onTestFinished } from "vitest"
-import { body, ok } from "../src/AdminRequest.js"
+import { AdminCaller, administrator } from "../src/AdminCaller.js"
+import { body, bodyBytesMax, ok } from "../src/AdminRequest.js"
 import { type ApiApp, withErrors } from "../src/AdminServer.js"
 import { bodyText } from "../src/bodyText.js"
+import { requestOf } from "../src/internal/forwardedHttp.js"
 import * as OtherNodes from "../src/OtherNodes.js"
 import * as WholeChanges from "../src/WholeChanges.js"
 
@@ -79,7 +81,7 @@ for (const disconnect of ["before the read", "during the read"] as const) {
   for (const resource of ["records", "things"]) {
     it.scopedLive(`ends a request for a broker's ${resource} whose client disconnects ${disconnect}`, () =>
       Effect.gen(function* () {
-        expect(yield* statusOf(yield* withoutProtocols(router), resource, disconnect)).toBe(503)
+        expect(yield* statusOf(yield* withoutProtocols(router), resource, disconnect)).toBe(413)
       })
     )
   }
@@ -100,5 +102,25 @@ it.live("fails for a body above the limit", () =>
     expect(yield* statusOf(limitedTo(7), "things", "never")).toBe(200)
     expect(yield* statusOf(limitedTo(6), "things", "never")).toBe(413)
     expect(yield* statusOf(Effect.zipRight(limitedTo(7), limitedTo(6)), "things", "never")).toBe(413)
+  })
+)
+
+it.live("applies the limit to the body of another node's request", () =>
+  Effect.gen(function* () {
+    const request = requestOf("POST", "/", "é")
+    expect([yield* bodyText(request, 2), yield* Effect.isFailure(bodyText(request, 1))]).toEqual(["é", true])
+  })
+)
+
+it.scopedLive("lets a node without protocols take the large bodies of a broker's routes", () =>
+  Effect.gen(function* () {
+    const api = Effect.provideService(withErrors(yield* withoutProtocols(router)), AdminCaller, administrator)
+    const statusAt = (path: string) =>
+      Effect.provideService(api, HttpServerRequest, requestOf("POST", `/api/v1/${path}`, " ".repeat(bodyBytesMax + 1))).pipe(
+        Effect.map(({ status }) => status)
+      )
+    // 503 says that the node tried to pass the request on.
+    const paths = ["amqp/publish", "amqp/definitions/", "amqp/bindings", "routing/try"]
+    expect(yield* Effect.forEach(paths, statusAt)).toEqual([503, 503, 413, 413])
   })
 )

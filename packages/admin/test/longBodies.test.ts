@@ -8,7 +8,7 @@ const request = { method: "POST", url: "/import", body: `x${"😀".repeat(partBy
 
 const sendTo = (bodies: GatheredBodies, sent = request) => {
   const lengths: Array<number> = []
-  const { status } = Effect.runSync(
+  const answer = Effect.runSync(
     sendInParts(sent, (part) => {
       lengths.push(part.body.length)
       return bodies.receive({ ...part, body: Buffer.from(part.body).toString() }, ({ body, url }) =>
@@ -16,7 +16,7 @@ const sendTo = (bodies: GatheredBodies, sent = request) => {
       )
     })
   )
-  return { lengths, status }
+  return { lengths, status: answer?.status }
 }
 
 it("a long body arrives whole, in parts that split no character", () => {

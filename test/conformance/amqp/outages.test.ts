@@ -1,9 +1,13 @@
 /**
  * Queues without replicas in a cluster of three processes: what happens to their names while their node is down, or has an alarm.
+ * The same cluster shows that the sizes which the admin API accepts do not depend on the node.
  */
+import { once } from "node:events"
 import { cpSync, rmSync } from "node:fs"
+import { type IncomingMessage, request } from "node:http"
 import { totalmem } from "node:os"
 import { join } from "node:path"
+import { json } from "node:stream/consumers"
 import { type ChannelModel, connect } from "amqplib"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
@@ -13,6 +17,8 @@ import { send } from "./Rules.js"
 
 /** More than the least share of the machine's memory at which an alarm can be set. */
 const ballast = `--import=data:text/javascript,globalThis.ballast=Buffer.alloc(${Math.round(totalmem() / 100)},1)`
+
+const mebibyte = 1024 * 1024
 
 const placed = (locator: string, more = {}) => ({ arguments: { "x-queue-leader-locator": locator, ...more } })
 const stream = placed("client-local", { "x-queue-type": "stream" })
@@ -50,6 +56,34 @@ describe("a queue on another node", () => {
   afterAll(async () => {
     await Promise.all(open.map((one) => one.close().catch(() => {})))
     await cluster?.remove()
+  })
+
+  it("takes a publish above the usual limit of a body through any node's admin API", async () => {
+    const message = { exchange: "first", routingKey: "", properties: {}, payload: "A".repeat(2 * mebibyte) }
+    expect(await cluster.call(second, "POST", "amqp/publish", message)).toMatchObject({ status: 200, body: { routed: false } })
+  })
+
+  it.each([
+    ["amqp/publish", 12 * mebibyte, "declared"],
+    ["amqp/queues/none/purge", mebibyte, "declared"],
+    ["amqp/bindings", mebibyte, "chunked"]
+  ])("refuses more at %s than %d bytes alike on every node, if the length is %s", async (path, bytesMax, length) => {
+    for (const nodeId of [home, second]) {
+      const headers = length === "declared" ? { "content-length": bytesMax + 1 } : {}
+      const sent = request(`${cluster.node(nodeId).adminUrl}/api/v1/${path}`, { method: "POST", headers })
+      sent.write(" ".repeat(length === "declared" ? 1 : bytesMax + 1))
+      const [response] = (await once(sent, "response")) as [IncomingMessage]
+      const message = `the body has more than ${bytesMax} bytes, or could not be read`
+      expect([response.statusCode, await json(response)]).toEqual([413, { error: "BodyTooLarge", message }])
+      sent.destroy()
+    }
+  })
+
+  it("returns the report of an import that is larger than a frame between nodes", async () => {
+    // The report repeats a refused name in two lists.
+    const queues = [{ name: "q".repeat(9 * mebibyte), durable: true }]
+    const { body, status } = await cluster.call(second, "POST", "amqp/definitions", { queues })
+    expect([status, JSON.stringify(body).length > 16 * mebibyte]).toEqual([200, true])
   })
 
   it("blocks those who publish to it while its node has an alarm, and nobody else", async () => {

@@ -6,12 +6,13 @@ import { randomUUID } from "node:crypto"
 import type { AdminRequest } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import { type AdminCallerService, mayAs } from "../AdminCaller.js"
+import { publishBytesMax } from "../AdminRequest.js"
 import { type Answered, overloaded, partBytes } from "./longAnswers.js"
 
 type Request = Pick<typeof AdminRequest.payloadSchema.Type, "method" | "url" | "body" | "bodyPart">
 
-/** A body up to this size travels with its request. */
-export const wholeBodyBytesMax = 8 * 1024 * 1024
+/** A body up to this size travels with its request, so only an import needs parts. */
+export const wholeBodyBytesMax = publishBytesMax
 export const gatheredBytesMax = 128 * 1024 * 1024
 const gatheredBodiesMax = 16
 /** A body is dropped if no part of it arrives for so long. */
@@ -78,8 +79,8 @@ const endOfPart = (body: string, from: number): number =>
 /** The last part travels with the request itself. The others go to a path that no release has, so an earlier release answers 404. */
 export const sendInParts = <R extends Request, E>(
   request: R,
-  send: (request: R) => Effect.Effect<Answered, E>
-): Effect.Effect<Answered, E> =>
+  send: (request: R) => Effect.Effect<Answered | undefined, E>
+): Effect.Effect<Answered | undefined, E> =>
   Effect.gen(function* () {
     const [{ body }, id] = [request, randomUUID()]
     for (let from = 0; ; from = endOfPart(body, from)) {
@@ -87,6 +88,6 @@ export const sendInParts = <R extends Request, E>(
       const part = { ...request, body: body.slice(from, end), bodyPart: { id, from, isLast: end >= body.length } }
       if (part.bodyPart.isLast) return yield* send(part)
       const answer = yield* send({ ...part, url: "/body-part" })
-      if (answer.status !== taken.status) return answer.status === 404 ? takesNoParts : answer
+      if (answer?.status !== taken.status) return answer?.status === 404 ? takesNoParts : answer
     }
   })

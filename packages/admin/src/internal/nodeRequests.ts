@@ -49,7 +49,13 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
       AdminRequest: (asked) =>
         Effect.suspend(() => {
           const answering = run(bodies.receive(fromSent(asked as Asked), answer))
-          return asked.takesParts === true ? held.firstReply(answering) : Effect.map(Fiber.join(answering), asOneReply)
+          if (asked.takesParts === true && asked.method === "GET") return held.firstReply(answering)
+          // A change cannot be repeated, so its answer competes for a slot only if it does not fit into a frame.
+          return Effect.flatMap(Fiber.join(answering), (whole) =>
+            asked.takesParts === true && Buffer.byteLength(whole.body) > wholeBodyBytesMax
+              ? held.firstReply(answering)
+              : Effect.succeed(asOneReply(whole))
+          )
         }),
       AdminAnswerPart: (wanted) => held.part(wanted)
     })
@@ -62,20 +68,21 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
       Effect.async<Answered | undefined>((resume) =>
         legacy.ask(target, asked, (answered) => resume(Effect.succeed(answered as Answered | undefined)))
       )
-    const read = (target: NodeTarget, asked: Asked) => {
+    const call = (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined, unknown> => {
       const peer = peers.at(target)
-      return Effect.flatMap(
-        Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax),
-        (first) => fetchedAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
+      const reply =
+        asked.method === "GET"
+          ? Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax)
+          : peer.AdminRequest({ ...asked, takesParts: true })
+      return Effect.flatMap(reply, (first) =>
+        fetchedAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
       )
     }
     return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {
       const sent = toSent(asked)
       const isLong = sent.body.length > wholeBodyBytesMax || Buffer.byteLength(sent.body) > wholeBodyBytesMax
       if (nodes.isLegacy?.(target.nodeId) === true) return isLong ? Effect.succeed(takesNoParts) : askLegacy(target, sent)
-      const change = (one: Asked): Effect.Effect<Answered, unknown> => peers.at(target).AdminRequest(one)
-      const answered: Effect.Effect<Answered | undefined, unknown> =
-        asked.method === "GET" ? read(target, sent) : isLong ? sendInParts(sent, change) : change(sent)
+      const answered = isLong ? sendInParts(sent, (part) => call(target, part)) : call(target, sent)
       return Effect.orElseSucceed(answered, () => undefined)
     }
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))

@@ -4,7 +4,7 @@
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { AdminError, audited, badRequest, body, ok, pathPart, tenant } from "@effectmq/admin/AdminRequest"
+import { AdminError, audited, badRequest, body, ok, pathPart, tenant, publishBytesMax } from "@effectmq/admin/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/CallerRights"
 import { AmqpGetBody, type AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
@@ -23,8 +23,6 @@ import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import { checkedTable } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 
-/** A body must fit into a frame between nodes. */
-const publishBytesMax = 12 * 1024 * 1024
 /** With so many bytes of messages, a get ends early. */
 const gottenBytesMax = 4 * 1024 * 1024
 /** Of one payload, so that the answer fits into a frame between nodes. */

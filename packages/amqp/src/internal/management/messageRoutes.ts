@@ -1,14 +1,12 @@
 /** Publishing to an exchange, and getting from a queue. */
 import { isUtf8 } from "node:buffer"
-import { type AdminError, badRequest } from "@effectmq/admin/AdminRequest"
+import { type AdminError, badRequest, publishBytesMax } from "@effectmq/admin/AdminRequest"
 import { type AmqpMessageView, AmqpProperties } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { camelToSnake } from "effect/String"
 import { exchangeName } from "./exchangeRoutes.js"
 import { bodyOf, escaped, integer, table, type ViewRoutes } from "./ViewRequest.js"
-
-const publishBytesMax = 12 * 1024 * 1024
 
 const PublishBody = Schema.Struct({
   routing_key: Schema.String,
