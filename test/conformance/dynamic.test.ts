@@ -54,6 +54,7 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "limits.amqpParametersMax",
       "limits.amqpUserSettingsMax",
       "limits.dedicatedGroupsPerNodeMax",
+      "limits.deletedTopicsMax",
       "limits.shardGroupsMax",
       "limits.tenant.accessKeysMax",
       "limits.tenant.connectorsMax",

@@ -1,10 +1,12 @@
 /** The leader applies the configured limits on partitions, shard groups and each kind of definition, and names their settings. */
 import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
 import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { amqpLeftovers } from "@effectmq/schemas/metadata/AmqpLeftovers"
 import { amqpLimits, amqpParameters } from "@effectmq/schemas/metadata/AmqpLimits"
 import { clusterMirrors, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import type { DefinitionQuota } from "@effectmq/schemas/metadata/Definition"
+import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { schemaBindings, schemaIds, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
 import { rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
@@ -52,6 +54,8 @@ const define = ({ countMax, kind, lengthMax }: DefinitionQuota, names: ReadonlyA
     quotas: [{ kind, countMax, lengthMax }]
   })
 
+const numbered = (length: number) => Array.from({ length }, (_, index) => `n${index}`)
+
 it.each([
   ["rolesMax", roles],
   ["sqlRulesMax", rules],
@@ -89,6 +93,25 @@ it("the characters of all definitions have a configured limit", () => {
   expect(outcome(begun, define(roles, ["a"], "x".repeat(100)), { definitionsLengthMax: 100 })).toContain(
     "at most 50 characters in the definitions of a tenant (limits.tenant.definitionsLengthMax)"
   )
+})
+
+it("the records of deleted queues are limited only by the settings for all definitions", () => {
+  // These have more characters than one kind of definition has by default.
+  const wish = define(amqpLeftovers, numbered(520), "x".repeat(65_000))
+  expect(outcome(begun, wish)).toBe("taken")
+  expect(outcome(begun, wish, { definitionsMax: 1000 })).toContain("(limits.tenant.definitionsMax)")
+  expect(amqpLeftovers.countMax).toBeGreaterThan(limits.definitionsMax)
+})
+
+it("a raised limit tracks the deletion of further topics in an object store", () => {
+  const { kind } = deletedTopics
+  const full = numbered(limits.deletedTopicsMax).reduce(
+    (image, name) => apply(image, { _tag: "DefinitionPut", tenant: "default", kind, name, revision: 1, value: "{}" }, 1),
+    after(begun, command("CreateTopic", { tenant, name: "t", partitions: 1, engine: "s3" }))
+  )
+  const trackedWith = (configured: Partial<ConfiguredLimits>) =>
+    after(full, command("DeleteTopic", { tenant, name: "t" }), configured).definitions.setOf(kind, "default").byName.size
+  expect([trackedWith({}), trackedWith({ deletedTopicsMax: 20_000 })]).toEqual([10_000, 10_001])
 })
 
 it("the limit of shard groups refuses new groups, but not changes of existing ones", () => {

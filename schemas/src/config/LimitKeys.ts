@@ -55,6 +55,12 @@ export const limitKeys = {
     1_000_000
   ),
   "limits.amqpParametersMax": metadataCount("Maximum number of RabbitMQ global parameters", 1000, 10_000),
+  "limits.deletedTopicsMax": integer({
+    fallback: 10_000,
+    min: 10_000,
+    max: 200_000,
+    doc: "Maximum number of deleted topics whose removal from an object store is tracked, each for about ten minutes. Further topics are still deleted, but their objects remain if a node stops while it removes them. The value on the metadata leader applies."
+  }),
   "limits.rules.outputBytesMax": integer({
     fallback: 64 * 1024 * 1024,
     min: 1,

@@ -4,7 +4,8 @@
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
-/** Named by the id of the queue's placement. */
+/** Named by the id of the queue's placement. Only the limits on all definitions of a tenant apply, which are settings. */
 export const amqpLeftovers = definitionKind("amqp-leftovers", Schema.Struct({ group: Schema.Int, queue: Schema.String }), {
-  countMax: 100_000
+  countMax: Number.MAX_SAFE_INTEGER,
+  lengthMax: Number.MAX_SAFE_INTEGER
 })

@@ -125,6 +125,7 @@ const metadataLimits = (settings: Settings) => ({
   rocketMqGroupsMax: settings["limits.tenant.rocketMqGroupsMax"],
   amqpUserSettingsMax: settings["limits.amqpUserSettingsMax"],
   amqpParametersMax: settings["limits.amqpParametersMax"],
+  deletedTopicsMax: settings["limits.deletedTopicsMax"],
   partitionsPerTopicMax: settings["limits.partitionsPerTopicMax"],
   groupsMax: settings["limits.shardGroupsMax"],
   dedicatedGroupsPerNodeMax: settings["limits.dedicatedGroupsPerNodeMax"]

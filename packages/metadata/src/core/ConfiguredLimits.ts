@@ -31,6 +31,7 @@ export interface ConfiguredLimits {
   readonly rocketMqGroupsMax?: number
   readonly amqpUserSettingsMax?: number
   readonly amqpParametersMax?: number
+  readonly deletedTopicsMax?: number
   readonly partitionsPerTopicMax?: number
   readonly groupsMax?: number
   readonly dedicatedGroupsPerNodeMax?: number
@@ -60,6 +61,7 @@ export const settingByLimit: Readonly<Record<keyof ConfiguredLimits, KeyName>> =
   rocketMqGroupsMax: "limits.tenant.rocketMqGroupsMax",
   amqpUserSettingsMax: "limits.amqpUserSettingsMax",
   amqpParametersMax: "limits.amqpParametersMax",
+  deletedTopicsMax: "limits.deletedTopicsMax",
   partitionsPerTopicMax: "limits.partitionsPerTopicMax",
   groupsMax: "limits.shardGroupsMax",
   dedicatedGroupsPerNodeMax: "limits.dedicatedGroupsPerNodeMax"
@@ -89,6 +91,7 @@ const earlierLimits: Required<ConfiguredLimits> = {
   rocketMqGroupsMax: 100_000,
   amqpUserSettingsMax: 100_000,
   amqpParametersMax: 1000,
+  deletedTopicsMax: 10_000,
   partitionsPerTopicMax: 1024,
   groupsMax: 10_000,
   dedicatedGroupsPerNodeMax: 16

@@ -105,7 +105,7 @@ export const decide = (
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
   return Either.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
-    const decided = recordDeletedTopics(image, outcome.events)
+    const decided = recordDeletedTopics(image, outcome.events, configured)
     const tooOld = upgradeNeeded(image, decided)
     if (tooOld !== undefined) return Either.left(tooOld)
     const events = withLevelKept(image, decided)

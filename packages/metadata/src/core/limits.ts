@@ -50,6 +50,8 @@ export const limits = {
   rocketMqGroupsMax: 100_000,
   amqpUserSettingsMax: 100_000,
   amqpParametersMax: 1000,
+  /** This is the default limit on the deletions that are tracked for an object store. */
+  deletedTopicsMax: 10_000,
 
   configKeysMax: 10_000,
   addressesPerNodeMax: 64,

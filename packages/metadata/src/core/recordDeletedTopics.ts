@@ -7,14 +7,19 @@
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { type DeletedTopic, deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import { type ConfiguredLimits, limitInForce } from "./ConfiguredLimits.js"
 import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
 
 const objectEngines = ["s3", "hdfs"]
 const deletedTopicsSince = "0.7.1"
 
 /** A deletion is never refused for lack of room. Beyond the limit, only the owners of the partitions remove them. */
-export const recordDeletedTopics = (image: Image, events: ReadonlyArray<MetadataEvent>): ReadonlyArray<MetadataEvent> => {
-  const { countMax, kind } = deletedTopics
+export const recordDeletedTopics = (
+  image: Image,
+  events: ReadonlyArray<MetadataEvent>,
+  configured?: ConfiguredLimits
+): ReadonlyArray<MetadataEvent> => {
+  const { kind } = deletedTopics
   const records: Array<MetadataEvent> = []
   for (const event of events) {
     const topic = event._tag === "TopicDeleted" ? topicOf(image, event.tenant, event.name) : undefined
@@ -22,6 +27,7 @@ export const recordDeletedTopics = (image: Image, events: ReadonlyArray<Metadata
     const { createdAtMs, engine, formerEngines = [], name, tenant, topicId } = topic
     const engines = objectEngines.filter((one) => one === engine || formerEngines.includes(one))
     if (engines.length === 0 || !isEveryNodeAtLeast(image, deletedTopicsSince)) continue
+    const countMax = limitInForce(image, "deletedTopicsMax", configured)
     if (image.definitions.setOf(kind, defaultTenant).byName.size + records.length >= countMax) break
     const value = JSON.stringify({ tenant, name, createdAtMs, engines } satisfies DeletedTopic)
     records.push({ _tag: "DefinitionPut", tenant: defaultTenant, kind, name: `${topicId}`, revision: image.version + 1, value })
