@@ -104,8 +104,9 @@ export const AmqpPublishBody = Schema.Struct({
   exchange: Schema.String,
   routingKey: Schema.String,
   properties: Schema.optionalWith(AmqpProperties, { default: () => ({}) }),
-  /** In base64. */
-  payload: Schema.String
+  /** In base64, unless `isText` is set. */
+  payload: Schema.String,
+  isText: Schema.optional(Schema.Boolean)
 })
 export const AmqpPublished = Schema.Struct({ routed: Schema.Boolean })
 

@@ -94,6 +94,17 @@ describe("the management API", () => {
     expect((await user("POST", "queues/%2F/shut/get", peek)).body.reason).toMatch(/read access .* refused/)
   })
 
+  it("publishes a text that would exceed the limit in Base64", async () => {
+    const payload = "ä".repeat(5 * 1024 * 1024)
+    await admin("PUT", "queues/%2F/long", {})
+    expect((await admin("POST", "exchanges/%2F/amq.default/publish", message("long", { payload }))).body).toEqual({
+      routed: true
+    })
+    const { body } = await admin("POST", "queues/%2F/long/get", { ...peek, truncate: 4 })
+    expect(body).toMatchObject([{ payload: "ää", payload_bytes: 2 * payload.length }])
+    await admin("DELETE", "queues/%2F/long")
+  })
+
   it("lets an operator route only what it may read, to where it may write", async () => {
     const user = await userWith("r", "effectmq-operator", { configure: "", write: "^mine", read: "^mine" })
     for (const name of ["mine", "theirs"])

@@ -59,11 +59,11 @@ export const accessTo = (tenantId: string) =>
 /** The same for the tenant of the request. */
 export const access = Effect.flatMap(tenant, accessTo)
 
-const messageOf = ({ exchange, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
+const messageOf = ({ exchange, isText = false, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
   Effect.gen(function* () {
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
-    const bytes = Buffer.from(payload, "base64")
-    if (bytes.toString("base64").replace(/=+$/, "") !== payload.replace(/\s|=/g, ""))
+    const bytes = Buffer.from(payload, isText ? "utf8" : "base64")
+    if (!isText && bytes.toString("base64").replace(/=+$/, "") !== payload.replace(/\s|=/g, ""))
       return yield* badRequest("the payload is not valid base64")
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
     return yield* attempt(() =>

@@ -1,6 +1,6 @@
 /** Publishing to an exchange, and getting from a queue. */
 import { isUtf8 } from "node:buffer"
-import { type AdminError, badRequest, publishBytesMax } from "@effectmq/admin/AdminRequest"
+import { type AdminError, badRequest, bodyBytesMax, publishBytesMax } from "@effectmq/admin/AdminRequest"
 import { type AmqpMessageView, AmqpProperties } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -14,6 +14,14 @@ const PublishBody = Schema.Struct({
   payload: Schema.String,
   payload_encoding: Schema.Literal("string", "base64")
 })
+
+/** A long text could exceed the limit in Base64. A short one is encoded, because the home may run a release that does not know `isText`. */
+const payloadOf = ({ payload, payload_encoding: encoding }: typeof PublishBody.Type) => {
+  if (encoding === "base64") return { payload }
+  return Buffer.byteLength(payload) > bodyBytesMax
+    ? { payload, isText: true }
+    : { payload: Buffer.from(payload).toString("base64") }
+}
 
 const settleByMode = {
   ack_requeue_true: "release",
@@ -61,7 +69,7 @@ export const messageRoutes: ViewRoutes = {
             return [name, Array.isArray(value) && value.length === 0 ? undefined : value]
           })
         ),
-        payload: given.payload_encoding === "base64" ? given.payload : Buffer.from(given.payload).toString("base64")
+        ...payloadOf(given)
       })
     ).pipe(Effect.mapError(ofChannel)),
   "POST /queues/:vhost/:name/get": (request) =>
