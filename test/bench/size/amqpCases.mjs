@@ -75,13 +75,14 @@ const queues = (given, secondBody) => async (run, count) => {
   await openDashboard(run)
   // These queues are spread over all nodes, and over the order in which a node opens its queues.
   const sample = Array.from({ length: Math.min(count, 61) }, (_, at) => `q-${count - 1 - Math.floor((at * count) / 61)}`)
-  await run.crash(() =>
+  const check = () =>
     withChannel(run, async (channel) => {
       for (const name of sample) channel.sendToQueue(name, payload, persistent)
       await channel.waitForConfirms()
       for (const name of sample) assert((await channel.checkQueue(name)).messageCount >= 3)
     })
-  )
+  await run.crash(check)
+  await run.crashAll(check)
   await run.step("until all queues are open", () =>
     retried(async () => {
       await sleep(1000)
