@@ -2,7 +2,7 @@
 name: effectmq
 
 x-node: &node
-  image: effectmq:0.8.8
+  image: effectmq:0.8.9
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 60s
