@@ -73,8 +73,8 @@ const forEachGroup = <A, R>(
     const pause = makePause()
     const worker = Effect.gen(function* () {
       for (let next = groups.next(); next.done !== true; next = groups.next()) {
-        yield* act(next.value)
         yield* pause
+        yield* act(next.value)
       }
     })
     yield* Effect.replicateEffect(worker, Math.min(groupsAtOnce, groupsByKey.size), { concurrency: "unbounded", discard: true })
