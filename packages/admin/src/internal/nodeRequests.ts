@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
+import { bodyBytesMax } from "../AdminRequest.js"
 import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
 import { GatheredBodies, gatheredBytesMax, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
 
@@ -33,6 +34,12 @@ const toSent = ({ caller, ...asked }: Asked): Asked => {
 
 const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
   asked.caller?.tenant === undefined ? asked : { ...asked, caller: { ...asked.caller, role: asked.caller.tenantRole } }
+
+/**
+ * Among changes, only a large import has an answer that exceeds a frame. Other changes do not ask for parts, because release 0.8.8 would let
+ * their answers compete for its slots.
+ */
+const mayHaveLongAnswer = (asked: Asked): boolean => asked.bodyPart !== undefined || asked.body.length > bodyBytesMax
 
 /**
  * Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up.
@@ -73,7 +80,7 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
       const reply =
         asked.method === "GET"
           ? Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax)
-          : peer.AdminRequest({ ...asked, takesParts: true })
+          : peer.AdminRequest(mayHaveLongAnswer(asked) ? { ...asked, takesParts: true } : asked)
       return Effect.flatMap(reply, (first) =>
         fetchedAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
       )

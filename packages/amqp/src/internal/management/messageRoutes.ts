@@ -15,10 +15,10 @@ const PublishBody = Schema.Struct({
   payload_encoding: Schema.Literal("string", "base64")
 })
 
-/** A long text could exceed the limit in Base64. A short one is encoded, because the home may run a release that does not know `isText`. */
+/** A text is encoded unless that could exceed the limit, because the home may run a release that does not know `isText`. */
 const payloadOf = ({ payload, payload_encoding: encoding }: typeof PublishBody.Type) => {
   if (encoding === "base64") return { payload }
-  return Buffer.byteLength(payload) > bodyBytesMax
+  return (4 / 3) * Buffer.byteLength(payload) > publishBytesMax - bodyBytesMax
     ? { payload, isText: true }
     : { payload: Buffer.from(payload).toString("base64") }
 }
