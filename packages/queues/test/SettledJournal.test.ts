@@ -11,11 +11,12 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { SettledJournal } from "../src/SettledJournal.js"
 import { decodeHead, encodeHead, runningKey } from "../src/SettledRecords.js"
+import type { ShardLane } from "../src/ShardLane.js"
 import { systemTime } from "../src/Time.js"
 
 const count = 5000
 
-const crashed = async () => {
+const crashed = async (time = systemTime) => {
   const { close, engine } = await start(MemoryEngine.layer())
   onTestFinished(close)
   const open = (topic: string) => run(engine.open({ tenant: "default", topic, partition: 0 }, plainOptions))
@@ -25,7 +26,7 @@ const crashed = async () => {
   for (let at = 0; at < count; at++)
     builder.append(0, `lane-${at}`, encodeHead({ lowest: at, givenOut: at, countedTo: at, bytes: 0, failures: [] }))
   await new Promise((resolve) => shard.append(builder.finish(), resolve))
-  const journal = await run(SettledJournal.open(shard, barrier, systemTime, Effect.runFork))
+  const journal = await run(SettledJournal.open(shard, barrier, time, Effect.runFork))
 
   /** The latest value of each key, and the number of records in each batch that the journal has written. */
   const stored = async () => {
@@ -64,6 +65,17 @@ it("still counts as crashed if the close fails midway", async () => {
     .mockImplementationOnce(append)
     .mockImplementationOnce((_, done) => done(new StorageError({ reason: "closed", message: "closed" }), -1))
   await expect(run(journal.close)).rejects.toThrow()
+  expect((await stored()).valuesByKey.has(runningKey)).toBe(true)
+})
+
+it("still counts as crashed if a lane opens during the close and has not written its head", async () => {
+  const { journal, shard, stored } = await crashed({ ...systemTime, afterTick: () => {}, after: () => () => {} })
+  const append = shard.append.bind(shard)
+  vi.spyOn(shard, "append").mockImplementationOnce((...given) => {
+    journal.adopt({ name: `lane-${count - 1}`, givenOutOffset: count } as ShardLane)
+    return append(...given)
+  })
+  await run(journal.close)
   expect((await stored()).valuesByKey.has(runningKey)).toBe(true)
 })
 
