@@ -139,7 +139,7 @@ const make = (options: MovingGroupsOptions) =>
       run,
       takesGroups: () => phase === "running" && isBroker(),
       isStarved,
-      takeDiscardRequest: () => logEngine.takeDiscardRequest?.() === true,
+      takeDiscardRequest: (name) => logEngine.takeDiscardRequest?.(name) === true,
       fork: (effect) => void fork(Effect.interruptible(effect))
     })
 
@@ -168,6 +168,7 @@ const make = (options: MovingGroupsOptions) =>
       }
       const volatileEngines = local.filter(({ name }) => name === "memory")
       const replica: Replica = new Replica({
+        groupId,
         engines: local.filter((one) => !volatileEngines.includes(one)),
         volatileEngines,
         logEngine: inGroup(logEngine),

@@ -22,16 +22,16 @@ const withTables = Effect.gen(function* () {
   const open: ShardEngineService["open"] = (id, options) =>
     Effect.map(sound.open(id, options), (shard) => new DamagedShard(shard, id))
   const counts = (engine: ShardEngineService) => {
-    const forks = new ForkTable(engine)
+    const forks = new ForkTable(engine, 3)
     return Effect.all([
-      Effect.merge(Effect.map(NameOwners.open(engine), ({ byKey }) => byKey.size)),
+      Effect.merge(Effect.map(NameOwners.open(engine, 3), ({ byKey }) => byKey.size)),
       Effect.merge(Effect.map(forks.load(), () => [...forks.keys()].length))
     ])
   }
   return { counts, damaged: { ...sound, open }, sound }
 })
 
-const closed = { reason: "corrupt", message: expect.stringMatching(/a bad segment.*discard-damaged/) }
+const closed = { reason: "corrupt", message: expect.stringMatching(/a bad segment.*discard-(topics|histories)-3/) }
 
 it.scopedLive("keeps damaged tables closed, so that a repair brings their rows back", () =>
   Effect.gen(function* () {
@@ -41,11 +41,11 @@ it.scopedLive("keeps damaged tables closed, so that a repair brings their rows b
   })
 )
 
-it.scopedLive("discards one damaged table for each request of the operator", () =>
+it.scopedLive("discards only the damaged table that the operator has named", () =>
   Effect.gen(function* () {
     const { counts, damaged } = yield* withTables
-    let requests = 1
-    const { all } = ShardEngines.make([{ ...damaged, takeDiscardRequest: () => requests-- > 0 }], Effect.runFork)
-    expect(yield* counts(all[0])).toMatchObject([0, closed])
+    const requests = new Set(["discard-histories-3", "discard-topics-4", "discard-journal-3"])
+    const { all } = ShardEngines.make([{ ...damaged, takeDiscardRequest: (name) => requests.delete(name) }], Effect.runFork)
+    expect(yield* counts(all[0])).toMatchObject([closed, 0])
   })
 )

@@ -16,10 +16,10 @@ import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { refusalToDiscard } from "@effectmq/storage/DamagedFiles"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardIncarnation } from "@effectmq/storage/SharedTier"
-import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import { EntryTail } from "./core/EntryTail.js"
 import { smallEntryBytes } from "./core/limits.js"
-import { asStorageError, keyOf } from "./internal/calls.js"
+import { damageOf, keyOf } from "./internal/calls.js"
 import { isEntryLog, JournalStore } from "./internal/JournalStore.js"
 import type { ReplicaOptions, ReplicaWriter } from "./internal/ReplicaOptions.js"
 import { Rounds } from "./internal/Rounds.js"
@@ -259,7 +259,9 @@ export class Replica {
   /** For a group's only replica, where all that is stored counts. Applies the log and removes it, so that the shards may be written directly. */
   dissolve(): Promise<void> {
     return this.withoutWriter(async () => {
-      const refusal = this.damage && refusalToDiscard(this.options.logEngine, "the journal of the only replica", this.damage)
+      const { groupId, logEngine } = this.options
+      const state = { groupId, part: "journal", subject: "the journal of the only replica" } as const
+      const refusal = this.damage && refusalToDiscard(logEngine, state, this.damage)
       if (refusal !== undefined) throw refusal
       if (this.damage !== undefined || (this.state.lineage >= 0 && !this.isWhole))
         this.options.warn("the group continues from an incomplete replica: it may lack records")
@@ -358,9 +360,8 @@ export class Replica {
     try {
       if (await JournalStore.exists(this.options.logEngine, this.options.run)) await this.replay()
     } catch (error) {
-      // The log may also end before the checkpoint that refers to it.
-      if (asStorageError(error).reason !== "corrupt" && !(error instanceof OffsetOutOfRange)) throw error
-      this.damage = asStorageError(error)
+      this.damage = damageOf(error)
+      if (this.damage === undefined) throw error
       this.options.warn(`its journal is damaged, so this replica counts as lost: ${this.damage.message}`)
       await this.unload()
     }

@@ -148,11 +148,13 @@ it.each([
 
 it("gives up a damaged journal when the operator asks for that, and keeps the shards", async () => {
   const one = await withDamagedJournal(2, "born")
-  one.disk.close(one.disk.open("/data/discard-damaged", "write"))
+  one.disk.close(one.disk.open("/data/discard-journal-7", "write"))
+  await expect(one.replica.dissolve()).rejects.toThrow("shards/discard-journal in")
+  one.disk.close(one.disk.open("/data/discard-journal", "write"))
   await one.replica.dissolve()
   await one.replica.found(2)
   expect([await valuesOf(one), one.engine.damage?.()]).toEqual([values, []])
-  expect(one.disk.paths()).not.toContain("/data/discard-damaged")
+  expect(one.disk.paths()).not.toContain("/data/discard-journal")
 })
 
 it("replaces a damaged journal when an owner begins a copy", async () => {

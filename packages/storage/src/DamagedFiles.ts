@@ -16,7 +16,6 @@ const folders = ["wal", "segments"]
 const reasonName = "reason.txt"
 
 const sweepRequestName = "delete-tier-orphans"
-const discardRequestName = "discard-damaged"
 
 const noneIfAbsent = (error: unknown): ReadonlyArray<string> => {
   if (error instanceof DiskError && error.code === "ENOENT") return []
@@ -56,21 +55,32 @@ export const takeSweepRequest = (disk: DiskService, directory: string): boolean 
   takeRequest(disk, directory, sweepRequestName, () => hasDamagedFiles(disk, directory))
 
 /** See the member of `ShardEngineService`. */
-export const takeDiscardRequest = (disk: DiskService, directory: string): boolean =>
-  takeRequest(disk, directory, discardRequestName)
+export const takeDiscardRequest = (disk: DiskService, directory: string, name: string): boolean =>
+  takeRequest(disk, directory, name)
 
-/** Returns the error with which damaged state stays closed, or undefined if the operator has given it up. The caller must then remove it. */
+export interface DamagedState {
+  readonly groupId: number | undefined
+  readonly part: "journal" | "topics" | "histories"
+  /** Its name in a message. */
+  readonly subject: string
+}
+
+/**
+ * Returns the error with which damaged state stays closed, or undefined if the operator has given it up. The caller must then remove it.
+ * The request names the state, so that it cannot reach other damaged state which a replica could still repair.
+ */
 export const refusalToDiscard = (
   engine: Pick<ShardEngineService, "takeDiscardRequest">,
-  subject: string,
+  { groupId, part, subject }: DamagedState,
   damage: StorageError
-): StorageError | undefined =>
-  engine.takeDiscardRequest?.() === true
-    ? undefined
-    : corrupt(
-        `${subject} is damaged and stays closed: ${damage.message}. If no replica or backup has a sound copy, ` +
-          `you can give it up by creating the file shards/${discardRequestName} in this node's data directory`
-      )
+): StorageError | undefined => {
+  const name = groupId === undefined ? `discard-${part}` : `discard-${part}-${groupId}`
+  if (engine.takeDiscardRequest?.(name) === true) return undefined
+  return corrupt(
+    `${subject} is damaged and stays closed: ${damage.message}. If no replica or backup has a sound copy, ` +
+      `you can give it up by creating the file shards/${name} in this node's data directory`
+  )
+}
 
 /** For a folder that may have very many files. */
 const namesLater = (disk: DiskService, directory: string): Promise<ReadonlyArray<string>> =>

@@ -104,8 +104,8 @@ export interface ShardEngineService {
   readonly scrub?: Stream<number, StorageError>
   /** Replaces the oldest damaged part of a shard with what `copy` yields, while the shard is in use. Does nothing if there is no such part. */
   repair?(id: ShardId, copy: SoundCopy): Effect.Effect<void, StorageError>
-  /** Whether the operator has asked for a damaged journal or table to be given up. It returns true once for each request. */
-  takeDiscardRequest?(): boolean
+  /** Whether the operator has asked for a damaged journal or table to be given up, by a request of this name. It returns true once for each request. */
+  takeDiscardRequest?(name: string): boolean
   /** Replaces stored batches while they are in use. One pass at a time. */
   rewrite?(rewrite: Rewrite): Effect.Effect<Rewritten, StorageError>
 }

@@ -64,7 +64,7 @@ const make = (groupId: number, engineName: string) =>
     // A composition may have no disk.
     const engine = engines.all.find(({ name }) => name === engineName) ?? engines.all.find(({ name }) => name === "memory")
     if (engine === undefined) return engines
-    const owners = yield* Effect.either(NameOwners.open(engine))
+    const owners = yield* Effect.either(NameOwners.open(engine, groupId))
     if (owners._tag === "Right") return yield* follow(groupId, owners.right)
     // If records exist and are not kept up to date, the next activation could take a new topic for a deleted one.
     const stored = yield* Effect.orDie(engine.list)

@@ -20,7 +20,10 @@ export class ForkTable {
   private isLoaded = false
   private readonly oneAtATime = inTurns(1)
 
-  constructor(private readonly engine: ShardEngineService) {}
+  constructor(
+    private readonly engine: ShardEngineService,
+    private readonly groupId?: number
+  ) {}
 
   /** Must succeed before the rows are read. */
   load(): Effect.Effect<void, StorageError> {
@@ -65,7 +68,11 @@ export class ForkTable {
   private open() {
     return Effect.gen(this, function* () {
       this.opened ??= yield* Effect.mapError(
-        openGroupTable(this.engine, forksId, codec, "the table of partition histories"),
+        openGroupTable(this.engine, forksId, codec, {
+          groupId: this.groupId,
+          part: "histories",
+          subject: "the table of partition histories"
+        }),
         (error) => ("reason" in error ? error : definiteError({ reason: "io", message: `${forksId.topic} cannot be read` }))
       )
       return this.opened

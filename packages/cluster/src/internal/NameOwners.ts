@@ -54,9 +54,9 @@ export class NameOwners {
     readonly byKey: Map<string, NameOwner>
   ) {}
 
-  static open(engine: ShardEngineService) {
+  static open(engine: ShardEngineService, groupId?: number) {
     return Effect.map(
-      openGroupTable(engine, nameOwnersId, codec, "the table of stored topics"),
+      openGroupTable(engine, nameOwnersId, codec, { groupId, part: "topics", subject: "the table of stored topics" }),
       ({ byKey, table }) => new NameOwners(table, byKey)
     )
   }

@@ -37,7 +37,7 @@ const make = (group: Group) =>
     // A composition may have no disk.
     const home = engines.all.find(({ name }) => name === "file") ?? engines.all.find(({ name }) => name === "memory")
     if (home === undefined) return engines
-    const table = new ForkTable(home)
+    const table = new ForkTable(home, group.groupId)
     const historiesByKey = new Map<string, StoredHistory>()
     const image = () => metadata.image()
 

@@ -17,7 +17,7 @@ export interface RemoteGroupsHost extends ActivationHost, Pick<RemoteOwnerHost, 
   takesGroups(): boolean
   isStarved(): boolean
   /** The owner opens a group's tables, so the request to give one up is made on its node. */
-  readonly takeDiscardRequest: () => boolean
+  readonly takeDiscardRequest: (name: string) => boolean
   fork(effect: Effect.Effect<void>): void
 }
 

@@ -9,7 +9,7 @@ import { StateTable } from "@effectmq/eventsource/StateTable"
 import type { WriterTime } from "@effectmq/eventsource/StateWriter"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
-import { refusalToDiscard } from "@effectmq/storage/DamagedFiles"
+import { type DamagedState, refusalToDiscard } from "@effectmq/storage/DamagedFiles"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 
@@ -19,7 +19,7 @@ const time: WriterTime = {
   after: (delayMs, task) => setTimeout(task, delayMs)
 }
 
-export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec: StateCodec<V>, subject: string) => {
+export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec: StateCodec<V>, state: DamagedState) => {
   const read = Effect.gen(function* () {
     const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
     const byKey = new Map<string, V>()
@@ -28,9 +28,9 @@ export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec
     return { table, byKey }
   })
   return Effect.catchTag(read, "StorageError", (error) => {
-    const refusal = error.reason === "corrupt" ? refusalToDiscard(engine, subject, error) : error
+    const refusal = error.reason === "corrupt" ? refusalToDiscard(engine, state, error) : error
     if (refusal !== undefined) return Effect.fail(refusal)
-    const warning = Effect.logWarning(`${subject} is damaged, and is discarded on request: ${error.message}`)
+    const warning = Effect.logWarning(`${state.subject} is damaged, and is discarded on request: ${error.message}`)
     return warning.pipe(Effect.zipRight(engine.remove(id)), Effect.zipRight(read))
   })
 }

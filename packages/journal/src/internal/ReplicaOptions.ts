@@ -5,6 +5,8 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { Run } from "./calls.js"
 
 export interface ReplicaOptions {
+  /** It names the request with which an operator gives up a damaged journal. */
+  readonly groupId?: number | undefined
   /** The group's namespace in the engines that are replicated. */
   readonly engines: ReadonlyArray<ShardEngineService>
   /** The one of them that stores the log. A sync of one shard must sync all earlier appends to the others. */

@@ -5,7 +5,7 @@ import type { Failure } from "@effectmq/schemas/journal/RemoteShards"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { withChecked } from "@effectmq/storage/CheckedBatch"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
+import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type * as Effect from "effect/Effect"
 
@@ -14,6 +14,15 @@ export type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<A>
 
 export const asStorageError = (cause: unknown): StorageError =>
   cause instanceof StorageError ? cause : definiteError({ reason: "io", message: String(cause), cause })
+
+/** The damage that a failed load of a journal shows, or undefined if the load failed for another reason. */
+export const damageOf = (cause: unknown): StorageError | undefined => {
+  if (cause instanceof StorageError) return cause.reason === "corrupt" ? cause : undefined
+  if (!(cause instanceof OffsetOutOfRange)) return undefined
+  const { committedOffset, offset, startOffset } = cause
+  const message = `its checkpoint is at offset ${offset}, but its log has the offsets from ${startOffset} to ${committedOffset}`
+  return definiteError({ reason: "corrupt", message })
+}
 
 export const toFailure = (cause: unknown): Failure => {
   const { isDeviceFault, isOutcomeUnknown, message, reason } = asStorageError(cause)

@@ -109,7 +109,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         try: () => log.audit.requireSizes("all"),
         catch: (cause) => toStorageError(`opening ${log.options.directory}`, cause)
       }),
-      takeDiscardRequest: () => takeDiscardRequest(log.disk, log.options.directory),
+      takeDiscardRequest: (name) => takeDiscardRequest(log.disk, log.options.directory, name),
       repair: (id, copy) =>
         Effect.tryPromise({
           try: async () => {
