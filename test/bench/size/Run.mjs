@@ -13,6 +13,8 @@ import { CollectorTrace } from "./CollectorTrace.mjs"
 const stallMsMax = 100
 /** A node that uses this share of a core is still at work. */
 const busyShare = 0.15
+/** A checkpoint that writes 100,000 segments takes minutes, and has short pauses. */
+const [lookMs, looksMax, quietLooksMin] = [500, 600, 6]
 const idleRatioMax = 2
 /** A timer that looked for stalls more often would be most of an idle node's load. */
 const idleTickMs = 250
@@ -173,9 +175,10 @@ export class Run {
     const empty = await startCluster()
     const untilQuiet = async () => {
       await sleep(settleSeconds * 1000)
-      for (let looks = 0; looks < 60; looks++) {
-        const used = await Promise.all([this.cluster, empty].map((cluster) => usedMsDuring(cluster, 500)))
-        if (largest(used.flat()) < busyShare * 500) return
+      for (let looks = 0, quietLooks = 0; looks < looksMax; looks++) {
+        const used = await Promise.all([this.cluster, empty].map((cluster) => usedMsDuring(cluster, lookMs)))
+        quietLooks = largest(used.flat()) < busyShare * lookMs ? quietLooks + 1 : 0
+        if (quietLooks === quietLooksMin) return
       }
       return "still busy"
     }
