@@ -63,7 +63,10 @@ it("still counts as crashed if the close fails midway", async () => {
   const append = shard.append.bind(shard)
   vi.spyOn(shard, "append")
     .mockImplementationOnce(append)
-    .mockImplementationOnce((_, done) => done(new StorageError({ reason: "closed", message: "closed" }), -1))
+    .mockImplementationOnce((_, done) => {
+      done(new StorageError({ reason: "closed", message: "closed" }), -1)
+      return -1
+    })
   await expect(run(journal.close)).rejects.toThrow()
   expect((await stored()).valuesByKey.has(runningKey)).toBe(true)
 })
