@@ -2,7 +2,7 @@
  * A regular expression that a user wrote, in JavaScript's syntax and without flags. No text can make it slow.
  *
  * It is matched by RE2 in linear time. One that needs lookaround, a back reference or more than 1,000 repeats is matched by backtracking,
- * which gives up after `stepsMax` steps.
+ * which gives up after `stepsMax` steps. The most common patterns are tested without either, because loading RE2 takes one long turn.
  */
 import { backtrack } from "./internal/backtrack.js"
 import { compileLinear, type Groups } from "./internal/compileLinear.js"
@@ -11,6 +11,11 @@ import { parsePattern } from "./internal/patternLibraries.js"
 /** A few milliseconds. */
 export const stepsMax = 100_000
 
+/** A literal text, perhaps with `^` before it and `$` or `.*` after it. JavaScript's own engine has nothing to backtrack over in it. */
+const literalPattern = /^\^?(?:[\w\-/:@ ]|\\[./-]){0,255}(?:\$|\.\*)?$/
+
+let hasCompiledAny = false
+
 interface Matcher {
   test(text: string): boolean | undefined
   exec(text: string): Groups | null | undefined
@@ -18,10 +23,12 @@ interface Matcher {
 
 export class Pattern {
   private matcher: Matcher | undefined = undefined
+  private readonly literal: RegExp | undefined
 
   /** @throws SyntaxError */
   constructor(readonly source: string) {
-    new RegExp(source)
+    const native = new RegExp(source)
+    this.literal = literalPattern.test(source) ? native : undefined
   }
 
   /** undefined where the source is no regular expression. */
@@ -33,9 +40,14 @@ export class Pattern {
     }
   }
 
+  /** Whether `test` would first have to load the libraries. */
+  get loadsLibraries(): boolean {
+    return this.literal === undefined && !hasCompiledAny
+  }
+
   /** Whether it matches anywhere in the text; undefined where it gave up. */
   test(text: string): boolean | undefined {
-    return this.compiled().test(text)
+    return (this.literal ?? this.compiled()).test(text)
   }
 
   /** The first match and its groups; null where there is none, undefined where it gave up. */
@@ -45,6 +57,7 @@ export class Pattern {
 
   private compiled(): Matcher {
     if (this.matcher !== undefined) return this.matcher
+    hasCompiledAny = true
     const tree = parsePattern(this.source)
     const exec = (text: string) => backtrack(tree, text, stepsMax)
     const test = (text: string) => {

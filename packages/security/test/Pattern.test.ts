@@ -2,7 +2,7 @@
 import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as fc from "fast-check"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { findsName } from "../src/core/AclRules.js"
 import { Pattern } from "../src/Pattern.js"
 
@@ -47,6 +47,17 @@ it("with lookaround and back references it also captures what RegExp captures", 
     }),
     { numRuns: 1000 }
   )
+})
+
+it("tests a literal pattern without compiling it, and compiles all others", () => {
+  const isCompiled = (source: string): boolean => {
+    const pattern = new Pattern(source)
+    const compiled = vi.spyOn(pattern as unknown as { compiled(): unknown }, "compiled")
+    expect(pattern.test("amq.orders-1")).toBe(true)
+    return compiled.mock.calls.length > 0
+  }
+  expect(["", ".*", "^amq\\.", "^amq\\..*", "orders-1$"].filter(isCompiled)).toEqual([])
+  expect([".*$", ".*1", "a+", "^amq.", "(a|b)"].filter((source) => !isCompiled(source))).toEqual([])
 })
 
 it("captures groups in linear patterns", () => {

@@ -17,10 +17,12 @@ const kindsOf = (object: QueueDefinition | ExchangeDeclaration): ReadonlyArray<P
 
 const patternsByPolicy = new WeakMap<Policy, Pattern | undefined>()
 
-const finds = (policy: Policy, name: string): boolean => {
+export const patternOf = (policy: Policy): Pattern | undefined => {
   if (!patternsByPolicy.has(policy)) patternsByPolicy.set(policy, Pattern.of(policy.pattern))
-  return patternsByPolicy.get(policy)?.test(name) === true
+  return patternsByPolicy.get(policy)
 }
+
+const finds = (policy: Policy, name: string): boolean => patternOf(policy)?.test(name) === true
 
 /** @throws AmqpError where the policy could never match */
 export const checkPolicy = ({ name, pattern }: Policy): void => {
