@@ -23,6 +23,8 @@ import type { HostedQueue } from "../src/exchanges/Topology.js"
 import type { Done, VirtualHost } from "../src/exchanges/VirtualHost.js"
 import { nil } from "../src/internal/amqp10/codec/Value.js"
 import { manage, type Response } from "../src/internal/amqp10/management/manage.js"
+import { checkPolicyRetention } from "../src/internal/admin/checkPolicyRetention.js"
+import { checkPolicyTargets } from "../src/internal/admin/checkPolicyTargets.js"
 import type { HomeHost } from "../src/internal/spread/HomeHost.js"
 import { MirrorSession } from "../src/internal/spread/MirrorSession.js"
 import { fromSent } from "../src/internal/spread/sentDefinitions.js"
@@ -312,7 +314,42 @@ it("answers a change of a policy when all queues follow it, also if another chan
   expect(limits()).toEqual(new Set([2]))
 })
 
-/** Connects a new mirror, which gets the definitions in steps. Only the first step has run when this resolves. */
+it.each([checkPolicyTargets, checkPolicyRetention])(
+  "checks a policy in few turns if its queues take little time",
+  async (check) => {
+    const { declare, host } = await start()
+    for (let at = 0; at < 3000; at++) await declare(`q${at}`)
+    const policy = {
+      name: "all",
+      pattern: ".*",
+      appliesTo: "queues",
+      priority: 0,
+      definition: tableOf({ expires: long(9) })
+    } as const
+    const { queuesByName } = host.topology
+    const [queues, visitedInTurns] = [[...queuesByName.values()], new Set<number>()]
+    let turn = 0
+    vi.spyOn(queuesByName, "values").mockImplementation(function* () {
+      for (const queue of queues) {
+        visitedInTurns.add(turn)
+        yield queue
+      }
+    } as never)
+    slowClock(0.01)
+    const checked = Effect.runFork(
+      check(host, policy, policy).pipe(
+        Effect.provideService(HttpServerRequest.ParsedSearchParams, {}),
+        Effect.provide(MetadataStore.layerMemory())
+      ) as Effect.Effect<void, unknown>
+    )
+    for (; checked.unsafePoll() === null; turn++) await new Promise(setImmediate)
+    await Effect.runPromise(checked)
+    expect(visitedInTurns.size).toBeGreaterThan(1)
+    expect(visitedInTurns.size).toBeLessThan(10)
+  }
+)
+
+/** Connects a new mirror, which gets the definitions in steps. Resolves soon after the first of them, with the number of turns until then. */
 const connectMirror = async (host: VirtualHost, control: (received: FromHome) => void) => {
   const { time } = new QueueWorld()
   const linkTo = (peer: () => Pick<Wire<unknown, unknown>, "onFrame">) => ({
@@ -336,6 +373,9 @@ const connectMirror = async (host: VirtualHost, control: (received: FromHome) =>
   slowClock()
   mirror.control({ is: "hello", tenant: "default" })
   await Promise.resolve()
+  let turns = 0
+  for (; home.mirrorsByGroup.size === 0; turns++) await new Promise(setImmediate)
+  return turns
 }
 
 it("gives a new mirror the queues that exist when it is ready, whatever changed while it got them", async () => {
@@ -350,7 +390,8 @@ it("gives a new mirror the queues that exist when it is ready, whatever changed 
     if (received.is === "put") idsByName.set(received.definition.name, received.queue?.id)
     else idsByName.delete(received.definition.name)
   }
-  await connectMirror(host, control)
+  // The search for the queues of the mirror's own group takes steps too.
+  expect(await connectMirror(host, control)).toBeGreaterThan(5)
 
   // The first of these has been sent, and the others have not.
   for (const at of [0, 150, 151]) host.deleteQueue(declared[at] as HostedQueue, () => {})

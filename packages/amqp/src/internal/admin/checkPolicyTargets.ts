@@ -3,7 +3,7 @@
  */
 import { tenant } from "@effectmq/admin/AdminRequest"
 import { checkNotDenied } from "@effectmq/admin/CallerRights"
-import { lookThrough, nextTurn } from "@effectmq/admin/NamePages"
+import { inSteps, makePause } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { deniesDiscarding } from "../../admin/AmqpRouteRights.js"
 import type { Policy, QueueDefinition } from "../../exchanges/Definitions.js"
@@ -23,7 +23,7 @@ export const discardingKeys = [
   "dead-letter-strategy",
   "consumer-timeout"
 ]
-const namesPerTurn = 100
+const namesPerCheck = 100
 
 const hasSameEffect = (left: Policy | undefined, right: Policy | undefined): boolean =>
   [...(left?.definition.keys() ?? []), ...(right?.definition.keys() ?? [])].every(
@@ -43,18 +43,21 @@ export const checkPolicyTargets = (
     const isChanged = (object: QueueDefinition | ExchangeDeclaration) =>
       !hasSameEffect(policyFor(before, object), policyFor(after, object))
     const changed: Array<{ readonly name: string; readonly ownTopic?: string | undefined }> = []
-    yield* lookThrough(host.topology.queuesByName.values(), namesPerTurn, ({ definition, queue }) => {
-      if (isChanged(definition)) changed.push({ name: definition.name, ownTopic: queue.ownTopic })
-      return true
+    yield* inSteps(function* () {
+      for (const { definition, queue } of host.topology.queuesByName.values()) {
+        if (isChanged(definition)) changed.push({ name: definition.name, ownTopic: queue.ownTopic })
+        yield
+      }
+      for (const { declaration } of host.topology.exchangesByName.values()) {
+        const [old, now] = [before, after].map((all) => policyFor(all, declaration)?.definition.get("alternate-exchange")?.value)
+        if (old !== now) changed.push({ name: declaration.name })
+        yield
+      }
     })
-    yield* lookThrough(host.topology.exchangesByName.values(), namesPerTurn, ({ declaration }) => {
-      const [old, now] = [before, after].map((all) => policyFor(all, declaration)?.definition.get("alternate-exchange")?.value)
-      if (old !== now) changed.push({ name: declaration.name })
-      return true
-    })
-    for (let at = 0; at < changed.length; at += namesPerTurn) {
-      if (at > 0) yield* nextTurn
-      const names = changed.slice(at, at + namesPerTurn)
+    const pause = makePause()
+    for (let at = 0; at < changed.length; at += namesPerCheck) {
+      if (at > 0) yield* pause
+      const names = changed.slice(at, at + namesPerCheck)
       yield* checkNotDenied(tenantId, "change the policy of a queue or an exchange that is denied to it", (permissions) =>
         names.some(({ name, ownTopic }) => deniesDiscarding(permissions, name, ownTopic))
       )

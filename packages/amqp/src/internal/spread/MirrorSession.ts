@@ -9,7 +9,7 @@ import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { Time } from "@effectmq/queues/Time"
 import { Wire, type WireHandler } from "@effectmq/queues/Wire"
 import { type FromHome, FromMirror, type MirrorCall, type SentQueue } from "@effectmq/schemas/rpc/HostLink"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { runInSteps, Steps } from "@effectmq/schemas/Ticks"
 import type { AmqpMessage } from "../../AmqpMessage.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Definition, DefinitionChange, QueueDefinition } from "../../exchanges/Definitions.js"
@@ -112,7 +112,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     const { host } = this
     if (received.is === "hello") {
       this.knowsBehind = received.knowsBehind === true
-      return this.ports.open(received.tenant, (opened) => this.greet(opened))
+      return this.ports.open(received.tenant, (opened) => runInSteps(this.greet(opened)))
     }
     if (host === undefined) return this.close("a mirror speaks before it is ready")
     switch (received.is) {
@@ -154,12 +154,14 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   /** The mirror uses the queues of its own group directly if they are open when it hears of them. */
-  private greet(host: HomeHost | undefined): void {
+  private *greet(host: HomeHost | undefined): Generator<void> {
     if (host === undefined) return this.close("this shard group does not have the virtual host")
     const closed: Array<Queue> = []
     for (const { definition, queue } of host.topology.queuesByName.values()) {
       const isClosed = definition.placement?.group === this.group && queue instanceof RemoteQueue && !queue.isAttached
       if (isClosed && closed.push(queue) > awaitedQueuesMax) return this.begin(host)
+      yield
+      if (this.wire.isClosed) return
     }
     const begin = (): void => {
       stop()
