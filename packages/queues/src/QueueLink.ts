@@ -17,11 +17,14 @@ export const patienceMs = 10_000
 const backgroundMax = 256
 /** At most so many of them begin in one turn of the event loop, because each request of a client waits for several turns. */
 const backgroundPerTurnMax = 32
+const detachedPerTurnMax = 1000
 
 export interface LinkedQueue {
   /** Called while it is among `wanting` and there is a session. */
   attach(session: LinkSession): void
+  /** The session has ended. A queue that is not among `subscribed` may hear of that some turns later, unless it is attached again by then. */
   detached(): void
+  readonly isAttached?: boolean
   /** Its turn in the backlog has come. */
   takeTurn?(): void
   /** It has been out of reach for longer than `patienceMs`. */
@@ -51,6 +54,8 @@ interface WaitingCall {
 export class QueueLink implements SessionOwner {
   session: LinkSession | undefined
   readonly queuesByHandle = new Map<number, LinkedQueue>()
+  /** The queues that have consumers. */
+  readonly subscribed = new Set<LinkedQueue>()
   /** Those that need to be attached and are not. */
   private readonly wanting = new Set<LinkedQueue>()
   /** Those that are attached in the background, as there is room among `wanting`. */
@@ -60,6 +65,7 @@ export class QueueLink implements SessionOwner {
   private laterRefreshes: Array<() => void> | undefined
   private calls: Array<WaitingCall> = []
   private lastNumber = 0
+  private endedSessionCount = 0
   private isConnecting = false
   private isReviewDue = false
   private isStopped = false
@@ -173,8 +179,20 @@ export class QueueLink implements SessionOwner {
     this.session = undefined
     // The next try is the next review's.
     this.isConnecting = true
-    for (const queue of this.queuesByHandle.values()) queue.detached()
+    for (const queue of this.subscribed) queue.detached()
+    this.detachIdle(this.queuesByHandle.values(), ++this.endedSessionCount)
     this.isConnecting = false
+  }
+
+  /** The end of a later session starts the pass anew. */
+  private detachIdle(queues: Iterator<LinkedQueue>, endedSessionCount: number): void {
+    if (this.isStopped || endedSessionCount !== this.endedSessionCount) return
+    for (let left = detachedPerTurnMax; left > 0; left--) {
+      const { done, value: queue } = queues.next()
+      if (done === true) return
+      if (queue.isAttached !== true && !this.subscribed.has(queue)) queue.detached()
+    }
+    this.ports.turns.time.afterTick(() => this.detachIdle(queues, endedSessionCount))
   }
 
   private connect(): void {

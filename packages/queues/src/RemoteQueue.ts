@@ -63,8 +63,8 @@ export class RemoteQueue implements Queue, LinkedQueue {
   readonly turns: Turns
   settings: QueueSettings
   private readonly handle: number
-  /** While it is attached. */
-  private session: LinkSession | undefined
+  /** The session that it was last attached to, which may have ended. */
+  private attachedTo: LinkSession | undefined
   private isAttaching = false
   private wantedSinceMs: number | undefined
   isOverdue = false
@@ -95,6 +95,11 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.handle = link.nextNumber()
     link.queuesByHandle.set(this.handle, this)
     if (manager !== undefined) this.wantInBackground()
+  }
+
+  /** Defined while it is attached. The end of a session thus detaches all its queues at once. */
+  private get session(): LinkSession | undefined {
+    return this.attachedTo === this.link.session ? this.attachedTo : undefined
   }
 
   get isAttached(): boolean {
@@ -163,6 +168,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
     const subscription = new RemoteSubscription(this.link.nextNumber(), consumer, options, this)
     this.subscriptions ??= new Map()
     this.subscriptions.set(subscription, this.foreignTopic)
+    if (this.end === undefined) this.link.subscribed.add(this)
     if (this.session !== undefined) subscription.subscribe(this.session, this.handle)
     else if (this.end !== undefined) this.turns.add({ takeTurn: () => subscription.cancelled("deleted") })
     else this.whenAttached({ send: () => {}, refuse: () => subscription.accepted(true) })
@@ -171,6 +177,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   left(subscription: RemoteSubscription): void {
     this.subscriptions?.delete(subscription)
+    if (this.subscriptions?.size === 0) this.link.subscribed.delete(this)
   }
 
   get(noAck: boolean, callback: GetCallback): void {
@@ -266,8 +273,9 @@ export class RemoteQueue implements Queue, LinkedQueue {
     this.end = end
     this.awaitsRestore = false
     this.session?.wire.control({ is: "detach", handle: this.handle })
-    this.session = undefined
+    this.attachedTo = undefined
     this.link.queuesByHandle.delete(this.handle)
+    this.link.subscribed.delete(this)
     this.link.satisfied(this)
     if (this.waiting.length === 0 && this.subscriptions === undefined) return
     this.turns.add({
@@ -291,7 +299,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
       if (answer === undefined) return
       if (answer.state === undefined) return this.onUnopened?.(this.name)
       if (this.end !== undefined) return session.wire.control({ is: "detach", handle })
-      this.session = session
+      this.attachedTo = session
       this.stated(answer.state)
       this.wantedSinceMs = undefined
       this.isOverdue = false
@@ -307,16 +315,16 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   /** What their callbacks ask meanwhile comes behind all that waited. */
   private sendWaiting(session: LinkSession): void {
-    this.session = undefined
+    this.attachedTo = undefined
     this.wantedSinceMs = 0
     for (const one of this.waiting) one.send(session)
     this.waiting = []
     this.wantedSinceMs = undefined
-    if (this.end === undefined) this.session = session
+    if (this.end === undefined) this.attachedTo = session
   }
 
   detached(): void {
-    this.session = undefined
+    this.attachedTo = undefined
     this.hasFailedToOpen = false
     for (const subscription of this.subscriptions?.keys() ?? []) subscription.lost()
     if ((this.subscriptions?.size ?? 0) > 0) this.want()
