@@ -21,8 +21,8 @@ it("very many reads take turns in order, also if some fail, and hold up no write
       return answered
     })
   const reads = Promise.allSettled(paths.map(read))
-  expect(openCount()).toBe(64)
-  expect(await handles.use("/data/written", "write", async () => begun.length)).toBe(64)
+  expect(openCount()).toBe(32)
+  expect(await handles.use("/data/written", "write", async () => begun.length)).toBe(32)
 
   handles.close()
   answer()

@@ -7,8 +7,8 @@ import { QueuePasses } from "../QueueChanges.js"
 import { stateOf } from "./LinkTypes.js"
 
 /** The links of several shard groups may be answered in the same turn of the event loop. */
-const looksMax = 4000
-const statesMax = 2000
+const looksMax = 2000
+const statesMax = 500
 
 const textOf = ({ counts, fault, totals }: LinkedQueueState): string =>
   [counts.ready, counts.unacknowledged, counts.consumers, totals?.published, totals?.delivered, fault].join(" ")

@@ -17,7 +17,7 @@ export interface HeldFile {
   release(): void
 }
 
-const runningReadsMax = 64
+const runningReadsMax = 32
 
 export class FileHandles {
   /** Called before each use of a file for writing. */
