@@ -12,7 +12,6 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../AdminCaller.js"
-import { bodyBytesMax } from "../AdminRequest.js"
 import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
 import { GatheredBodies, gatheredBytesMax, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
 
@@ -36,10 +35,10 @@ const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
   asked.caller?.tenant === undefined ? asked : { ...asked, caller: { ...asked.caller, role: asked.caller.tenantRole } }
 
 /**
- * Among changes, only a large import has an answer that exceeds a frame. Other changes do not ask for parts, because release 0.8.8 would let
+ * Among changes, only an import has an answer that exceeds a frame. Other changes do not ask for parts, because release 0.8.8 would let
  * their answers compete for its slots.
  */
-const mayHaveLongAnswer = (asked: Asked): boolean => asked.bodyPart !== undefined || asked.body.length > bodyBytesMax
+const mayHaveLongAnswer = (asked: Asked): boolean => asked.bodyPart !== undefined || /\/definitions\/*(\?|$)/.test(asked.url)
 
 /**
  * Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up.

@@ -13,7 +13,7 @@ import * as Stream from "effect/Stream"
 import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
 import { type Fragment, handOver, joined, type LazyFragment } from "./Portion.js"
 
-const scannedPerTurn = 1024 * 1024
+const scannedPerTurn = 256 * 1024
 const writtenItemsPerTurn = 2000
 
 const notJson = "is not valid JSON"
