@@ -68,7 +68,8 @@ export class QueueLink implements SessionOwner {
   private endedSessionCount = 0
   private isConnecting = false
   private isReviewDue = false
-  private isStopped = false
+  /** Its own group has left the node, so no queue will be attached again. */
+  isStopped = false
 
   constructor(readonly ports: QueueLinkPorts) {}
 

@@ -383,7 +383,7 @@ export class RemoteQueue implements Queue, LinkedQueue {
 
   private whenAttached(waiting: Waiting): void {
     if (this.session !== undefined) waiting.send(this.session)
-    else if (this.end !== undefined || (this.isOverdue && waiting.isPatient !== true)) {
+    else if (this.end !== undefined || ((this.isOverdue || this.link.isStopped) && waiting.isPatient !== true)) {
       this.turns.add({ takeTurn: () => waiting.refuse(this.end === "deleted") })
     } else {
       this.waiting.push(waiting)

@@ -108,3 +108,6 @@ export class LinkedWorld extends QueueWorld {
     for (let quiet = 0; quiet < 6; quiet = this.frames.length > 0 ? 0 : quiet + 1) await this.step()
   }
 }
+
+export const manyRemotes = (world: LinkedWorld, count: number) =>
+  Array.from({ length: count }, (_, at) => world.remote({}, { name: `q${at}` }, `id${at}`))

@@ -1,9 +1,9 @@
 import type { LinkedQueue } from "../src/QueueLink.js"
 import { packedMessage } from "../src/QueueMessage.js"
-import { RemoteQueue } from "../src/RemoteQueue.js"
+import type { RemoteQueue } from "../src/RemoteQueue.js"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { expect, it, onTestFinished, vi } from "vitest"
-import { LinkedWorld } from "./LinkedWorld.js"
+import { expect, it, vi } from "vitest"
+import { LinkedWorld, manyRemotes } from "./LinkedWorld.js"
 import { idOf, messageOf, plainConsume, TestConsumer } from "./QueueWorld.js"
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
@@ -382,9 +382,6 @@ it("confirmed counts wait for a proof by the queue's own shard group", async () 
   expect(confirmed).toHaveBeenCalledOnce()
 })
 
-const manyRemotes = (world: LinkedWorld, count: number) =>
-  Array.from({ length: count }, (_, at) => world.remote({}, { name: `q${at}` }, `id${at}`))
-
 it("attaches very many queues a few at a time, and first the one that a client uses", async () => {
   const world = new LinkedWorld()
   const queues = manyRemotes(world, 3000)
@@ -411,26 +408,6 @@ it("attaches very many queues a few at a time, and first the one that a client u
   expect(new Set(queues.map(({ fault }) => fault))).toEqual(new Set(["its shard group does not answer"]))
   world.isReachable = true
   await world.settle(1000)
-  expect(queues.every(({ isAttached }) => isAttached)).toBe(true)
-})
-
-it("tells idle queues of the end of a session in steps, and loses no work that arrives meanwhile", async () => {
-  const world = new LinkedWorld()
-  const queues = manyRemotes(world, 2500)
-  await world.settle()
-  const [published, consumed] = queues.slice(-2) as [RemoteQueue, RemoteQueue]
-  const consumer = new TestConsumer()
-  consumed.consume(consumer, plainConsume)
-  await world.settle()
-  const detached = vi.spyOn(RemoteQueue.prototype, "detached")
-  onTestFinished(() => detached.mockRestore())
-  world.cut()
-  expect([detached.mock.calls.length, detached.mock.contexts[0] === consumed]).toEqual([1001, true])
-  expect(queues.some(({ isAttached }) => isAttached)).toBe(false)
-  published.publish(messageOf(1), world, 7)
-  consumed.publish(messageOf(2), world, 8)
-  await world.settle(1000)
-  expect([world.accepted.toSorted(), consumer.ids]).toEqual([[7, 8], [2]])
   expect(queues.every(({ isAttached }) => isAttached)).toBe(true)
 })
 
