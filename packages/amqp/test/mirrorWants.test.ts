@@ -82,3 +82,22 @@ it("sends no such request to the home of an older release, which would end the l
   expect(await publish()).toBe(false)
   expect(control).not.toHaveBeenCalled()
 })
+
+it("gives a new mirror nothing if the virtual host has moved while the mirror waited", () => {
+  const world = new QueueWorld()
+  const ports = { random: () => 0 } as unknown as HostPorts
+  const home = new HomeHost("/", ports, "default", {} as PlacingPorts, {} as GroupQueues)
+  const link = { peerNodeId: 2, peerAddress: "", saturated: false, send: vi.fn(), close: vi.fn() }
+  const session = new MirrorSession(link, {
+    time: world.time,
+    open: (_, done) => done(home),
+    isHome: () => false,
+    reply: () => {}
+  })
+  session.control({ is: "hello", tenant: "default" }, undefined)
+  expect([link.close.mock.calls, link.send.mock.calls, home.mirrorsByGroup.size]).toEqual([
+    [["the virtual host has moved"]],
+    [],
+    0
+  ])
+})

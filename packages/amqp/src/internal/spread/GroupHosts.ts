@@ -78,9 +78,11 @@ export class GroupHosts extends VirtualHosts {
         if (hostGroupOf(metadata.image(), tenant) !== active.groupId) return done(undefined)
         run(Effect.map(hosts.open(tenant), (host) => done(host as HomeHost)))
       }
+      const isHome = (host: HomeHost): boolean =>
+        hostGroupOf(metadata.image(), host.tenant) === active.groupId && hosts.get(host.tenant) === host
       yield* transport.accept(
         hostLinkChannel,
-        loggedStream(run, (stream) => new MirrorSession(stream, { time, open, reply: spread.reply }).wire)
+        loggedStream(run, (stream) => new MirrorSession(stream, { time, open, isHome, reply: spread.reply }).wire)
       )
       return hosts
     })

@@ -25,6 +25,8 @@ export interface MirrorSessionPorts {
   readonly time: Time
   /** undefined: this group is not its home. */
   open(tenant: string, done: (host: HomeHost | undefined) => void): void
+  /** Whether this group still has the virtual host, which may move while a new mirror waits. */
+  isHome?(host: HomeHost): boolean
   /** Gives a direct reply to a client of this node. */
   reply(host: VirtualHost, message: AmqpMessage): void
 }
@@ -174,6 +176,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   private begin(host: HomeHost): void {
+    if (this.ports.isHome?.(host) === false) return this.close("the virtual host has moved")
     host.mirrorsByGroup.get(this.group)?.close("a newer mirror replaces it")
     host.mirrorsByGroup.set(this.group, this)
     this.host = host
