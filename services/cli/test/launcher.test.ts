@@ -66,9 +66,10 @@ it("forwards signals", async () => {
 })
 
 it.each(["SIGTERM", "SIGKILL"] as const)("dies of %s if the child does", async (signal) => {
-  const { parent } = start("signals")
+  const { parent, outcome } = start("signals")
   process.kill(await readyPid(parent), signal)
   expect(await once(parent, "exit")).toEqual([null, signal])
+  await outcome
 })
 
 it("a killed parent takes a child with it whose event loop is blocked", async () => {
