@@ -18,7 +18,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 6, release: "0.7.1" },
   { level: 7, release: "0.8.2" },
   { level: 8, release: "0.8.4" },
-  { level: 9, release: "0.8.8" }
+  { level: 9, release: "0.8.8" },
+  { level: 10, release: "0.9.0" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -170,6 +171,11 @@ const changesByName = {
     level: 9,
     description:
       "A node with more than 1,000 segments checks their files after its start, even if it has the only copy of some data. A missing or truncated segment then raises an alarm and fails reads, instead of stopping the start."
+  },
+  "early-uploads": {
+    level: 10,
+    description:
+      "A node uploads to S3 early while an idempotent librdkafka producer waits for five partitions. That producer is faster, but the appends can take five times as many requests."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -22,7 +22,7 @@ export class ProducerWindow {
   appended(partition: Partition, isAlone: boolean, call: Call): void {
     this.combinesPartitions ||= !isAlone
     if (this.combinesPartitions || this.waiting.add(partition).size !== inFlightMax) return
-    partition.shard.expedite?.()
+    if (call.client.topics.uploadsEarly) partition.shard.expedite?.()
     if (++this.stallCount === stallsBeforeAdvice)
       call.log("warn", advice, { clientId: call.clientId, topic: partition.topic.name })
   }

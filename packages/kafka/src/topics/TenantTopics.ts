@@ -4,6 +4,7 @@
  * Invariant: a partition that is open belongs to the topic that the metadata has now; one made anew under an old name gets new ones.
  */
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import { type Activations, ofPartition } from "@effectmq/cluster/ShardGroups"
@@ -227,6 +228,10 @@ export class TenantTopics {
       if (!this.isColdPartition(topic, index)) return this.openInTurn(topic, index, "serial")
       return Effect.zipRight(this.ahead.from(topic, index, true), this.openInTurn(topic, index, "concurrent"))
     })
+  }
+
+  get uploadsEarly(): boolean {
+    return hasChange(this.metadata.image(), "early-uploads")
   }
 
   get hasObjectStore(): boolean {
