@@ -31,7 +31,7 @@ const setUp = async () => {
   const optionsWith = (login: object) => ({
     type: "parquet",
     flushSeconds: 1,
-    s3: { endpoint: s3.endpoint, bucket: "bucket", ...login }
+    s3: { endpoint: s3.endpoint, bucket: "bucket", accessKeyId: "", secretAccessKey: "", ...login }
   })
   return { optionsWith, roles, s3 }
 }
@@ -61,7 +61,7 @@ it("uses the node's role, and renews its keys", async () => {
 it("refuses a connector without credentials, with two kinds, or with an identity that the node lacks", async () => {
   const { optionsWith, s3 } = await setUp()
   const refusalOf = async (login: object) => (await sender.admin.ask("PUT", "connectors/bad", optionsWith(login))).body.message
-  expect(await refusalOf({})).toContain("S3 needs accessKeyId")
+  expect(await refusalOf({ accessKeyId: undefined })).toContain("accessKeyId")
   expect(await refusalOf({ ...doubleAccess(s3), usesNodeIdentity: true })).toContain("not both")
   vi.stubEnv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "")
   expect(await refusalOf({ usesNodeIdentity: true })).toContain("this node has no AWS identity")

@@ -142,7 +142,11 @@ it("writes with the vended credentials of the longest prefix, and renews them be
   let minute = 0
   const clock = Object.assign(Clock.make(), { currentTimeMillis: Effect.sync(() => minute * 60_000) })
   await Effect.gen(function* () {
-    const warehouse = yield* openWarehouse(defaults, { s3: { endpoint: `${endpoint}/unused` } }, catalog)
+    const warehouse = yield* openWarehouse(
+      defaults,
+      { s3: { endpoint: `${endpoint}/unused`, bucket: "", accessKeyId: "", secretAccessKey: "" } },
+      catalog
+    )
     const write = (uri = "s3://bucket/t/a") =>
       Effect.match(warehouse.write(uri, Buffer.of(1)), { onFailure: ({ message }) => message, onSuccess: () => vendor.count })
     expect([yield* write(), yield* write()]).toEqual([1, 1])
@@ -183,7 +187,7 @@ it.each<readonly [Partial<IcebergOptions>, string]>([
 })
 
 it("lets only S3 Tables choose where the node's identity writes", () => {
-  const s3 = { endpoint: "http://127.0.0.1:1", usesNodeIdentity: true }
+  const s3 = { endpoint: "http://127.0.0.1:1", bucket: "", accessKeyId: "", secretAccessKey: "", usesNodeIdentity: true }
   const problemWith = (iceberg: Partial<IcebergOptions>) => connectorProblem({ ...optionsWith(iceberg), folder: undefined, s3 })
   expect(problemWith({ signingName: "glue" })).toContain("needs a bucket")
   expect(problemWith({ signingName: "s3tables" })).toBeUndefined()

@@ -99,11 +99,12 @@ const Parquet = Schema.Struct({
     Schema.Struct({
       endpoint: secret,
       region: optional(filled(64)),
-      /** Absent: the Iceberg catalog chooses the location. */
-      bucket: optional(filled(255)),
+      /** It is empty if the Iceberg catalog chooses the location. */
+      bucket: text(255),
       prefix: optional(text(512)),
-      accessKeyId: optional(secret),
-      secretAccessKey: optional(secret),
+      /** Both keys are empty if the connector has other credentials. */
+      accessKeyId: secret,
+      secretAccessKey: secret,
       /** The token that belongs to temporary keys. */
       sessionToken: optional(secret),
       /** Instead of keys: each node uses its own credentials, such as those of its role. */
@@ -190,8 +191,8 @@ const rolesSince = "0.9.0"
 const needsRoles = ({ iceberg, s3 }: OptionsOf<"parquet">): boolean =>
   s3 !== undefined &&
   (s3.sessionToken !== undefined ||
-    s3.accessKeyId === undefined ||
-    s3.bucket === undefined ||
+    s3.usesNodeIdentity === true ||
+    s3.bucket === "" ||
     iceberg?.signingName !== undefined ||
     iceberg?.usesVendedCredentials === true)
 

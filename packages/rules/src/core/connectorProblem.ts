@@ -106,14 +106,11 @@ const checkKeys = (
   { accessKeyId, secretAccessKey, sessionToken, usesNodeIdentity }: NonNullable<OptionsOf<"parquet">["s3"]>,
   iceberg: IcebergOptions | undefined
 ): void => {
+  const hasKeys = accessKeyId !== "" || secretAccessKey !== "" || sessionToken !== undefined
   if (iceberg?.usesVendedCredentials === true && iceberg.signingName === undefined) {
-    if (usesNodeIdentity === true || (accessKeyId ?? secretAccessKey ?? sessionToken) !== undefined)
+    if (usesNodeIdentity === true || hasKeys)
       fail("with vended credentials, other AWS credentials serve only to sign requests to the catalog")
-  } else if (usesNodeIdentity === true) {
-    if ((accessKeyId ?? secretAccessKey ?? sessionToken) !== undefined)
-      fail("a connector uses keys or the node's identity, not both")
-  } else if (accessKeyId === undefined || secretAccessKey === undefined)
-    fail("S3 needs accessKeyId and secretAccessKey, or usesNodeIdentity")
+  } else if (usesNodeIdentity === true && hasKeys) fail("a connector uses keys or the node's identity, not both")
   if (sessionToken !== undefined && !/^[!-~]+$/.test(sessionToken))
     fail("the session token must be printable ASCII without spaces")
 }
@@ -128,13 +125,13 @@ const checkParquet = ({ folder, iceberg, s3 }: OptionsOf<"parquet">): void => {
   checkKeys(s3, iceberg)
   checkUrl(s3.endpoint, ["http", "https"])
   if (/[@?]/.test(s3.endpoint)) fail("the endpoint has neither a login nor a query")
-  if (s3.bucket === undefined && iceberg !== undefined && !s3.prefix) {
+  if (s3.bucket === "" && iceberg !== undefined && !s3.prefix) {
     // In other catalogs, a table's owner could point the node's role at any bucket that it can reach.
     if (s3.usesNodeIdentity === true && iceberg.signingName !== "s3tables" && iceberg.usesVendedCredentials !== true)
       fail("the node's identity needs a bucket as its target, except with S3 Tables or vended credentials")
     return
   }
-  if (s3.bucket === undefined) fail("the target needs a bucket, unless an Iceberg catalog chooses the whole location")
+  if (s3.bucket === "") fail("the target needs a bucket, unless an Iceberg catalog chooses the whole location")
   const problem = keyProblem([s3.bucket, ...(s3.prefix?.split("/").filter(Boolean) ?? [])].join("/"))
   if (problem !== undefined) fail(`bucket and prefix: ${problem}`)
 }

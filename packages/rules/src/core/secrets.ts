@@ -46,7 +46,7 @@ const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Fie
       const iceberg = options.iceberg && ofCatalog(options.iceberg)
       if (options.s3 === undefined) return { ...options, iceberg }
       const keys = [options.s3.accessKeyId, options.s3.secretAccessKey, options.s3.sessionToken]
-      const [accessKeyId, secretAccessKey, sessionToken] = keys.map((key) => key && map(key, "text"))
+      const [accessKeyId = "", secretAccessKey = "", sessionToken] = keys.map((key) => key && map(key, "text"))
       return {
         ...options,
         iceberg,

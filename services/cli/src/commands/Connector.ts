@@ -223,15 +223,15 @@ const parquet = Command.make(
       credential: credential || undefined
     }
     const own = { type: "parquet", schema, partitionBy, flushSeconds, ...(isIceberg && { iceberg }) }
-    const [, bucket, prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
+    const [, bucket = "", prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
     const { endpoint = `https://s3.${region}.amazonaws.com`, usesNodeIdentity } = options
-    if (bucket === undefined && target !== "s3://")
+    if (bucket === "" && target !== "s3://")
       return usesNodeIdentity
         ? Effect.fail(usage("--node-identity needs a target in S3"))
         : put(options, { ...own, folder: resolve(target) })
     const needsKeys = !usesNodeIdentity && (!isVended || signingName !== undefined)
     return Effect.flatMap(needsKeys ? awsKeys : Effect.succeed<object>({ usesNodeIdentity }), (login) =>
-      put(options, { ...own, s3: { endpoint, region, bucket, prefix, ...login } })
+      put(options, { ...own, s3: { endpoint, region, bucket, prefix, accessKeyId: "", secretAccessKey: "", ...login } })
     )
   }
 ).pipe(Command.withDescription("write a topic as Parquet files or to an Iceberg table, each record once"))

@@ -18,7 +18,7 @@ const onePutBytesMax = 4 * 1024 * 1024
 
 /** Missing keys never fall back to the node's identity. */
 export const credentialsFor = (settings: Settings, s3: S3Target): Effect.Effect<S3Credentials, Outage> => {
-  const { accessKeyId = "", secretAccessKey = "", sessionToken } = s3
+  const { accessKeyId, secretAccessKey, sessionToken } = s3
   return s3.usesNodeIdentity === true
     ? Effect.mapError(nodeCredentials(settings), (problem) => new Outage(problem))
     : Effect.succeed({ source: "keys", accessKeyId, secretAccessKey, sessionToken })

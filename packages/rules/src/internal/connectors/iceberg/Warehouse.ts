@@ -81,13 +81,13 @@ const clientOptionsOf = (s3: S3Target, bucket: string, access: BucketAccess): S3
   const { credentials, region } = access
   const endpoint = access.endpoint ?? (region === undefined ? s3.endpoint : s3.endpoint.replace(atAws, `$1${region}$2`))
   // A bucket that a catalog of AWS has chosen is addressed as AWS's own clients do it.
-  const { isPathStyle = s3.bucket !== undefined || bucket.includes(".") || !atAws.test(endpoint) } = access
+  const { isPathStyle = s3.bucket !== "" || bucket.includes(".") || !atAws.test(endpoint) } = access
   return { endpoint, region: region ?? s3.region, bucket, credentials, isPathStyle }
 }
 
 const inS3 = (settings: Settings, s3: S3Target, vended: VendedCredentials | undefined) =>
   Effect.gen(function* () {
-    const root = s3.bucket && ["s3:/", s3.bucket, ...(s3.prefix?.split("/").filter(Boolean) ?? [])].join("/")
+    const root = s3.bucket === "" ? undefined : ["s3:/", s3.bucket, ...(s3.prefix?.split("/").filter(Boolean) ?? [])].join("/")
     const own = { credentials: yield* credentialsFor(settings, s3) }
     const clientFor = yield* bucketClients
     const placeOf = (uri: string) =>
