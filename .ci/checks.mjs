@@ -1,5 +1,6 @@
 /**
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
+ * Tests of the simulator and a short check of the server also run on the newer releases of Node.
  *
  * The chaos suites have deadlines in real time, so they run one at a time, and they wait a lot. The tests of installation and scale keep
  * about one core busy. Lint, types and the simulations have no deadlines, and use the idle time:
@@ -84,7 +85,8 @@ const failures = []
 /** Runs a script of tests, without repeating the set-up, and counts its tests. */
 const runTests = async (title, [script, ...words], options) => {
   const reporters = ["default", "./.ci/CountReporter.mjs", "./.ci/FileTimes.mjs"].map((name) => `--reporter=${name}`)
-  const isOk = await step(title, ["npm", "run", "--ignore-scripts", script, "--", ...words, ...reporters], options)
+  const onNode = options.node === undefined ? [] : ["node", ".ci/onNode.mjs", options.node]
+  const isOk = await step(title, [...onNode, "npm", "run", "--ignore-scripts", script, "--", ...words, ...reporters], options)
   const path = countsPathOf(title)
   const counts = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : { passed: 0, failures: [] }
   passed += counts.passed
@@ -104,6 +106,25 @@ const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name
   (folder) => ![chaos, simulations, ...load].includes(folder)
 )
 
+const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
+
+/** The simulator's sandbox uses internals of Node. A file that is named runs whatever its tier. */
+const dependsOnNode = [
+  ...["EntryFiles", "LikeNode", "Sandbox", "VirtualHost", "VirtualWorld"].map((name) => `packages/testing/test/${name}.test.ts`),
+  "test/sim/Services.test.ts",
+  "test/conformance/restartCheck.test.ts"
+]
+
+const testOnNewerNodes = async () => {
+  if (process.platform !== "linux" || process.arch !== "x64") {
+    process.stdout.write("did not run: the tests on newer releases of Node need Linux on x64\n")
+    return
+  }
+  for (const node of ["24", "26"]) {
+    await runTests(`tests on Node ${node}`, ["test", ...dependsOnNode, ...twoWorkers], { untilMinute: 54, node })
+  }
+}
+
 const checkSources = async () => {
   await runCheck("lint", "lint", { untilMinute: 30, isBackground: true })
   await runCheck("types", "check", { untilMinute: 52, isBackground: true })
@@ -115,6 +136,7 @@ const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], 
 if (!isSetUp) failures.push("set up")
 await runTests("tests", ["test"], { untilMinute: 28 })
 await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 48 })
+await testOnNewerNodes()
 // After a failed build, they have not started yet.
 await startSourceChecks()
 
@@ -122,7 +144,6 @@ const foreground = async () => {
   await runTests("installation and scale", ["test:extended", ...load], { untilMinute: 58 })
   await runTests("chaos", ["test:extended", chaos], { untilMinute: 80 })
 }
-const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
 const background = runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
 await Promise.all([foreground(), background])
 
