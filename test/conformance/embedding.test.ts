@@ -1,6 +1,7 @@
 /**
  * A broker inside a program, as in docs/how-to/embedding.md, with real clients.
  */
+import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -16,7 +17,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
+import { Kafka, logLevel, Partitioners } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
+import rhea from "rhea"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { byAmqp, byEveryProtocol, byKafka, byMqtt } from "../support/EveryProtocol.js"
 
@@ -134,7 +137,22 @@ describe("startBroker", () => {
     const client = await clientOf(broker, { clientId: "a/b", username: "ann", will: { topic: "wills/1", payload: "gone" } })
     client.stream.destroy()
     expect(await next(wills)).toMatchObject({ topic: "wills/1" })
-    await expect.poll(() => events).toEqual([{ clientId: "a/b", user: "ann", address: "127.0.0.1" }, ["a/b", "tcp_closed"]])
+    await expect
+      .poll(() => events)
+      .toEqual([{ protocol: "mqtt", clientId: "a/b", user: "ann", address: "127.0.0.1" }, ["a/b", "tcp_closed"]])
+  })
+
+  it("reports the connections of every protocol", async () => {
+    const [came, left]: Array<Array<string>> = [[], []]
+    const { ports } = await started({
+      protocols,
+      onConnect: ({ protocol, user }) => came.push(`${protocol} ${user}`),
+      onDisconnect: ({ protocol, user }) => left.push(`${protocol} ${user}`)
+    })
+    const [mqtt, kafka, amqp] = protocols.map((name) => ports[`${name}.tcp`])
+    await byEveryProtocol({ mqtt, kafka, amqp }, { username: "ann", password: "any" })
+    expect(new Set(came)).toEqual(new Set(["mqtt ann", "kafka ann", "amqp ann"]))
+    await expect.poll(() => left.sort()).toEqual(came.sort())
   })
 
   it("intercepts the messages of clients, whatever their ids", async () => {
@@ -183,7 +201,6 @@ describe("startBroker", () => {
   it.each([
     [{ authorise: () => ({}) }, 'no option "authorise"'],
     [{ authorize: () => ({}) }, "authorize needs the option authenticate"],
-    [{ intercept: async () => {} }, "must be synchronous"],
     [{ protocols: ["stomp"] }, "protocols must be"],
     [{ settings: { "encryption.keyFile": "key" } }, "encryption.keyFile"],
     [{ settings: { "mqtt.maximumQos": 3 } }, "mqtt.maximumQos"],
@@ -196,6 +213,116 @@ describe("startBroker", () => {
     await expect(publish("a", [300] as never)).rejects.toMatchObject({ code: "invalid" })
     for (const filter of ["a/#/b", "$share/g/a"]) await expect(subscribe(filter)).rejects.toMatchObject({ reason: "invalid" })
   })
+})
+
+describe.each(["asynchronous", "synchronous"])("an intercept that is %s", (kind) => {
+  const check: BrokerOptions["intercept"] = (message) => {
+    const text = String(message.payload)
+    if (text === "broken") throw new Error("the database is down")
+    if (text === "denied" || message.topic === "secret") message.refuse("denied", "no")
+    else message.change({ payload: `${text}!` })
+  }
+  // Later messages are decided sooner, and some at once.
+  const later: BrokerOptions["intercept"] = (message, sender) => {
+    const delayMs = 3 - (Number.parseInt(String(message.payload), 10) % 4 || 0)
+    return delayMs === 0 ? check(message, sender) : sleep(delayMs).then(() => check(message, sender))
+  }
+  const intercept = kind === "asynchronous" ? later : check
+  const texts = Array.from({ length: 120 }, (_, index) => String(index))
+  const changed = texts.map((text) => `${text}!`)
+  const watched = async () => {
+    const broker = await started({ protocols, intercept, settings: { "kafka.groups.initialDelayMs": 0 } })
+    const seen: Array<string> = []
+    void textsOf(await broker.subscribe("#"), seen)
+    return { broker, seen }
+  }
+
+  it.each([0, 1, 2] as const)("keeps the order of MQTT messages of QoS %i from a client that leaves at once", async (qos) => {
+    const { broker, seen } = await watched()
+    const client = await clientOf(broker, { protocolVersion: 4, clientId: "lamp", clean: false })
+    for (const text of ["denied", ...texts]) client.publish("a", text, { qos })
+    await client.endAsync()
+    await expect.poll(() => seen).toEqual(changed)
+  })
+
+  it("tells an MQTT client of a failure, and sees its will", async () => {
+    const { broker, seen } = await watched()
+    const client = await clientOf(broker, { will: { topic: "a", payload: "gone" } })
+    await expect(client.publishAsync("a", "broken", { qos: 2 })).rejects.toThrow(/Implementation specific/)
+    client.stream.destroy()
+    await expect.poll(() => seen).toEqual(["gone!"])
+  })
+
+  it("sees AMQP's dead letters and further keys", async () => {
+    const { broker, seen } = await watched()
+    const connection = await connect(`amqp://127.0.0.1:${broker.ports["amqp.tcp"]}`)
+    const plain = await connection.createChannel()
+    await plain.assertQueue("short", { messageTtl: 0, deadLetterExchange: "amq.topic" })
+    for (const text of texts) plain.sendToQueue("short", Buffer.from(text))
+    await plain.close()
+    await expect.poll(() => seen).toEqual(changed.map((text) => `${text}!`))
+
+    const channel = await connection.createConfirmChannel()
+    channel.publish("amq.topic", "a", Buffer.from("broken"))
+    await expect(channel.waitForConfirms()).rejects.toThrow(/nacked/)
+    channel.publish("amq.topic", "a", Buffer.from("copied"), { CC: ["b"] })
+    await channel.waitForConfirms()
+    channel.publish("amq.topic", "a", Buffer.from("hidden"), { BCC: ["secret"] })
+    expect(await once(channel, "error")).toMatchObject([{ code: 403 }])
+    await connection.close()
+    expect(seen.slice(texts.length)).toEqual(["copied!"])
+  })
+
+  it("settles each message of AMQP 1.0", async () => {
+    const { broker, seen } = await watched()
+    const connection = rhea
+      .create_container()
+      .connect({ host: "127.0.0.1", port: broker.ports["amqp.tcp"], username: "ann", password: "any", reconnect: false })
+    const sender = connection.open_sender("/exchanges/amq.topic/a")
+    const counts = { accepted: 0, rejected: 0 }
+    sender.on("accepted", () => counts.accepted++).on("rejected", () => counts.rejected++)
+    await once(sender, "sendable")
+    for (const text of ["denied", ...texts]) sender.send({ body: rhea.message.data_section(Buffer.from(text)) })
+    await expect.poll(() => counts.accepted + counts.rejected).toBe(texts.length + 1)
+    expect([counts.rejected, seen]).toEqual([1, changed])
+    connection.close()
+    await once(connection, "connection_close")
+  })
+
+  it("changes or refuses a Kafka batch", async () => {
+    const { broker, seen } = await watched()
+    const kafka = new Kafka({ brokers: [`127.0.0.1:${broker.ports["kafka.tcp"]}`], logLevel: logLevel.NOTHING })
+    const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+    const consumer = kafka.consumer({ groupId: "g", maxWaitTimeInMs: 50 })
+    await Promise.all([producer.connect(), consumer.connect()])
+    const send = (values: Array<string>) =>
+      producer.send({ topic: "t", messages: values.map((value) => ({ value, partition: 0 })) })
+    await expect(send([...texts, "denied"])).rejects.toThrow(/authoriz/i)
+    await send(texts)
+    await consumer.subscribe({ topic: "t", fromBeginning: true })
+    await consumer.run({ eachMessage: async ({ message }) => void seen.push(String(message.value)) })
+    await expect.poll(() => seen).toEqual(changed)
+    await Promise.all([producer.disconnect(), consumer.disconnect()])
+  })
+})
+
+it("a will that waits for intercept precedes its client's next message, and delays no other client", async () => {
+  const finishByText = new Map<string, (value?: unknown) => void>()
+  const broker = await started({
+    intercept: ({ payload, topic }) => topic === "status" && new Promise((finish) => finishByText.set(String(payload), finish))
+  })
+  const statuses = await broker.subscribe("status")
+  const first = await clientOf(broker, { clientId: "lamp", will: { topic: "status", payload: "offline" } })
+  first.stream.destroy()
+  await expect.poll(() => finishByText.size).toBe(1)
+  const published = (await clientOf(broker, { clientId: "lamp" })).publishAsync("status", "online", { qos: 1 })
+  await expect.poll(() => finishByText.size).toBe(2)
+  finishByText.get("online")?.()
+  expect(await byMqtt(broker.ports["mqtt.tcp"])).toBe("hello")
+  finishByText.get("offline")?.()
+  await published
+  await broker.stop()
+  expect(await textsOf(statuses)).toEqual(["offline", "online"])
 })
 
 it("LocalMessages gives a Stream that can be interrupted while it waits", async () => {

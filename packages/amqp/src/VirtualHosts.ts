@@ -429,7 +429,8 @@ export class VirtualHosts implements SpaceHolder {
           tenant,
           (topic) => host.rewritten(topic),
           (...letter) => host.router.deadLetter(...letter),
-          (message, key) => reachOf(host, message, key)
+          (message, key) => reachOf(host, message, key),
+          () => host.router.gate
         ),
       forwarding: pipeline && { pipeline, tenant, countRefusal },
       rewritten: (topic) => topics.rewritten?.(topic),

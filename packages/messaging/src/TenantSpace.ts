@@ -81,6 +81,8 @@ export class TenantSpace implements StreamReaders {
   nodeName: string | undefined = undefined
   /** Set while a rule reads such events. It is called in the middle of a delivery, so it may only take note. */
   onMessageEvent: ((event: MessageEvent) => void) | undefined = undefined
+  /** Tells subscribers without a session that those from before `beforeMs` have missed messages. At a stop, that time is infinite. */
+  readonly interruptionListeners = new Set<(beforeMs: number) => void>()
   /** For protocols that have no options of their own for them. */
   rules: PublishRules
   recordRules: PublishRules
@@ -340,6 +342,7 @@ export class TenantSpace implements StreamReaders {
     this.peers?.save()
     this.streams.save()
     this.flush()
+    for (const listener of this.interruptionListeners) listener(Number.POSITIVE_INFINITY)
   }
 
   /** Appends what has gathered in this tick: the last thing before the engine closes. */

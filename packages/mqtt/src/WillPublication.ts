@@ -4,7 +4,7 @@
  * At QoS 0 that of a persistent session is not stored any more, and any is taken over at once.
  */
 import { Message } from "@effectmq/messaging/Message"
-import { passWill } from "@effectmq/messaging/pipeline/passWill"
+import { decideWill, passWill } from "@effectmq/messaging/pipeline/passWill"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
 import type { KeptWill } from "@effectmq/messaging/SpacePeers"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -38,12 +38,15 @@ export class WillPublication implements Acknowledger {
     readonly waitedMs: () => number = () => 0
   ) {}
 
-  publish(): void {
+  publish(pipeline = this.context.pipeline): void {
     const { context, owner, will } = this
-    const { pipeline, space } = context
+    const { space } = context
     const given = willMessage(owner.clientId, will, context.nowMs(), will.qos === 0 ? undefined : this.origin)
     const mayPublish = (topic: string, retain: boolean) => context.mayPublish?.(owner, { topic, retain }) !== false
-    const passed = passWill(pipeline, given, { tenant: space.tenant, user: owner.user, rules: space.rules, mayPublish })
+    const from = { tenant: space.tenant, user: owner.user, rules: space.rules, mayPublish }
+    const decided = pipeline?.mayWait === true ? decideWill(pipeline, given, from) : pipeline
+    if (decided instanceof Promise) return void decided.then((late) => this.publish(late))
+    const passed = passWill(decided, given, from)
     this.deliver = undefined
     if (passed === undefined) return this.over(undefined)
     const { message, trace } = passed

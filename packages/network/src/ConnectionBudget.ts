@@ -38,6 +38,15 @@ export interface ConnectionBudget {
 /** Call it once per connection. A connection that this package did not create may have no budget, and is then not limited. */
 export const budgetOf = (connection: { readonly budget?: ConnectionBudget }): ConnectionBudget => connection.budget ?? unlimited()
 
+/** Like `budget.yield`, but resumes once the promise has resolved. The promise must not reject. */
+export const yieldUntil = <A>(budget: ConnectionBudget, promise: Promise<A>, resume: (value: A) => void): void => {
+  const release = budget.holdInput?.()
+  void promise.then((value) => {
+    budget.yield(() => resume(value))
+    release?.()
+  })
+}
+
 const unlimited = (): ConnectionBudget => {
   const memory = new MemoryAccount([])
   return {

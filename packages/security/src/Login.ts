@@ -7,6 +7,7 @@
  */
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import { currentRequester } from "@effectmq/schemas/limits/FairQueue"
+import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "./Authenticator.js"
@@ -29,7 +30,15 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly tenant: string
 }> {}
 
+/** It is called for each connection that `Login.connect` admits, and its result when that connection ends. Neither may throw. */
+export type WatchConnection = (subject: Subject) => () => void
+
+export class ConnectionWatcher extends Context.Reference<ConnectionWatcher>()("@effectmq/security/Login/ConnectionWatcher", {
+  defaultValue: (): WatchConnection | undefined => undefined
+}) {}
+
 export interface LoginPorts extends RightsPorts {
+  readonly watch?: WatchConnection | undefined
   readonly quotas?: TenantQuotasService | undefined
   readonly nowMs: () => number
 }
@@ -38,7 +47,14 @@ export interface LoginPorts extends RightsPorts {
 export type LoginNeeds = Authenticator | Authorizer | Bans | Tenancy | TenantQuotas
 
 export const loginPorts: Effect.Effect<LoginPorts, never, LoginNeeds> = Effect.map(
-  Effect.all({ authenticator: Authenticator, authorizer: Authorizer, bans: Bans, tenancy: Tenancy, quotas: TenantQuotas }),
+  Effect.all({
+    authenticator: Authenticator,
+    authorizer: Authorizer,
+    bans: Bans,
+    tenancy: Tenancy,
+    quotas: TenantQuotas,
+    watch: ConnectionWatcher
+  }),
   ({ quotas, ...ports }) => ({ ...ports, quotas: quotas === noQuotas ? undefined : quotas, nowMs: () => Date.now() })
 )
 
@@ -215,6 +231,7 @@ export class Login {
     const permissions = new RecordingPermissions(admitted)
     let stopTimer = this.whenExpired(first.principal, onExpired)
     let isOpen = true
+    const reportEnd = this.ports.watch?.(first)
     const client = {
       subject: first,
       permissions,
@@ -233,9 +250,11 @@ export class Login {
         return undefined
       },
       close: () => {
-        if (isOpen) this.count(tenant, -1)
+        if (!isOpen) return
+        this.count(tenant, -1)
         isOpen = false
         stopTimer?.()
+        reportEnd?.()
       }
     }
     return client

@@ -1,7 +1,6 @@
 /**
  * `import { startBroker } from "effectmq/broker"`: the presets for one node behind promises, for any program. See docs/how-to/embedding.md.
  */
-import { types } from "node:util"
 import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
 import * as Amqp from "@effectmq/amqp/AmqpProtocol"
 import * as Kafka from "@effectmq/kafka/KafkaProtocol"
@@ -16,7 +15,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import type { BrokerOptions, RunningBroker } from "./BrokerTypes.js"
-import { access, interceptor, type Report, reportClients } from "./internal/brokerHooks.js"
+import { access, interceptor, type Report, reportMqttClients } from "./internal/brokerHooks.js"
 import { LocalSubscription, refusalOf } from "./internal/LocalSubscription.js"
 import { isSingleTenantKey } from "./internal/protocolKeys.js"
 import * as Presets from "./internal/protocolPresets.js"
@@ -30,14 +29,13 @@ const optionNames: ReadonlyArray<string> = [...functionNames, "protocols", "dire
 
 /** A misspelt option must not leave the broker without its checks. */
 const problemOf = (options: BrokerOptions): string | undefined => {
-  const { intercept, logLevel = "warn", protocols = [], settings = {} } = options
+  const { logLevel = "warn", protocols = [], settings = {} } = options
   const unknown = Object.keys(options).find((name) => !optionNames.includes(name))
   if (unknown !== undefined) return `there is no option "${unknown}"; the options are ${optionNames.join(", ")}`
   const wrong = functionNames.find((name) => options[name] !== undefined && typeof options[name] !== "function")
   if (wrong !== undefined) return `${wrong} must be a function`
   // On a broker without logins, clients choose their names, and Kafka lets every client manage topics.
   if (options.authorize !== undefined && options.authenticate === undefined) return "authorize needs the option authenticate"
-  if (types.isAsyncFunction(intercept)) return "intercept must be synchronous; pass async work to message.divert"
   if (!Array.isArray(protocols) || !protocols.every((name) => ["mqtt", "kafka", "amqp"].includes(name)))
     return 'protocols must be a list of "mqtt", "kafka" and "amqp"'
   if (!Log.levels.includes(logLevel)) return `there is no logLevel "${logLevel}"`
@@ -86,10 +84,9 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<RunningB
   )
   if (Exit.isFailure(start)) await dispose()
   const [listeners, space] = valueOrThrow(start)
-  reportClients(space, options, report)
+  reportMqttClients(space, options, report)
   started.unsafeOpen()
 
-  const subscriptions = new Set<LocalSubscription>()
   const publishes = new Set<Promise<unknown>>()
   let stopping: Promise<void> | undefined
   const demandRunning = () => {
@@ -97,9 +94,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<RunningB
   }
   const stop = async () => {
     await Promise.all(publishes)
-    await dispose().finally(() => {
-      for (const subscription of subscriptions) subscription.end()
-    })
+    await dispose()
   }
   return {
     ports: Object.fromEntries(listeners.map(({ name, port }) => [name, port])),
@@ -111,14 +106,9 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<RunningB
     },
     subscribe: async (filter, given = {}) => {
       demandRunning()
-      const refusal = refusalOf(space, filter, given)
+      const refusal = refusalOf(filter, given)
       if (refusal !== undefined) throw refusal
-      const subscription: LocalSubscription = new LocalSubscription(space, filter, given, {
-        warn: (text) => log(Effect.logWarning(text)),
-        ended: () => subscriptions.delete(subscription)
-      })
-      subscriptions.add(subscription)
-      return subscription
+      return new LocalSubscription(space, filter, given, (text) => log(Effect.logWarning(text)))
     },
     stop: () => (stopping ??= stop())
   }

@@ -42,6 +42,8 @@ export interface Subscription extends AsyncIterable<ReceivedMessage> {
 }
 
 export interface BrokerClient {
+  readonly protocol: BrokerProtocol
+  /** For AMQP, the name of the connection. Only MQTT makes it unique. */
   readonly clientId: string
   readonly user: string | undefined
   readonly address: string
@@ -59,8 +61,9 @@ export interface ClientRights {
   readonly subscribe?: ReadonlyArray<string> | ((filter: string) => boolean)
 }
 
-/** It is valid only during the call of `intercept`. See docs/reference/interceptors.md. */
+/** Its methods count only until `intercept` has finished. See docs/reference/interceptors.md. */
 export interface InterceptedMessage {
+  /** The topic as it was published, also after a change of the key. */
   readonly topic: string
   readonly payload: Buffer | undefined
   header(name: string): string | undefined
@@ -94,11 +97,11 @@ export interface BrokerOptions {
   readonly authenticate?: (attempt: LoginAttempt) => boolean | Promise<boolean>
   /** Called after each login. The rights last until the client logs in again. By default, clients may do everything. */
   readonly authorize?: (client: BrokerClient) => ClientRights | Promise<ClientRights>
-  /** Sees each message of a client before it is routed. It must be synchronous, and can start asynchronous work with `divert`. */
-  readonly intercept?: (message: InterceptedMessage, sender: MessageSender) => void
-  /** Called when an MQTT client has connected. */
+  /** Sees each message of a client before it is routed. The connection waits for a promise, for 10 s at most. */
+  readonly intercept?: (message: InterceptedMessage, sender: MessageSender) => unknown
+  /** Called for each connection that has logged in. A Kafka client may open several. */
   readonly onConnect?: (client: BrokerClient) => unknown
-  /** Called when the connection of an MQTT client has ended, with a reason such as `normal` or `keepalive_timeout`. */
+  /** Called when such a connection has ended. MQTT gives a reason such as `normal` or `keepalive_timeout`, and the others give `closed`. */
   readonly onDisconnect?: (client: BrokerClient, reason: string) => unknown
 }
 

@@ -50,19 +50,23 @@ export const publish = (
 
 /**
  * Subscribes to an MQTT filter until the scope closes. The stream has the retained messages, and then all that are published after this
- * effect. It can be run once. A node of a cluster refuses the subscription.
+ * effect. It can be run once. In a cluster it has the messages of all nodes, and fails if its shard group leaves this node.
  */
 export const subscribe = (
   filter: string,
   options: SubscribeOptions = {}
 ): Effect.Effect<Stream.Stream<ReceivedMessage, SubscriptionFailed>, SubscriptionFailed | StorageError, Messaging | Scope> =>
   Effect.gen(function* () {
-    const space = yield* (yield* Messaging).space(defaultTenant)
-    yield* refusalOf(space, filter, options) ?? Effect.void
+    yield* refusalOf(filter, options) ?? Effect.void
+    const messaging = yield* Messaging
+    const space = yield* messaging.space(defaultTenant)
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const subscription = yield* Effect.acquireRelease(
-      Effect.sync(() => new LocalSubscription(space, filter, options, { warn: (text) => run(Effect.logWarning(text)) })),
+      Effect.sync(() => new LocalSubscription(space, filter, options, (text) => run(Effect.logWarning(text)))),
       (open) => Effect.sync(() => open.close())
     )
+    // The shard group may have left while its space was being opened.
+    if (!messaging.spaces().includes(space)) subscription.interrupt(Number.POSITIVE_INFINITY)
+    yield* Effect.promise(() => subscription.routed())
     return Stream.fromAsyncIterable(subscription, (error) => error as SubscriptionFailed)
   })

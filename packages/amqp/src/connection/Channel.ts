@@ -74,6 +74,10 @@ export class Channel {
     this.connection.send(this.id, name, fields)
   }
 
+  failPublish(error: AmqpError): void {
+    this.connection.fail(this, error, "basic.publish")
+  }
+
   /** Begins what takes time; frames of this connection wait until `done` is called, at once or later. */
   wait(begin: (done: (error?: AmqpError, answer?: () => void) => void) => void, culprit: MethodName): void {
     const { connection } = this

@@ -15,7 +15,7 @@ import { divert } from "../internal/passMessage.js"
 import { type PublishingConnection, PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
 import type { Confirms } from "./Confirms.js"
 import { replyAddress } from "./replies.js"
-import { checkCopies, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
+import { checkCopies, decide, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 
@@ -28,7 +28,11 @@ export interface PublishingChannel extends RoutingChannel {
         divert(store: () => Promise<unknown>, sizeBytes: number): void
       }
     | undefined
+  /** Closes the channel for a publish that fails after its frames were handled. */
+  failPublish?(error: AmqpError): void
 }
+
+type HeaderFacts = Pick<ScannedHeader, "hasHeaders" | "replyTo" | "userId">
 
 const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => {
   const { connection, host, rights } = channel
@@ -53,10 +57,17 @@ const isIntercepted = (
   return !intake.isPipelineIdle
 }
 
-export const publish = (channel: PublishingChannel, head: PublishHead, given: AmqpMessage, header: ScannedHeader): void => {
+export const publish = (
+  channel: PublishingChannel,
+  head: PublishHead,
+  given: AmqpMessage,
+  header: HeaderFacts,
+  pipeline = channel.connection.context.pipeline
+): void => {
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
+  if (pipeline?.mayWait === true) return publishWhenDecided(channel, head, given, header, pipeline)
   const { counters } = connection.context
   counters.published++
   counters.publishedBytes += given.bodyEnd - given.bodyStart
@@ -64,7 +75,6 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   let { hasHeaders } = header
   let message = header.replyTo === replyAddress ? withReplyName(channel, given) : given
   let trace: PublishTrace | undefined
-  const { pipeline } = connection.context
   if (pipeline !== undefined && isIntercepted(connection, pipeline, message, hasHeaders)) {
     const passed = pass(channel, pipeline, exchange, message)
     if (passed.refusal !== undefined) return refuse(channel, passed.refusal, message.sizeBytes)
@@ -82,6 +92,28 @@ export const publish = (channel: PublishingChannel, head: PublishHead, given: Am
   counters.unroutable++
   if (head.mandatory) returnMessage(channel, message)
   confirms?.settled(tag, head.mandatory || channel.host.router.mayDropUnroutable)
+}
+
+const publishWhenDecided = (
+  channel: PublishingChannel,
+  head: PublishHead,
+  given: AmqpMessage,
+  { hasHeaders, replyTo, userId }: HeaderFacts,
+  pipeline: Pipeline
+): void => {
+  if (userId !== undefined) checkUser(channel, userId)
+  const message = replyTo === replyAddress ? withReplyName(channel, given) : given
+  const decided = decide(channel, pipeline, targetOf(channel, head).exchange, message)
+  const header = { hasHeaders, replyTo, userId }
+  if (!(decided instanceof Promise)) return publish(channel, head, given, header, decided)
+  channel.connection.intake.awaitInterceptor(decided, (late) => {
+    try {
+      if (!channel.isClosing) publish(channel, head, given, header, late)
+    } catch (error) {
+      if (!(error instanceof AmqpError) || channel.failPublish === undefined) throw error
+      channel.failPublish(error)
+    }
+  })
 }
 
 /** basic.nack where the client waits for confirms. Else it hears of it only by the end of its channel, as it does of missing rights. */

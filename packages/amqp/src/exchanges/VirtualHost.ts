@@ -84,7 +84,7 @@ export class VirtualHost implements QueueHost {
   }
 
   get confirmsDeadLetters(): boolean {
-    return this.topicsLoad?.isFull?.() === true
+    return this.topicsLoad?.isFull?.() === true || this.ports.forwarding?.pipeline.mayWait === true
   }
 
   get epoch(): number {

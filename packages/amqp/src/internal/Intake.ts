@@ -5,7 +5,7 @@
  * Invariant: while there is any reason to wait, the socket is paused and the splitter stops after the frame at hand.
  */
 import type { Connection } from "@effectmq/network/Connection"
-import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
+import { type ConnectionBudget, yieldUntil } from "@effectmq/network/ConnectionBudget"
 import { containFault } from "@effectmq/network/containFault"
 import type { FrameSplitter } from "../codec/Frames.js"
 import type { ConnectionContext, OpenedHost } from "../connection/ConnectionContext.js"
@@ -21,7 +21,8 @@ export const waitsFor = {
   turn: 32,
   drain: 64,
   host: 128,
-  stop: 256
+  stop: 256,
+  interceptor: 512
 } as const
 
 /** How often a waiting publisher checks whether storage has caught up. */
@@ -51,6 +52,8 @@ export class Intake {
   private isStopped = false
   /** The link to a node with an alarm, which it has published to. */
   private alarmed: WritePressure | undefined = undefined
+  /** Finishes a publish that has waited for its interceptor. */
+  private decided: (() => void) | undefined = undefined
 
   constructor(
     private readonly owner: IntakeOwner,
@@ -83,7 +86,7 @@ export class Intake {
     pressure.takeHigh()
     pressure.takeAlarmed()
     try {
-      if (chunk === undefined) splitter.resume()
+      if (chunk === undefined) this.takeHeld()
       else splitter.feed(chunk)
     } catch (error) {
       this.failed(error)
@@ -100,6 +103,22 @@ export class Intake {
     if (high === undefined) return
     this.pause(waitsFor.pressure)
     high.wait(() => owner.budget.yield(() => this.resume(waitsFor.pressure)))
+  }
+
+  private takeHeld(): void {
+    const { decided } = this
+    this.decided = undefined
+    if (this.owner.opened !== undefined) decided?.()
+    this.splitter.resume()
+  }
+
+  /** Holds back the later frames. `publish` runs before them, under the same flow control, unless the connection has ended. */
+  awaitInterceptor<A>(decision: Promise<A>, publish: (decided: A) => void): void {
+    this.pause(waitsFor.interceptor)
+    yieldUntil(this.owner.budget, decision, (decided) => {
+      this.decided = () => publish(decided)
+      this.resume(waitsFor.interceptor)
+    })
   }
 
   /** Why it may not publish: an alarm of this node, or of one that has its queues. */

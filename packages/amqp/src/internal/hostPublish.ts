@@ -10,7 +10,7 @@ import type { Exchange } from "../exchanges/Exchange.js"
 import { RoutedMessage } from "../exchanges/RoutedMessage.js"
 import type { Publisher } from "../queue/Queue.js"
 import type { HostClient } from "./HostClient.js"
-import { type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
+import { decideMessage, type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
 import { checkLimit, limits } from "./limits.js"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
 
@@ -56,7 +56,7 @@ export const checkCopies = (client: HostClient, message: AmqpMessage, limitsKeys
   }
 }
 
-export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage => {
+const sourceAndGuardOf = (client: HostClient, exchange: Exchange, message: AmqpMessage) => {
   const { connection, host } = client
   const { clientId, context, opened, username: user } = connection
   const mayUseKey = (routingKey: string): boolean => {
@@ -72,8 +72,14 @@ export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange,
   const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
   const rewritten = (topic: string) => host.rewritten(topic)
   const reach = (routed: AmqpMessage, key: string) => reachOf(host, routed, key)
-  return passMessage(pipeline, message, from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax })
+  return [from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax }] as const
 }
+
+export const decide = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage) =>
+  decideMessage(pipeline, message, ...sourceAndGuardOf(client, exchange, message))
+
+export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage =>
+  passMessage(pipeline, message, ...sourceAndGuardOf(client, exchange, message))
 
 /** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
 export const give = (

@@ -64,6 +64,14 @@ const refusalOfCopies = (
   return undefined
 }
 
+/** Calls `Pipeline.decide` with the drafts that `passMessage` will show for the same arguments. */
+export const decideMessage = (...[pipeline, message, from, guard, moreKeys]: Parameters<typeof passMessage>) => {
+  const draft = new AmqpDraft(message, guard)
+  const keys = [...new Set(moreKeys ?? copyKeysOf(message))].filter((key) => key !== message.routingKey)
+  const copies = keys.map((key) => new CopyDraft(draft, key, guard))
+  return pipeline.decide({ ...from, protocol: "amqp", destination: message.exchange }, [draft, ...copies])
+}
+
 /** `moreKeys`: by which it is routed besides its own. Absent: those in CC and BCC, as the interceptors leave them. */
 export const passMessage = (
   pipeline: Pipeline,
@@ -117,14 +125,23 @@ export const passDeadLetter =
     tenant: string,
     rewritten: AmqpGuard["rewritten"],
     route: RouteDeadLetter,
-    reach?: AmqpGuard["reach"]
+    reach?: AmqpGuard["reach"],
+    gate?: () => Router["gate"]
   ): RouteDeadLetter =>
   (given, publisher, tag) => {
     if (!pipeline.isActive) return route(given, publisher, tag)
     const from = { tenant, cause: "dead-letter", clientId: "", user: undefined } as const
     const guard = { rewritten, reach, mayUseKey: () => true, bodyBytesMax: Math.max(given.message.bodySize, letterBytesMax) }
     const moreKeys = given.routingKeys.slice(1)
-    const { message, refusal, trace } = passMessage(pipeline, given.message, from, guard, moreKeys)
+    const decided = pipeline.mayWait ? decideMessage(pipeline, given.message, from, guard, moreKeys) : pipeline
+    if (decided instanceof Promise) {
+      // The letter stays in its queue meanwhile, also if the virtual host stops.
+      return void decided.then((late) => {
+        if (gate?.().isStopped === false)
+          gate().pass(() => passDeadLetter(late, tenant, rewritten, route, reach)(given, publisher, tag))
+      })
+    }
+    const { message, refusal, trace } = passMessage(decided, given.message, from, guard, moreKeys)
     if (refusal?.divert !== undefined) {
       const settled = (_: number, isStored: boolean): void => {
         // Without this, an at-most-once letter would be dropped as one that has no route.

@@ -123,9 +123,12 @@ class Passing {
     this.sizeBytes = checked.records.length
   }
 
+  decide(run: ReadonlyArray<RecordDraft>): Pipeline | Promise<Pipeline> {
+    return this.pipeline.decide(this.source, run)
+  }
+
   /** `first`: the place of the run in the batch. */
-  pass(run: ReadonlyArray<RecordDraft>, first: number): BatchProblem | undefined {
-    const { pipeline } = this
+  pass(pipeline: Pipeline, run: ReadonlyArray<RecordDraft>, first: number): BatchProblem | undefined {
     const begun = run.flatMap((draft, at) => this.sample(draft, first + at))
     const refusal = pipeline.intercept(this.source, run, this.traces.values().next().value?.span)
     if (refusal !== undefined && refusal.divert === undefined) {
@@ -194,7 +197,8 @@ const walk = async (passing: Passing, checked: CheckedBatch, { client, session }
   const guard = { ...guardOf(client, checked.topic), sourceIdAt: (start: number) => sourceIdOfRecord(checked, start) }
   let index = 0
   for (const run of runsOf(RecordDraft.of(checked.records, guard), runLengthMax)) {
-    const problem = passing.pass(run, index)
+    const decided = passing.decide(run)
+    const problem = passing.pass(decided instanceof Promise ? await decided : decided, run, index)
     if (problem !== undefined) return problem
     index += run.length
     const units = run.length * recordUnits + ((run[run.length - 1].end - run[0].start) >> 5)

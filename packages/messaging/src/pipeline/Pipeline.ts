@@ -13,6 +13,7 @@
 import { formatTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { type Attributes, isSampled, Spans, type SpansService } from "@effectmq/metrics/Spans"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import * as Interceptor from "../Interceptor.js"
@@ -26,6 +27,15 @@ export interface Passage {
   readonly refusal: Refusal | undefined
   /** Of a sampled message that passed: the protocol ends it. */
   readonly trace: PublishTrace | undefined
+}
+
+/** Applies to the messages what an interceptor has decided about them. */
+export type Decision = Interceptor.Interceptor["intercept"]
+
+/** An interceptor that may need time, as that of `startBroker` does. A pipeline has one at most, and only on a single node. */
+export interface WaitingInterceptor extends Interceptor.Interceptor {
+  /** It must not change or keep the messages, and neither throws nor rejects. */
+  decide(batch: Interceptor.MessageBatch): Decision | Promise<Decision>
 }
 
 const passed: Passage = { refusal: undefined, trace: undefined }
@@ -56,14 +66,34 @@ const isStopped = ({ refusal }: Draft): boolean => refusal !== undefined
 const isRefused = ({ refusal }: Draft): boolean => refusal !== undefined && refusal.divert === undefined
 
 export class Pipeline {
-  private readonly lines = new ClientLines(() => performance.now())
+  /** Whether a protocol must call `decide` before it passes the messages of clients. */
+  readonly mayWait: boolean
   private forKeys: Pipeline | undefined = undefined
 
   constructor(
     private readonly interceptors: Interceptors,
     readonly spans: SpansService,
-    private readonly log: Log
-  ) {}
+    private readonly log: Log,
+    private readonly waiting?: WaitingInterceptor,
+    private readonly lines = new ClientLines(() => performance.now())
+  ) {
+    this.mayWait = waiting !== undefined
+  }
+
+  /**
+   * Returns the pipeline through which exactly these messages then pass without waiting. Until then, the protocol changes no state for
+   * them, and holds back the later input of their connection.
+   */
+  decide(source: Interceptor.MessageSource, messages: ReadonlyArray<Draft>): Pipeline | Promise<Pipeline> {
+    const { interceptors, lines, log, spans, waiting } = this
+    if (waiting === undefined) return this
+    const applying = (intercept: Decision) => {
+      const decided = interceptors.map((one) => (one === waiting ? { name: one.name, intercept } : one))
+      return new Pipeline(decided, spans, log, undefined, lines)
+    }
+    const decision = waiting.decide({ ...source, messages })
+    return typeof decision === "function" ? applying(decision) : decision.then(applying)
+  }
 
   get isActive(): boolean {
     const { interceptors } = this
@@ -76,7 +106,9 @@ export class Pipeline {
     this.forKeys ??= new Pipeline(
       this.interceptors.filter(({ onlyWithHeader }) => onlyWithHeader === undefined),
       this.spans,
-      this.log
+      this.log,
+      undefined,
+      this.lines
     )
     return this.forKeys
   }
@@ -192,10 +224,16 @@ export class Pipeline {
   }
 }
 
+/** Provides the waiting interceptor, which runs before all others. */
+export class Waiting extends Context.Reference<Waiting>()("@effectmq/messaging/Pipeline/Waiting", {
+  defaultValue: (): WaitingInterceptor | undefined => undefined
+}) {}
+
 /** With the interceptors and the `Spans` that were provided. */
 export const makePipeline: Effect.Effect<Pipeline> = Effect.gen(function* () {
   const run = Runtime.runFork(yield* Effect.runtime<never>())
   const lineOf = { info: Effect.logInfo, warning: Effect.logWarning, error: Effect.logError }
   const log: Log = (level, message, fields) => void run(Effect.annotateLogs(lineOf[level](message), fields))
-  return new Pipeline(yield* Interceptor.all, yield* Spans, log)
+  const [waiting, others] = [yield* Waiting, yield* Interceptor.all]
+  return new Pipeline(waiting === undefined ? others : [waiting, ...others], yield* Spans, log, waiting)
 })

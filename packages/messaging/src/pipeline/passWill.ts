@@ -18,17 +18,28 @@ export interface WillOwner {
 /** What a PUBLISH packet can hold. */
 const sizeBytesMax = 256 * 1024 * 1024 - 1
 
+const viewOf = (message: Message, { mayPublish, rules, tenant, user }: WillOwner) => {
+  const { publisher: clientId, retain, topic: destination } = message
+  const judge = (topic: string) => rules.judge(topic, { clientId, user, permissions: { publish: mayPublish } }, retain)
+  const source = { tenant, protocol: "mqtt", cause: "will", destination, clientId, user } as const
+  return { source, draft: new TopicDraft(message, { judge, sizeBytesMax }) }
+}
+
+/** See `Pipeline.decide`. */
+export const decideWill = (pipeline: Pipeline, message: Message, owner: WillOwner): Pipeline | Promise<Pipeline> => {
+  const { draft, source } = viewOf(message, owner)
+  return pipeline.decide(source, [draft])
+}
+
 /** undefined: it is refused or diverted. */
 export const passWill = (
   pipeline: Pipeline | undefined,
   message: Message,
-  { mayPublish, rules, tenant, user }: WillOwner
+  owner: WillOwner
 ): { readonly message: Message; readonly trace?: PublishTrace | undefined } | undefined => {
   if (pipeline?.isActive !== true) return { message }
-  const { publisher: clientId, retain, topic: destination } = message
-  const judge = (topic: string) => rules.judge(topic, { clientId, user, permissions: { publish: mayPublish } }, retain)
-  const draft = new TopicDraft(message, { judge, sizeBytesMax })
-  const { refusal, trace } = pipeline.pass({ tenant, protocol: "mqtt", cause: "will", destination, clientId, user }, draft)
+  const { draft, source } = viewOf(message, owner)
+  const { refusal, trace } = pipeline.pass(source, draft)
   // Nobody waits for a will. The pipeline logs a failure.
   refusal?.divert?.().catch(() => undefined)
   return refusal === undefined ? { message: draft.result(), trace } : undefined

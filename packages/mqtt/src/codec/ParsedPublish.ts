@@ -100,6 +100,11 @@ export class ParsedPublish {
     this.packetId = packetId
   }
 
+  /** Returns an object that the parser does not overwrite. */
+  copy(): ParsedPublish {
+    return Object.assign(new ParsedPublish(this.topics, this.limits), this)
+  }
+
   /** Lets go of the last packet, which an idle client would otherwise keep in memory with its whole chunk. */
   release(): void {
     this.buffer = empty

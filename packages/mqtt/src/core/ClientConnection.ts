@@ -4,6 +4,7 @@
 import type { Message } from "@effectmq/messaging/Message"
 import { DeliveryTrace, traceParentOf, withoutTraceParent } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { CloseReason } from "@effectmq/network/Connection"
+import { yieldUntil } from "@effectmq/network/ConnectionBudget"
 import type { ControlPacket } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePingresp } from "../codec/Ping.js"
@@ -35,6 +36,7 @@ export class ClientConnection extends ConnectionMachine {
   /** Sampled deliveries in flight. */
   private tracesByPacketId: Map<number, DeliveryTrace> | undefined = undefined
   isMoving = false
+  private awaitsInterceptor = false
 
   /** Whether the client has an answer to every request that was handled. */
   get isAnswered(): boolean {
@@ -62,7 +64,7 @@ export class ClientConnection extends ConnectionMachine {
     this.undefer()
     this.context.receivedAtMs = this.context.nowMs()
     this.isPipelineIdle = false
-    while (parser.stopped && !parser.closed) resumeParser(this)
+    while (parser.stopped && !parser.closed && !this.awaitsInterceptor) resumeParser(this)
     this.hasYielded = hasYielded
   }
 
@@ -83,7 +85,8 @@ export class ClientConnection extends ConnectionMachine {
 
   /** The packets that have been read are handled first. */
   override onShutdown(): void {
-    if (this.hasYielded && this.state === "connected" && this.admission?.tenant.isClosed?.() !== true) {
+    const isBusy = this.hasYielded || this.awaitsInterceptor
+    if (isBusy && this.state === "connected" && this.admission?.tenant.isClosed?.() !== true) {
       this.connection.pause(pauseFor.shutdown)
       this.context.after(shutdownLookMs, () => this.onShutdown())
       return
@@ -94,8 +97,26 @@ export class ClientConnection extends ConnectionMachine {
 
   onPublish(publish: ParsedPublish): void {
     if (!this.isConnected()) return
-    this.chunkMessages++
-    handlePublish(this, publish)
+    const rest = handlePublish(this, publish)
+    if (rest === undefined) this.chunkMessages++
+    else this.awaitInterceptor(rest)
+  }
+
+  private awaitInterceptor(rest: Promise<() => void>): void {
+    this.awaitsInterceptor = true
+    this.parser.stop()
+    yieldUntil(this.budget, rest, (finish) => {
+      this.awaitsInterceptor = false
+      if (!this.isConnected()) return
+      this.context.receivedAtMs = this.context.nowMs()
+      this.chunkMessages++
+      finish()
+      this.parseHeld()
+    })
+  }
+
+  protected override parseHeld(): void {
+    if (!this.awaitsInterceptor) super.parseHeld()
   }
 
   onPuback(packetId: number, reasonCode: number): void {

@@ -6,6 +6,7 @@
 import { filterError } from "@effectmq/messaging/core/TopicFilter"
 import type { Message } from "@effectmq/messaging/Message"
 import { copiedHeader, headersOfProperties } from "@effectmq/messaging/MessageHeaders"
+import type { RemoteCursor, RetainedCursor } from "@effectmq/messaging/retained/RetainedEntry"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { Steps } from "@effectmq/schemas/Ticks"
 import * as Data from "effect/Data"
@@ -13,7 +14,8 @@ import type { ReceivedMessage, SubscribeOptions, Subscription } from "../BrokerT
 import { listenTo } from "./listenTo.js"
 
 export class SubscriptionFailed extends Data.TaggedError("SubscriptionFailed")<{
-  readonly reason: "invalid" | "unsupported" | "overflow"
+  /** `interrupted`: the shard group that served the subscription has left this node, or was cut off from the cluster. */
+  readonly reason: "invalid" | "interrupted" | "overflow"
   readonly message: string
 }> {}
 
@@ -38,18 +40,9 @@ const problemOf = (filter: string, { bufferBytesMax = 1, whenSlow = "pause" }: S
   return filterError(filter, wireLimits)
 }
 
-export const refusalOf = (space: TenantSpace, filter: string, options: SubscribeOptions): SubscriptionFailed | undefined => {
-  // The space belongs to a shard group, which may move to another node.
-  if (space.peers !== undefined)
-    return new SubscriptionFailed({ reason: "unsupported", message: "in a cluster, subscribe with a client" })
+export const refusalOf = (filter: string, options: SubscribeOptions): SubscriptionFailed | undefined => {
   const message = problemOf(filter, options)
   return message === undefined ? undefined : new SubscriptionFailed({ reason: "invalid", message })
-}
-
-export interface SubscriptionEvents {
-  /** It is called once, when the first message is dropped. */
-  warn(message: string): void
-  ended?(): void
 }
 
 export class LocalSubscription implements Subscription {
@@ -60,6 +53,7 @@ export class LocalSubscription implements Subscription {
   private failure: SubscriptionFailed | undefined
   private hasDropped = false
   private wake: (() => void) | undefined
+  private readonly sinceMs: number
   private readonly unsubscribe: () => void
   private readonly reader: AsyncGenerator<ReceivedMessage, void>
 
@@ -67,11 +61,36 @@ export class LocalSubscription implements Subscription {
     private readonly space: TenantSpace,
     private readonly filter: string,
     private readonly options: SubscribeOptions,
-    private readonly events: SubscriptionEvents
+    /** It is called once, when the first message is dropped. */
+    private readonly warn: (message: string) => void
   ) {
     this.bytesMax = options.bufferBytesMax ?? 64 * 1024 * 1024
-    this.reader = this.read(space.retained.find(filter))
+    this.sinceMs = space.time.nowMs()
     this.unsubscribe = listenTo(space, filter, (message) => this.offer(message))
+    this.reader = this.read(space.peers?.retained?.find(filter) ?? space.retained.find(filter))
+    space.interruptionListeners.add(this.interrupt)
+  }
+
+  /** Resolves once all nodes know the subscription, or it has ended. Await it before reading. */
+  async routed(): Promise<void> {
+    let isRouted = false
+    this.space.whenRouted(() => {
+      isRouted = true
+      this.wake?.()
+    })
+    while (!isRouted && this.state === "open") await this.woken()
+  }
+
+  /** A single node has stopped, so nothing is missed. A cluster goes on, and the reader must learn of the gap. */
+  readonly interrupt = (beforeMs: number): void => {
+    if (this.sinceMs > beforeMs) return
+    const message = `the subscription to ${this.filter} has lost its shard group, and may have missed messages`
+    if (this.space.peers !== undefined) this.failure ??= new SubscriptionFailed({ reason: "interrupted", message })
+    this.end()
+  }
+
+  private woken(): Promise<void> {
+    return new Promise((resolve) => (this.wake = resolve))
   }
 
   [Symbol.asyncIterator](): AsyncIterator<ReceivedMessage> {
@@ -90,11 +109,11 @@ export class LocalSubscription implements Subscription {
   }
 
   /** The reader still gets the buffered messages. */
-  end(): void {
+  private end(): void {
     if (this.state !== "open") return
     this.state = "ending"
     this.unsubscribe()
-    this.events.ended?.()
+    this.space.interruptionListeners.delete(this.interrupt)
     this.wake?.()
   }
 
@@ -117,7 +136,7 @@ export class LocalSubscription implements Subscription {
   private overflow(): void {
     const message = `the unread messages of the subscription to ${this.filter} exceed its bufferBytesMax of ${this.bytesMax}`
     if (this.options.whenSlow === "drop") {
-      if (!this.hasDropped) this.events.warn(`${message}, so messages are dropped`)
+      if (!this.hasDropped) this.warn(`${message}, so messages are dropped`)
       this.hasDropped = true
       return
     }
@@ -126,15 +145,20 @@ export class LocalSubscription implements Subscription {
     queueMicrotask(() => this.end())
   }
 
-  private async *read(retained: ReturnType<TenantSpace["retained"]["find"]>): AsyncGenerator<ReceivedMessage, void> {
+  private async *read(retained: RetainedCursor | RemoteCursor): AsyncGenerator<ReceivedMessage, void> {
     const steps = new Steps()
     while (!retained.done && this.state !== "closed") {
+      if ("wait" in retained && this.state !== "open") break
+      if ("wait" in retained && retained.wait(() => this.wake?.())) {
+        await this.woken()
+        continue
+      }
       const message = retained.next(1)?.message
       if (message !== undefined) yield copyOf(message, true)
       if (steps.isDue()) await steps.pause()
     }
     while (this.state === "open" || this.buffered.length > 0) {
-      if (this.buffered.length === 0) await new Promise<void>((resolve) => (this.wake = resolve))
+      if (this.buffered.length === 0) await this.woken()
       const batch = this.buffered.reverse()
       this.buffered = []
       for (let next = batch.pop(); next !== undefined && this.state !== "closed"; next = batch.pop()) {

@@ -2,16 +2,18 @@
  * Adapts the plain functions of `startBroker` to the broker's ports. A function that throws or gives a wrong result allows nothing.
  */
 import { coversFilter } from "@effectmq/messaging/core/TopicFilter"
-import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Authenticator, badCredentials, type Credentials, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
+import { ConnectionWatcher } from "@effectmq/security/Login"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { BrokerOptions, ClientRights } from "../BrokerTypes.js"
+import type { BrokerClient, BrokerOptions, BrokerProtocol, ClientRights } from "../BrokerTypes.js"
 import { listenTo } from "./listenTo.js"
 import { claimedUser, noExchange } from "./passwords.js"
+import { waitingInterceptor } from "./waitingInterceptor.js"
 
 /** Logs the failure of one of the user's functions. */
 export type Report = (name: string, error: unknown) => void
@@ -41,16 +43,26 @@ const checkOf = (rights: ClientRights, action: keyof ClientRights, report: Repor
   }
 }
 
+/** Calls a function of the user outside the broker's current work. */
+const notify = (name: string, report: Report, call: () => unknown): void =>
+  void Promise.resolve()
+    .then(call)
+    .catch((error) => report(name, error))
+
 /** Logins wait for `started`, so that no client connects before its event can be reported. */
-export const access = ({ authenticate, authorize }: BrokerOptions, started: Effect.Effect<void>, report: Report) => {
+export const access = (options: BrokerOptions, started: Effect.Effect<void>, report: Report) => {
+  const { authenticate, authorize, onConnect, onDisconnect } = options
+  const clientsByPrincipal = new WeakMap<Principal, BrokerClient>()
   const permissionsByPrincipal = new WeakMap<Principal, Permissions>()
   const logIn = async (credentials: Credentials): Promise<Principal | undefined> => {
-    const { address, certificateCommonName, clientId, password, tenant } = credentials
+    const { address, certificateCommonName, clientId, listener, password, tenant } = credentials
     if (tenant !== defaultTenant) return undefined
-    const client = { clientId, user: claimedUser(credentials), address }
+    const protocol = listener?.split(".")[0] as BrokerProtocol
+    const client = { protocol, clientId, user: claimedUser(credentials), address }
     const attempt = { ...client, password: password && Buffer.from(password).toString(), certificateCommonName }
     if (authenticate !== undefined && (await authenticate(attempt)) !== true) return undefined
     const principal = { tenant, user: client.user, superuser: false }
+    clientsByPrincipal.set(principal, client)
     if (authorize === undefined) return principal
     const rights = await authorize(client)
     permissionsByPrincipal.set(principal, {
@@ -73,22 +85,20 @@ export const access = ({ authenticate, authorize }: BrokerOptions, started: Effe
     // For an absent client, the broker only checks again what it allowed while the client was connected, such as a will or a binding.
     permissions: ({ isAway, principal }) => permissionsByPrincipal.get(principal) ?? (isAway === true ? everything : nothing)
   })
-  return Layer.merge(authenticator, authorize === undefined ? Layer.empty : authorizer)
+  // Kafka and AMQP report their connections here. For MQTT, see `reportMqttClients`.
+  const watcher = Layer.succeed(ConnectionWatcher, ({ clientId, principal }) => {
+    const client = { ...(clientsByPrincipal.get(principal) as BrokerClient), clientId }
+    notify("onConnect", report, () => onConnect?.(client))
+    return () => notify("onDisconnect", report, () => onDisconnect?.(client, "closed"))
+  })
+  return Layer.mergeAll(authenticator, watcher, authorize === undefined ? Layer.empty : authorizer)
 }
 
 export const interceptor = ({ intercept }: BrokerOptions): Layer.Layer<never> =>
-  intercept === undefined
-    ? Layer.empty
-    : Interceptor.layer({
-        name: "intercept",
-        appliesTo: ({ clientId, isFromBroker }) => !(isFromBroker === true && clientId === "$code"),
-        intercept: ({ clientId, messages, protocol, user }) => {
-          for (const message of messages) refusePromise(intercept(message, { protocol, clientId, user }))
-        }
-      })
+  intercept === undefined ? Layer.empty : Layer.succeed(Waiting, waitingInterceptor(intercept))
 
 /** The events come from the topics below `$SYS`, to which no client can publish. */
-export const reportClients = (space: TenantSpace, options: BrokerOptions, report: Report): void => {
+export const reportMqttClients = (space: TenantSpace, options: BrokerOptions, report: Report): void => {
   for (const [name, event] of [
     ["onConnect", "connected"],
     ["onDisconnect", "disconnected"]
@@ -96,12 +106,11 @@ export const reportClients = (space: TenantSpace, options: BrokerOptions, report
     const handle = options[name]
     if (handle === undefined) continue
     listenTo(space, `$SYS/brokers/+/clients/+/${event}`, ({ payload }) => {
-      Promise.resolve(payload.toString())
-        .then(JSON.parse)
-        .then(({ clientid, ipaddress, reason, username }) =>
-          handle({ clientId: clientid, user: username ?? undefined, address: ipaddress }, reason)
-        )
-        .catch((error) => report(name, error))
+      const text = payload.toString()
+      notify(name, report, () => {
+        const { clientid, ipaddress, reason, username } = JSON.parse(text)
+        return handle({ protocol: "mqtt", clientId: clientid, user: username ?? undefined, address: ipaddress }, reason)
+      })
     })
   }
 }

@@ -7,6 +7,7 @@ import type { ConnectionContext } from "../../connection/ConnectionContext.js"
 import type { TransactionConnection } from "../../connection/Transaction.js"
 import type { Delivery } from "../../queue/Queue.js"
 import type { HostClient } from "../HostClient.js"
+import type { Intake } from "../Intake.js"
 import type { Amqp10Error } from "./codec/Amqp10Error.js"
 import type { Composite, FieldsOf } from "./codec/Composite.js"
 import type { Value } from "./codec/Value.js"
@@ -20,6 +21,7 @@ export interface Amqp10Context extends ConnectionContext {
 export const nodeNameOf = ({ options }: ConnectionContext): string => options.nodeName ?? "effectmq"
 
 export interface Peer extends TransactionConnection {
+  readonly intake: Pick<Intake, "awaitInterceptor" | "later">
   readonly output: Connection
   readonly context: Amqp10Context
   /** The largest frame that the client takes. */

@@ -8,6 +8,11 @@ import type { Time } from "../../Time.js"
 /** Each of the other groups reports the outage. Reports within this time are of the same one. */
 const sameOutageMs = 3_000
 
+interface AffectedSpace {
+  readonly tenant: string
+  readonly interruptionListeners?: Iterable<(beforeMs: number) => void>
+}
+
 export class OwnOutage {
   private endedAtMs = Number.NEGATIVE_INFINITY
   private areAllWillsHandled = false
@@ -16,7 +21,7 @@ export class OwnOutage {
 
   constructor(
     private readonly time: Time,
-    private readonly tenants: () => Iterable<Pick<SpacePeers, "onFenced"> & { readonly space: { readonly tenant: string } }>
+    private readonly tenants: () => Iterable<Pick<SpacePeers, "onFenced"> & { readonly space: AffectedSpace }>
   ) {}
 
   willsHandled(tenant: string, clientIds: ReadonlyArray<string>, connections?: ReadonlyArray<number>): void {
@@ -62,6 +67,7 @@ export class OwnOutage {
     // A keeper that has restarted may report wills without knowing of the outage. Time 0 covers the restored sessions and no others.
     const endedAtMs = Math.max(0, this.endedAtMs)
     for (const peers of this.tenants()) {
+      for (const listener of peers.space.interruptionListeners ?? []) listener(endedAtMs)
       peers.onFenced(endedAtMs, (clientId, connection) => isHandled(peers.space.tenant, clientId, connection))
     }
   }

@@ -22,7 +22,8 @@ import type { Session } from "../Session.js"
 import { originOf } from "../SessionRecords.js"
 import { reportCheck } from "../accessEvents.js"
 
-export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): void => {
+/** While an interceptor decides, this returns a promise of the remaining work. The caller must handle no other packet before that work. */
+export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): Promise<() => void> | undefined => {
   const { context } = machine
   context.counters.publishesReceived++
   machine.messagesIn++
@@ -53,24 +54,64 @@ export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish
   if (reasonCode === 0 && publish.properties?.payloadFormat === 1 && !isText(publish)) {
     reasonCode = ReasonCode.payloadFormatInvalid
   }
+  const { pipeline } = context
+  if (pipeline?.mayWait === true && reasonCode === 0 && !isRepeat(machine, publish))
+    return decide(machine, publish, topic, pipeline)
+  accept(machine, publish, topic, reasonCode, pipeline)
+  return undefined
+}
+
+const isRepeat = ({ session }: ConnectionMachine, { packetId, qos }: ParsedPublish): boolean => {
+  const known = qos === 2 ? session?.inbound.get(packetId) : undefined
+  return known !== undefined && known.awaitsRetry !== true
+}
+
+const decide = (machine: ConnectionMachine, publish: ParsedPublish, topic: string, pipeline: Pipeline) => {
+  const message = messageOf(machine, publish, undefined)
+  const decided = pipeline.decide(sourceOf(machine, message), [draftOf(machine, message)])
+  if (!(decided instanceof Promise)) return void accept(machine, publish, topic, 0, decided)
+  const kept = publish.copy()
+  return decided.then((late) => () => accept(machine, kept, topic, 0, late))
+}
+
+const accept = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string,
+  reasonCode: number,
+  pipeline?: Pipeline
+): void => {
+  const { qos } = publish
   if (qos === 0) {
-    if (reasonCode === 0) send(machine, publish, topic, undefined, 0)
+    if (reasonCode === 0) send(machine, publish, topic, undefined, 0, pipeline)
     else refused(machine, reasonCode)
   } else if (qos === 1) {
-    publishQos1(machine, publish, topic, reasonCode)
+    publishQos1(machine, publish, topic, reasonCode, pipeline)
   } else {
-    publishQos2(machine, publish, topic, reasonCode)
+    publishQos2(machine, publish, topic, reasonCode, pipeline)
   }
 }
 
-const publishQos1 = (machine: ConnectionMachine, publish: ParsedPublish, topic: string, reasonCode: number): void => {
+const publishQos1 = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string,
+  reasonCode: number,
+  pipeline?: Pipeline
+): void => {
   if (!hasRoom(machine)) return
   const token = machine.answers.begin(publish.packetId, "puback")
-  if (reasonCode === 0) send(machine, publish, topic, undefined, token)
+  if (reasonCode === 0) send(machine, publish, topic, undefined, token, pipeline)
   else refuse(machine, token, reasonCode)
 }
 
-const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: string, reasonCode: number): void => {
+const publishQos2 = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string,
+  reasonCode: number,
+  pipeline?: Pipeline
+): void => {
   const session = machine.session as Session
   const { packetId } = publish
   const known = session.inboundCount === 0 ? undefined : session.inbound.get(packetId)
@@ -102,7 +143,7 @@ const publishQos2 = (machine: ConnectionMachine, publish: ParsedPublish, topic: 
     origin = originOf(session.clientId, session.incarnation, packetId, attempt.use)
     session.progressMoved()
   }
-  send(machine, publish, topic, origin, token)
+  send(machine, publish, topic, origin, token, pipeline)
 }
 
 /** Whether one more publish may be unacknowledged [MQTT-3.3.4-7 to -9]. Older clients know no such limit: they are slowed. */
@@ -158,18 +199,11 @@ const refuse = (machine: ConnectionMachine, token: number, reasonCode: number): 
   machine.answers.finish(token, machine.version === 5 ? reasonCode : ReasonCode.success)
 }
 
-const send = (
-  machine: ConnectionMachine,
-  publish: ParsedPublish,
-  topic: string,
-  origin: string | undefined,
-  token: number
-): void => {
-  const { context, lastTarget: target, lastDueMs: dueMs } = machine
+const messageOf = (machine: ConnectionMachine, publish: ParsedPublish, origin: string | undefined): Message => {
   const { qos, messageExpirySeconds } = publish
-  const nowMs = context.receivedAtMs
-  const message = new Message(
-    target,
+  const nowMs = machine.context.receivedAtMs
+  return new Message(
+    machine.lastTarget,
     publish.buffer,
     publish.payloadStart,
     publish.payloadEnd,
@@ -181,8 +215,20 @@ const send = (
     machine.clientId,
     origin
   )
+}
+
+const send = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string,
+  origin: string | undefined,
+  token: number,
+  pipeline: Pipeline | undefined
+): void => {
+  const { lastTarget: target, lastDueMs: dueMs } = machine
+  const { qos } = publish
+  const message = messageOf(machine, publish, origin)
   if (target === topic && dueMs === undefined) message.cache = receivedFrame(publish, machine.version)
-  const { pipeline } = context
   if (pipeline !== undefined && isIntercepted(machine, pipeline, publish)) pass(machine, pipeline, message, token)
   else if (!route(machine, message, qos === 0 ? undefined : machine.answers, token)) refuseOverLimit(machine, qos, token)
 }
@@ -243,19 +289,25 @@ const codeByRefusal: Readonly<Record<Refusal["code"], number>> = {
   failed: ReasonCode.implementationSpecificError
 }
 
-const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, token: number): void => {
-  const { clientId, context, options } = machine
-  const { permissions, principal } = machine.admission as Admission
-  const { tenant, user } = principal
-  const { qos, retain, topic: destination } = given
-  const draft = new TopicDraft(given, {
-    judge: (topic) => context.rules.publishRules.judge(topic, { clientId, user, permissions }, retain),
+const sourceOf = ({ admission, clientId, lastDueMs }: ConnectionMachine, { topic }: Message) => {
+  const { tenant, user } = (admission as Admission).principal
+  const cause = lastDueMs === undefined ? "publish" : "delayed"
+  return { tenant, protocol: "mqtt", cause, destination: topic, clientId, user } as const
+}
+
+const draftOf = ({ admission, clientId, context, options }: ConnectionMachine, message: Message): TopicDraft => {
+  const { permissions, principal } = admission as Admission
+  return new TopicDraft(message, {
+    judge: (topic) => context.rules.publishRules.judge(topic, { clientId, user: principal.user, permissions }, message.retain),
     sizeBytesMax: options.packetSizeMax
   })
-  const cause = machine.lastDueMs === undefined ? "publish" : "delayed"
+}
+
+const pass = (machine: ConnectionMachine, pipeline: Pipeline, given: Message, token: number): void => {
+  const { qos } = given
+  const draft = draftOf(machine, given)
   const size = given.payloadEnd - given.payloadStart
-  const source = { tenant, protocol: "mqtt", cause, destination, clientId, user } as const
-  const { refusal, trace } = pipeline.pass(source, draft, { "messaging.message.body.size": size })
+  const { refusal, trace } = pipeline.pass(sourceOf(machine, given), draft, { "messaging.message.body.size": size })
   machine.charge(8 + (size >> 7))
   if (refusal?.divert !== undefined) return divert(machine, given, token, refusal.divert)
   if (refusal !== undefined) {

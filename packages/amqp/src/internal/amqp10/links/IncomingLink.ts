@@ -158,6 +158,17 @@ export abstract class IncomingLink implements Link {
     }
   }
 
+  /** Calls `receive` again for a delivery that it has put off. */
+  protected receiveAgain(bytes: Buffer, start: number, end: number, tag: number, state: Composite | undefined): void {
+    if (this.isEnded) return failTransactionOf(this.session.peer.transactionsById, state)
+    if (tag !== settledTag) this.openCount--
+    try {
+      this.take(bytes, start, end, tag, state)
+    } catch (error) {
+      this.session.fail(this, error)
+    }
+  }
+
   protected accept(tag: number): void {
     if (tag === settledTag || tag >= settlesSecond) return this.answer(tag, acceptedOutcome)
     if (this.isEnded) return

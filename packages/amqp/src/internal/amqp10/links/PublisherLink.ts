@@ -2,12 +2,13 @@
  * A link to an exchange or a queue. A message is accepted when all its queues have it, released when it has no route, and rejected when a
  * queue, a right or an interceptor refuses it.
  */
+import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import { AmqpMessage } from "../../../AmqpMessage.js"
 import { replyAddress, replyTakerOf } from "../../../connection/replies.js"
 import type { Exchange } from "../../../exchanges/Exchange.js"
 import type { Publisher } from "../../../queue/Queue.js"
-import { checkCopies, exchangeToPublish, give, pass } from "../../hostPublish.js"
+import { checkCopies, decide, exchangeToPublish, give, pass } from "../../hostPublish.js"
 import { divert } from "../../passMessage.js"
 import { type Address, parseAddress } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
@@ -44,6 +45,8 @@ export class PublisherLink extends IncomingLink implements Publisher {
   private rightsEpoch = 0
   private lastTo: string | undefined = undefined
   private lastAddress: Address | undefined = undefined
+  /** Set while a message that has waited for its interceptor is received again. */
+  private decided: Pipeline | undefined = undefined
 
   /** Without an address it is the anonymous terminus. @throws where the client may not publish there */
   constructor(
@@ -97,7 +100,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
     state?: Composite
   ): void {
     const { client, peer } = this.session
-    const { counters, pipeline } = peer.context
+    const { counters } = peer.context
     let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
     if (scanned.hasSeveralDataSections && peer.context.options.joinsDataSections === true)
       message = message.withProperties(withJoinAnnotation(message.properties), message.exchange, message.routingKey)
@@ -105,6 +108,9 @@ export class PublisherLink extends IncomingLink implements Publisher {
     const { mayHaveCopies } = scanned
     if (mayHaveCopies)
       checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
+    const given = this.decided ?? peer.context.pipeline
+    const pipeline = given?.mayWait === true ? decide(client, given, exchange, message) : given
+    if (pipeline instanceof Promise) return this.receiveWhenDecided(pipeline, bytes, start, end, tag, state)
     counters.published++
     counters.publishedBytes += message.bodySize
     const publisher = tag === settledTag ? undefined : this
@@ -127,6 +133,14 @@ export class PublisherLink extends IncomingLink implements Publisher {
       transaction.work.publish(exchange, message, hasHeaders, false, passed?.trace)
       this.answer(tag, acceptedOutcome, state)
     } else if (give(client, exchange, message, hasHeaders, publisher, tag, passed?.trace) === 0) this.unroutable(tag)
+  }
+
+  private receiveWhenDecided(decision: Promise<Pipeline>, ...delivery: Parameters<PublisherLink["receive"]>): void {
+    this.session.peer.intake.awaitInterceptor(decision, (decided) => {
+      this.decided = decided
+      this.receiveAgain(...delivery)
+      this.decided = undefined
+    })
   }
 
   private unroutable(tag: number): void {

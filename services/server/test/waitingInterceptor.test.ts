@@ -1,0 +1,17 @@
+import type { MessageBatch } from "@effectmq/messaging/Interceptor"
+import { expect, it } from "vitest"
+import { waitingInterceptor } from "../src/internal/waitingInterceptor.js"
+
+const batchOf = (topic: string) => ({ protocol: "kafka", messages: [{ topic, headers: [] }] }) as unknown as MessageBatch
+
+it("fails a message whose function never finishes", async () => {
+  const decision = await waitingInterceptor(() => new Promise(() => {}), 1).decide(batchOf("a"))
+  expect(() => decision(batchOf("a"))).toThrow("did not finish within 1 ms")
+})
+
+it("fails a message that the function has not seen", async () => {
+  const interceptor = waitingInterceptor(() => {})
+  const decision = await interceptor.decide(batchOf("a"))
+  expect(() => decision(batchOf("b"))).toThrow("has not seen")
+  expect(() => interceptor.intercept(batchOf("a"))).toThrow("cannot wait")
+})
