@@ -121,7 +121,7 @@ const testOnNewerNodes = async () => {
     return
   }
   for (const node of ["24", "26"]) {
-    await runTests(`tests on Node ${node}`, ["test", ...dependsOnNode, ...twoWorkers], { untilMinute: 54, node })
+    await runTests(`tests on Node ${node}`, ["test", ...dependsOnNode, ...twoWorkers], { untilMinute: 85, node })
   }
 }
 
@@ -136,13 +136,13 @@ const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], 
 if (!isSetUp) failures.push("set up")
 await runTests("tests", ["test"], { untilMinute: 28 })
 await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 48 })
-await testOnNewerNodes()
 // After a failed build, they have not started yet.
 await startSourceChecks()
 
 const foreground = async () => {
   await runTests("installation and scale", ["test:extended", ...load], { untilMinute: 58 })
   await runTests("chaos", ["test:extended", chaos], { untilMinute: 80 })
+  await testOnNewerNodes()
 }
 const background = runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
 await Promise.all([foreground(), background])
