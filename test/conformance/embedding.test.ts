@@ -17,7 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import { Kafka, logLevel, Partitioners } from "kafkajs"
+import { CompressionTypes, Kafka, logLevel, Partitioners } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
 import rhea from "rhea"
 import { describe, expect, it, onTestFinished } from "vitest"
@@ -323,6 +323,36 @@ it("a will that waits for intercept precedes its client's next message, and dela
   await published
   await broker.stop()
   expect(await textsOf(statuses)).toEqual(["offline", "online"])
+})
+
+it("a client that reconnects at once loses no message that waits for intercept, and leaves no will", async () => {
+  const broker = await started({ intercept: () => sleep(30) })
+  const messages = await broker.subscribe("#")
+  const first = await clientOf(broker, { clientId: "lamp", will: { topic: "a", payload: "gone" } })
+  for (const text of "123") await first.publishAsync("a", text)
+  first.stream.end(Buffer.from([0xe0, 0])) // DISCONNECT
+  await (await clientOf(broker, { clientId: "lamp" })).publishAsync("a", "4", { qos: 1 })
+  await broker.stop()
+  expect(await textsOf(messages)).toEqual([..."1234"])
+})
+
+it("a large Kafka batch that waits for intercept does not hold up that of another producer", async () => {
+  const waiting: Array<(value?: unknown) => void> = []
+  const { ports } = await started({
+    protocols,
+    intercept: () =>
+      new Promise((finish) => {
+        if (waiting.push(finish) === 2) for (const one of waiting) one()
+      })
+  })
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${ports["kafka.tcp"]}`], logLevel: logLevel.NOTHING })
+  const send = async (topic: string) => {
+    const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+    await producer.connect()
+    const messages = [{ value: Buffer.alloc(5 * 2 ** 20) }]
+    return producer.send({ topic, messages, compression: CompressionTypes.GZIP }).finally(() => producer.disconnect())
+  }
+  expect(await Promise.all(["a", "b"].map(send))).toMatchObject([[{ baseOffset: "0" }], [{ baseOffset: "0" }]])
 })
 
 it("LocalMessages gives a Stream that can be interrupted while it waits", async () => {

@@ -81,7 +81,7 @@ export class TenantSpace implements StreamReaders {
   nodeName: string | undefined = undefined
   /** Set while a rule reads such events. It is called in the middle of a delivery, so it may only take note. */
   onMessageEvent: ((event: MessageEvent) => void) | undefined = undefined
-  /** Tells subscribers without a session that those from before `beforeMs` have missed messages. At a stop, that time is infinite. */
+  /** Called after an outage: subscriptions that began before `beforeMs` may have missed messages. At a stop, that time is infinite. */
   readonly interruptionListeners = new Set<(beforeMs: number) => void>()
   /** For protocols that have no options of their own for them. */
   rules: PublishRules

@@ -5,6 +5,7 @@
  */
 import { Message } from "@effectmq/messaging/Message"
 import { decideWill, passWill } from "@effectmq/messaging/pipeline/passWill"
+import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Acknowledger } from "@effectmq/messaging/Publish"
 import type { KeptWill } from "@effectmq/messaging/SpacePeers"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -45,7 +46,7 @@ export class WillPublication implements Acknowledger {
     const mayPublish = (topic: string, retain: boolean) => context.mayPublish?.(owner, { topic, retain }) !== false
     const from = { tenant: space.tenant, user: owner.user, rules: space.rules, mayPublish }
     const decided = pipeline?.mayWait === true ? decideWill(pipeline, given, from) : pipeline
-    if (decided instanceof Promise) return void decided.then((late) => this.publish(late))
+    if (decided instanceof Promise) return this.publishWhenDecided(decided)
     const passed = passWill(decided, given, from)
     this.deliver = undefined
     if (passed === undefined) return this.over(undefined)
@@ -53,6 +54,16 @@ export class WillPublication implements Acknowledger {
     if (trace === undefined) space.publish(message, this)
     else trace.around(message, this, (acknowledger) => space.publish(message, acknowledger))
     if (will.qos === 0) this.over(undefined)
+  }
+
+  /** If the broker stops first, a stored will is published after the next start. */
+  private publishWhenDecided(decision: Promise<Pipeline>): void {
+    const listeners = this.context.space.interruptionListeners
+    const cancel = (): boolean => listeners.delete(cancel)
+    listeners.add(cancel)
+    void decision.then((decided) => {
+      if (listeners.delete(cancel)) this.publish(decided)
+    })
   }
 
   private over(deliver: (() => void) | undefined): void {

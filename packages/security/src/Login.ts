@@ -30,7 +30,7 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly tenant: string
 }> {}
 
-/** It is called for each connection that `Login.connect` admits, and its result when that connection ends. Neither may throw. */
+/** Called for each connection that `Login.connect` admits. The returned function is called when it ends. Neither may throw. */
 export type WatchConnection = (subject: Subject) => () => void
 
 export class ConnectionWatcher extends Context.Reference<ConnectionWatcher>()("@effectmq/security/Login/ConnectionWatcher", {

@@ -15,3 +15,13 @@ it("fails a message that the function has not seen", async () => {
   expect(() => decision(batchOf("b"))).toThrow("has not seen")
   expect(() => interceptor.intercept(batchOf("a"))).toThrow("cannot wait")
 })
+
+it("asks about the keys of an AMQP message in turn, until one is refused", async () => {
+  const asked: Array<string> = []
+  const messages = [..."abc"].flatMap((key) => batchOf(key).messages)
+  await waitingInterceptor(async (message) => {
+    await Promise.resolve(asked.push(message.topic))
+    if (message.topic === "b") message.refuse("denied", "no")
+  }).decide({ ...batchOf("a"), protocol: "amqp", messages })
+  expect(asked).toEqual(["a", "b"])
+})

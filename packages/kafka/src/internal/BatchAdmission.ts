@@ -236,11 +236,14 @@ export class BatchAdmission {
   }
 
   private checkLarge(batch: Buffer, topic: Topic, target: BatchTarget, call: Call): Promise<Verdict> {
-    const verdict = this.unpacking
+    const begun = this.unpacking
       .then(() => unpackRecordsAsync(batch))
-      .then((records) => (records === undefined ? refusal(batch, tooLarge) : this.admit(batch, records, topic, target, call)))
-      .catch((error) => unreadable(batch, error))
-    this.unpacking = verdict.catch(() => undefined)
+      .then((records) => ({
+        verdict: records === undefined ? refusal(batch, tooLarge) : this.admit(batch, records, topic, target, call)
+      }))
+    const verdict = begun.then((one) => one.verdict).catch((error) => unreadable(batch, error))
+    // Other producers must not wait for a slow interceptor. The records count against the memory budget while it runs.
+    this.unpacking = Promise.allSettled([call.client.pipeline?.mayWait === true ? begun : verdict]).then(() => undefined)
     return verdict
   }
 }

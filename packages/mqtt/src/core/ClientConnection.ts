@@ -44,6 +44,10 @@ export class ClientConnection extends ConnectionMachine {
     return (this.owed?.owed ?? 0) + this.owedPubcomps === 0 && !awaitsSubscriptionAnswer(this)
   }
 
+  get isBehindInterceptor(): boolean {
+    return this.awaitsInterceptor || (this.hasYielded && this.context.pipeline?.mayWait === true)
+  }
+
   handleWaitingInput(): void {
     this.connection.handleWaitingInput?.()
     if (this.parser.deferredBytes > 0) this.handleAllRead()

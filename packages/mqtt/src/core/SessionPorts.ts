@@ -17,6 +17,8 @@ export interface SessionOutput {
   readonly saturated: boolean
   /** The session is moving to another node, so no new delivery of QoS 1 or 2 may begin. */
   readonly isMoving?: boolean
+  /** Packets that the client has sent are held back because an interceptor needs time. */
+  readonly isBehindInterceptor?: boolean
   /** What its client published to last, and with which retain flag; "" before the first. */
   readonly lastTopic?: string
   readonly lastRetain?: boolean

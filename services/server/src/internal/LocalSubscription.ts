@@ -81,7 +81,7 @@ export class LocalSubscription implements Subscription {
     while (!isRouted && this.state === "open") await this.woken()
   }
 
-  /** A single node has stopped, so nothing is missed. A cluster goes on, and the reader must learn of the gap. */
+  /** Ends the subscription. In a cluster it fails, because other nodes still accept messages. */
   readonly interrupt = (beforeMs: number): void => {
     if (this.sinceMs > beforeMs) return
     const message = `the subscription to ${this.filter} has lost its shard group, and may have missed messages`

@@ -70,25 +70,37 @@ const isThenable = (value: unknown): boolean => typeof (value as PromiseLike<unk
 
 const ask = (intercept: Intercept, batch: MessageBatch, timeoutMs: number): Decision | Promise<Decision> => {
   const { clientId, messages, protocol, user } = batch
-  const results: Array<unknown> = []
-  let decision: Decision
+  const asked: Array<CopiedMessage> = []
+  let failure: Decision | undefined
+  const fail = (error: unknown): Decision => (failure ??= failureOf(error))
+  const call = (copy: CopiedMessage): Promise<unknown> | undefined => {
+    asked.push(copy)
+    const result = intercept(copy, { protocol, clientId, user })
+    return isThenable(result) ? Promise.resolve(result).catch(fail) : undefined
+  }
+  const callInTurn = (copies: ReadonlyArray<CopiedMessage>): Promise<unknown> | undefined => {
+    while (asked.length < copies.length && failure === undefined && asked.at(-1)?.refusal === undefined) {
+      const pending = call(copies[asked.length])
+      if (pending !== undefined) return pending.then(() => callInTurn(copies))
+    }
+    return undefined
+  }
   try {
-    // An AMQP batch is one message under each of its keys.
+    // An AMQP batch is one message under each of its keys, and a client can name a thousand.
     const shared = protocol === "amqp" ? contentOf(messages[0]) : undefined
     const copies = messages.map((message) => new CopiedMessage(message.topic, shared ?? contentOf(message)))
-    for (const copy of copies) results.push(intercept(copy, { protocol, clientId, user }))
-    decision = decisionOf(copies)
+    const pending = shared === undefined ? copies.map(call) : [callInTurn(copies)]
+    if (!pending.some(isThenable)) return decisionOf(asked)
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(fail(new Error(`intercept did not finish within ${timeoutMs} ms`))), timeoutMs)
+      void Promise.all(pending)
+        .then(() => failure ?? decisionOf(asked), fail)
+        .then(resolve)
+        .finally(() => clearTimeout(timer))
+    })
   } catch (error) {
-    decision = failureOf(error)
+    return fail(error)
   }
-  if (!results.some(isThenable)) return decision
-  return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(failureOf(new Error(`intercept did not finish within ${timeoutMs} ms`))), timeoutMs)
-    void Promise.all(results)
-      .then(() => decision, failureOf)
-      .then(resolve)
-      .finally(() => clearTimeout(timer))
-  })
 }
 
 /**

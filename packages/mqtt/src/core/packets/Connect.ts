@@ -215,6 +215,9 @@ const refuseLogin = (machine: ConnectionMachine, refusal: Refusal): void => {
   machine.refuse(refusal.reasonCode, refusal.message, tenant)
 }
 
+/** A takeover waits about 5 s at most for the old connection's packets that are behind an interceptor, which may end with DISCONNECT. */
+const takeoverWait = { pauseMs: 20, countMax: 250 }
+
 /**
  * Under load a client that gave up and came again may be heard in the other order: before the older connection throws out the newer, its
  * end, which then has arrived with its CONNECT, gets a turn to be read.
@@ -223,7 +226,8 @@ const admitAlive = (
   machine: ConnectionMachine,
   admission: Admission,
   data: Uint8Array | undefined,
-  settled: () => void
+  settled: () => void,
+  waitCount = 0
 ): void => {
   const { registry, space } = admission.tenant
   if (registry.get(machine.clientId)?.client === undefined) {
@@ -231,10 +235,17 @@ const admitAlive = (
     settled()
     return
   }
+  const isBehind = () => registry.get(machine.clientId)?.client?.isBehindInterceptor === true
+  const wasBehind = isBehind()
   // The turn that is under way may be past reading.
   space.time.afterTick(() =>
     space.time.afterTick(() => {
       registry.get(machine.clientId)?.client?.handleWaitingInput?.()
+      if ((wasBehind || isBehind()) && waitCount < takeoverWait.countMax) {
+        const again = () =>
+          machine.state === "authenticating" ? admitAlive(machine, admission, data, settled, waitCount + 1) : settled()
+        return void space.time.after(takeoverWait.pauseMs, again)
+      }
       if (machine.state === "authenticating") admit(machine, admission, data)
       settled()
     })
