@@ -111,17 +111,18 @@ const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxFo
 /** The simulator's sandbox uses internals of Node. A file that is named runs whatever its tier. */
 const dependsOnNode = [
   ...["EntryFiles", "LikeNode", "Sandbox", "VirtualHost", "VirtualWorld"].map((name) => `packages/testing/test/${name}.test.ts`),
-  "test/sim/Services.test.ts",
   "test/conformance/restartCheck.test.ts"
 ]
+/** Whole services cost as much as all the other files, so they run only on the newest release. */
+const filesByNode = { 24: dependsOnNode, 26: [...dependsOnNode, "test/sim/Services.test.ts"] }
 
 const testOnNewerNodes = async () => {
   if (process.platform !== "linux" || process.arch !== "x64") {
     process.stdout.write("did not run: the tests on newer releases of Node need Linux on x64\n")
     return
   }
-  for (const node of ["24", "26"]) {
-    await runTests(`tests on Node ${node}`, ["test", ...dependsOnNode, ...twoWorkers], { untilMinute: 85, node })
+  for (const [node, files] of Object.entries(filesByNode)) {
+    await runTests(`tests on Node ${node}`, ["test", ...files, ...twoWorkers], { untilMinute: 85, node })
   }
 }
 
