@@ -90,6 +90,21 @@ describe("reads", () => {
     expect(told).toEqual(["a 9"])
   })
 
+  it("take an answer that comes after their request was repeated, but later reads do not", () => {
+    add("early")
+    reads.ask()
+    tick(3)
+    add("later")
+    expect(reads.ask()).toBe(101)
+    reads.answered({ requestId: 100, index: 10 }, 9)
+    tick(6)
+    expect(told).toEqual([])
+    reads.applied(10)
+    expect(told).toEqual(["early 10"])
+    reads.answered({ requestId: 101, index: 10 }, 11)
+    expect([told, reads.waiting]).toEqual([["early 10", "later 11"], 0])
+  })
+
   it("end when their time is over, wherever they wait", () => {
     add("confirmed")
     reads.ask()

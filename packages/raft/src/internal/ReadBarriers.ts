@@ -25,6 +25,8 @@ export class ReadBarriers {
   /** The leader could not say: asked again with the next tick. */
   private later: Array<ReadWaiter> = []
   private readonly askedById = new Map<number, Asked>()
+  /** Requests that have been repeated. Their answers still count, or no read would succeed while answers take longer than the retry interval. */
+  private readonly overdueById = new Map<number, Asked>()
   /** By rising index. */
   private confirmed: Array<{ readonly index: number; readonly waiters: ReadonlyArray<ReadWaiter> }> = []
   private count = 0
@@ -56,7 +58,7 @@ export class ReadBarriers {
   private finish(waiter: ReadWaiter): boolean {
     if (waiter.done) return false
     waiter.done = true
-    this.count--
+    if (--this.count === 0) this.overdueById.clear()
     return true
   }
 
@@ -75,7 +77,8 @@ export class ReadBarriers {
   }
 
   answered({ requestId, index }: ReadAnswer, appliedIndex: number): void {
-    const asked = this.askedById.get(requestId)
+    const asked = this.askedById.get(requestId) ?? (index < 0 ? undefined : this.overdueById.get(requestId))
+    this.overdueById.delete(requestId)
     if (asked === undefined) return
     this.askedById.delete(requestId)
     if (index < 0) this.later.push(...asked.waiters)
@@ -100,6 +103,7 @@ export class ReadBarriers {
   leaderChanged(): void {
     for (const asked of this.askedById.values()) this.fresh.push(...asked.waiters)
     this.askedById.clear()
+    this.overdueById.clear()
     this.fresh.push(...this.later)
     this.later = []
   }
@@ -109,23 +113,22 @@ export class ReadBarriers {
    * time before its first tick, and one stall alone does not expire it, because its answer may be waiting to be read.
    */
   tick(expired: () => RaftUnavailable, elapsed = 1): void {
+    for (const [id, { waiters }] of this.overdueById) if (waiters.every(({ done }) => done)) this.overdueById.delete(id)
     if (this.count === 0 && this.askedById.size === 0) return
     this.fresh.push(...this.later)
     this.later = []
     for (const [id, asked] of this.askedById) {
       if (++asked.ticks < this.retryTicks) continue
       this.askedById.delete(id)
+      this.overdueById.set(id, asked)
       this.fresh.push(...asked.waiters)
     }
-    const age = (waiters: ReadonlyArray<ReadWaiter>) => {
-      for (const waiter of waiters) {
-        waiter.ticksLeft -= waiter.ticksLeft === this.timeoutTicks ? 1 : Math.min(elapsed, Math.ceil(this.timeoutTicks / 2))
-        if (waiter.ticksLeft <= 0 && this.finish(waiter)) waiter.fail(expired())
-      }
+    // After a late answer, a read is in more than one list.
+    const lists = [...this.askedById.values(), ...this.confirmed].map(({ waiters }) => waiters)
+    for (const waiter of new Set([this.fresh, ...lists].flat())) {
+      waiter.ticksLeft -= waiter.ticksLeft === this.timeoutTicks ? 1 : Math.min(elapsed, Math.ceil(this.timeoutTicks / 2))
+      if (waiter.ticksLeft <= 0 && this.finish(waiter)) waiter.fail(expired())
     }
-    age(this.fresh)
-    for (const asked of this.askedById.values()) age(asked.waiters)
-    for (const one of this.confirmed) age(one.waiters)
     this.fresh = this.fresh.filter((waiter) => !waiter.done)
   }
 
@@ -139,6 +142,7 @@ export class ReadBarriers {
     this.fresh = []
     this.later = []
     this.askedById.clear()
+    this.overdueById.clear()
     this.confirmed = []
     for (const waiter of all) if (this.finish(waiter)) waiter.fail(error)
   }
