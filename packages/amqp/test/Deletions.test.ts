@@ -378,3 +378,17 @@ it("a deletion of which only the first command arrives leaves no half-bound exch
   await declareExchange()
   expect(stored()).toEqual(["exchange", "queue"])
 })
+
+it("stores the failed deletions of ended queues after the next deletion that succeeds", async () => {
+  const { declare, holdNextWrite, host, stored } = await start()
+  for (const name of ["first", "second"]) {
+    const { queue } = await declare({ ...jobs, name })
+    const failed = holdNextWrite(true)
+    host.ended(queue)
+    await failed
+  }
+  const { queue } = await declare()
+  expect(stored()).toEqual(["queue", "queue", "queue"])
+  host.ended(queue)
+  await expect.poll(stored).toEqual([])
+})

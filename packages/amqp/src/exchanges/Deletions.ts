@@ -13,6 +13,7 @@
  */
 import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import { groupBy } from "effect/Array"
+import { constVoid } from "effect/Function"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import { guarded } from "../internal/guarded.js"
 import type { OpeningQueues } from "../internal/OpeningQueues.js"
@@ -80,6 +81,8 @@ const fill = (list: Array<Binding>, source: Iterator<Binding> | undefined, lengt
 
 export class Deletions {
   private readonly deletionsByKey = new Map<string, Deletion>()
+  /** The queues that have ended although their deletion could not be stored. A generated name is never requested again. */
+  private readonly unfinishedQueues = new Set<string>()
   private readonly storingBindings = new Set<Storing>()
   private gathered: Array<Storing> | undefined
 
@@ -214,6 +217,14 @@ export class Deletions {
     return { object: withoutId(object), rest, unread, changes: [], late: [], unusedExchange: undefined, waiting }
   }
 
+  /** Each stored deletion repeats one that has failed, so the repeats continue for as long as the store accepts them. */
+  private repeatUnfinished(): void {
+    for (const name of this.unfinishedQueues) {
+      this.unfinishedQueues.delete(name)
+      if (!this.topology.queuesByName.has(name) && this.defers("queue", name, constVoid, constVoid)) return
+    }
+  }
+
   private write(key: string, deletion: Deletion, done: Done, hasLeft: () => boolean): void {
     this.deletionsByKey.set(key, deletion)
     const stored: Done = (error) => {
@@ -223,6 +234,8 @@ export class Deletions {
       deletion.waiting = undefined
       if (!isUnfinished) this.deletionsByKey.delete(key)
       for (const resume of waiting) resume(isUnfinished ? error : undefined)
+      if (isUnfinished && object.kind === "queue" && hasId(object)) this.unfinishedQueues.add(object.queue.name)
+      if (error === undefined) this.repeatUnfinished()
     }
     const { changes, object, rest, unread, unusedExchange } = deletion
     const deleted: Done = (error) => {
