@@ -1,6 +1,8 @@
 /**
  * Groups whose assignment or deletion takes several turns of the event loop, and what may happen between those turns.
  */
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -15,9 +17,9 @@ const list = range(100).map((at) => ({ name: `t${at}`, topicId: at + 1, partitio
 const topics = { list: () => list, get: (name: string) => list[Number(name.slice(1))] }
 const names = list.map(({ name }) => name)
 
-const start = async (shard = new ManualShard()) => {
+const start = async (shard = new ManualShard(), known = topics) => {
   const time = new TurnTime()
-  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time, defaultGroupLimits, topics))
+  const coordinator = await Effect.runPromise(GroupCoordinator.open(shard, time, defaultGroupLimits, known))
   const turn = () => {
     time.endTick()
     shard.commit()
@@ -116,4 +118,17 @@ it("an offset that is committed during the deletion of its group stays", async (
   expect(answers).toEqual([undefined, "written"])
   for (const one of [coordinator, (await start(shard.afterCrash(0))).coordinator])
     expect(one.group("g")?.offsets.places()).toEqual([{ topic: "t19", partition: 999 }])
+})
+
+it("an idle group does not keep an outdated list of all topics alive", async () => {
+  let current = [...list]
+  const outdated = new WeakRef(current)
+  const { beat, settle, targetOf } = await start(undefined, { ...topics, list: () => current })
+  beat("a", { topicNames: ["t0"] })
+  settle()
+  current = list
+  await new Promise((resolve) => setImmediate(resolve))
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
+  expect([outdated.deref()?.length, targetOf("a").length]).toEqual([undefined, 1000])
 })

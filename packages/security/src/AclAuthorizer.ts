@@ -5,12 +5,12 @@
  * change, or a validity begins or ends: a change holds from the next packet on. Superusers may do everything.
  */
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
+import { identityOf } from "@effectmq/schemas/limits/Identity"
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
-import type { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import { inSteps } from "@effectmq/schemas/Ticks"
@@ -59,14 +59,17 @@ interface Shared {
   readonly deniedSubscribes: Counter
   readonly options: Live<AclAuthorizerOptions>
   readonly decisionsMax: number
+  /** The image of the latest check. Looking up its identity for each message would be too slow. */
+  readonly latest: { image: Image | undefined; identity: number }
 }
 
 const noRules: ReadonlyArray<SubjectRule> = []
 
 class AclPermissions implements Permissions {
-  private image: Image | undefined
+  /** An idle client keeps only the identities of the image and the rules that it last saw. */
+  private imageIdentity = 0
+  private aclIdentity = 0
   private options: AclAuthorizerOptions | undefined
-  private acl: TenantAcl | undefined
   private clock: ValidityClock | undefined
   private tenant: Tenant | undefined
   private user: User | undefined
@@ -206,18 +209,23 @@ class AclPermissions implements Permissions {
 
   /** Only a rule opens a connector's topics: what is written there is sent with its credentials, and what is read came from anywhere. */
   private defaultFor(topic: string): boolean {
-    return this.allowedByDefault && !isConnectorTopic(this.image as Image, this.subject.principal.tenant, topic)
+    return this.allowedByDefault && !isConnectorTopic(this.shared.metadata.image(), this.subject.principal.tenant, topic)
   }
 
-  /** Takes over what changed in the metadata since the last call; costs one comparison where nothing did. */
+  /** Takes over what changed in the metadata since the last call; costs a few comparisons if nothing did. */
   private follow(): void {
     const image = this.shared.metadata.image()
     const options = this.shared.options.current
     const clock = this.shared.timetable.clock
-    if (image === this.image && options === this.options && clock === this.clock) return
+    const { latest } = this.shared
+    if (image !== latest.image) {
+      latest.image = image
+      latest.identity = identityOf(image)
+    }
+    if (latest.identity === this.imageIdentity && options === this.options && clock === this.clock) return
     const sameOptions = options === this.options && clock === this.clock
     this.clock = clock
-    this.image = image
+    this.imageIdentity = latest.identity
     this.options = options
     const { principal } = this.subject
     const acl = aclOf(image, principal.tenant)
@@ -226,8 +234,8 @@ class AclPermissions implements Permissions {
       principal.user === undefined || principal.external !== undefined
         ? undefined
         : userOf(image, principal.tenant, principal.user)
-    if (sameOptions && acl === this.acl && tenant === this.tenant && user === this.user) return
-    this.acl = acl
+    if (sameOptions && identityOf(acl) === this.aclIdentity && tenant === this.tenant && user === this.user) return
+    this.aclIdentity = identityOf(acl)
     this.tenant = tenant
     this.user = user
     this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"
@@ -281,7 +289,8 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         deniedPublishes: denied("publish"),
         deniedSubscribes: denied("subscribe"),
         options,
-        decisionsMax: options.current.decisionsMax ?? decisionsMaxDefault
+        decisionsMax: options.current.decisionsMax ?? decisionsMaxDefault,
+        latest: { image: undefined, identity: 0 }
       }
       return {
         permissions: (subject) => new AclPermissions(shared, subject),

@@ -1,3 +1,5 @@
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -8,7 +10,7 @@ import * as FastCheck from "fast-check"
 import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
-import { Authorizer, type AuthorizerService, type Subject } from "../src/Authorizer.js"
+import { Authorizer, type AuthorizerService, type Permissions, type Subject } from "../src/Authorizer.js"
 import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, publishesAll, substitute } from "../src/core/AclRules.js"
 import { intersects, matches } from "../src/core/FilterRelation.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
@@ -408,4 +410,25 @@ it.each<[string, ReadonlyArray<AclRule>, boolean]>([
 ])("whether the pattern %s may match a denied name, case %#", (pattern, rules, expected) => {
   const own = new AclRules(rules).of({ user: "anna", clientId: "c1", address: undefined })
   expect(mayDenyNames(own, "subscribe", pattern)).toBe(expected)
+})
+
+it("an idle client does not keep deleted metadata alive", async () => {
+  const { metadata, run } = world()
+  const clients: Array<Permissions> = []
+  const rules: Array<WeakRef<AclRule>> = []
+  const connectAfterEachChange = run((authorizer) => {
+    for (let index = 0; index < 20; index++) {
+      const ofOthers = { ...rule("allow", "all", "#"), who: { user: `user-${index}` } }
+      rules.push(new WeakRef(ofOthers))
+      metadata.setRules([ofOthers])
+      clients.push(authorizer.permissions(subject()))
+      clients[index].subscribe("#")
+    }
+  })
+  await Effect.runPromise(connectAfterEachChange)
+  await new Promise((resolve) => setImmediate(resolve))
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
+  expect(rules.flatMap((one) => one.deref()?.who.user ?? [])).toEqual(["user-19"])
+  expect(clients.some((client) => client.subscribe("#"))).toBe(false)
 })

@@ -168,6 +168,8 @@ export class RecordBatchBuilder {
       this.#nextSizeBytes = Math.max(this.#slabSizeBytes, Math.ceil(end * 1.25))
       writer.buffer = noSlab
       writer.position = batchHeaderSizeBytes
+      this.#key = undefined
+      this.#keySizeBytes = -1
       return batch
     }
     const batch = Buffer.allocUnsafe(end)

@@ -8,6 +8,7 @@
  *   the targets of the epoch in which it began. Nothing of it is stored before that.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
+import { identityOf } from "@effectmq/schemas/limits/Identity"
 import type { GroupError, GroupLimits, MemberIdentity } from "../../../groups/core/GroupMessages.js"
 import { limits as fixedLimits } from "../../limits.js"
 import { limitNames } from "./limitNames.js"
@@ -35,7 +36,7 @@ import {
   subscriptionAfter
 } from "./Heartbeat.js"
 import { Holdings, noHoldings } from "./Holdings.js"
-import { type GroupTopic, type GroupTopics, type PartitionKey, topicIdOfKey } from "./PartitionKey.js"
+import { type GroupTopics, type PartitionKey, topicIdOfKey } from "./PartitionKey.js"
 import { isReconciled, reconcile, revokeAlso } from "./reconcile.js"
 
 export type ModernState = "empty" | "assigning" | "reconciling" | "stable"
@@ -63,9 +64,9 @@ export class ModernGroup {
   /** Until when a member must have revoked, or a classic one have joined or synced. */
   private readonly stepDueById = new Map<string, number>()
   private events: Array<GroupEvent> = []
-  /** The subscribed topics as the targets know them, and the list that they were last compared with. */
+  /** The subscribed topics as the targets know them, and the identity of the list that they were last compared with. */
   private assignedTopics: TopicsByName | undefined
-  private comparedList: ReadonlyArray<GroupTopic> | undefined
+  private comparedList = 0
   private run: AssignmentRun | undefined
   private assignedAtMs = Number.NEGATIVE_INFINITY
   private assignedUnits = 0
@@ -221,7 +222,9 @@ export class ModernGroup {
         : reconcile(before, this.epochs.assignmentEpoch, owned, (key) => this.state.isHeld(key))
     // A member that has just moved towards a current target has kept only subscribed topics.
     const isCurrent =
-      after !== before && this.epochs.epoch === this.epochs.assignmentEpoch && this.comparedList === this.topics.list()
+      after !== before &&
+      this.epochs.epoch === this.epochs.assignmentEpoch &&
+      this.comparedList === identityOf(this.topics.list())
     if (after.revoking.size > 0 && !isCurrent) {
       const { matchedNames = [], topicNames = [] } = this.state.subscriptionsById.get(memberId) ?? {}
       const topicIds = new Set([...topicNames, ...matchedNames].map((name) => this.topics.get(name)?.topicId))
@@ -349,10 +352,10 @@ export class ModernGroup {
 
   private haveTopicsChanged(): boolean {
     if (this.assignedTopics === undefined) return true
-    if (this.comparedList === this.topics.list()) return false
+    if (this.comparedList === identityOf(this.topics.list())) return false
     if (this.assignedTopics.size > comparedTopicsMax) return true
     for (const [name, before] of this.assignedTopics) if (!isSameTopic(before, this.topics.get(name))) return true
-    this.comparedList = this.topics.list()
+    this.comparedList = identityOf(this.topics.list())
     return false
   }
 
@@ -383,7 +386,7 @@ export class ModernGroup {
   private endAssignment(run: AssignmentRun, nowMs: number): void {
     const { options, outcome } = run
     this.run = undefined
-    this.comparedList = run.list
+    this.comparedList = identityOf(run.list)
     if (outcome === "unchanged") return
     this.assignedAtMs = nowMs
     this.assignedUnits = run.workUnits
