@@ -17,6 +17,10 @@ const histories = [
   "Removals.atMsByTopic",
   "Wire.read",
   "Wire.written",
+  // The samples for the dashboard's charts, and sign-ins that have not reached their end.
+  "Context.samples",
+  "QueueHistory.frames",
+  "SignIns.byKey",
   // Records that wait for a checkpoint.
   "BatchTail.#batches",
   // Recent changes, errors, log lines, slow subscribers and Node's timings of HTTP requests.
@@ -35,7 +39,7 @@ const ignoredKinds = ["tenant"]
 /** Reused scratch objects still name the last few objects that they served. */
 const lastUsersMax = 4
 
-it.for([1, 3])("removed objects leave the memory of %i nodes", { timeout: 3_600_000 }, async (nodeCount, { expect }) => {
+it.concurrent.for([1, 3])("removed objects leave the memory of %i nodes", { timeout: 3_600_000 }, async (nodeCount, { expect }) => {
   const results = await measureRounds({ nodeCount, countPerKind: 12, ignoredKinds, ignoredFields: histories })
   for (const { bytesPerObject, largestGrowth, reachable } of results) {
     const countAt = (path: string) => new Set(reachable.filter((one) => one.path === path).map(({ name }) => name)).size

@@ -6,9 +6,12 @@
 const ignoredTypes = new Set(["code", "object shape", "hidden", "synthetic"])
 
 export class Heap {
+  #labelsByString
+
   /** `ignoredFields` are references that are not followed, as `Class.field`. The class of a closure's variable is `Context`. */
   constructor({ edges, nodes, snapshot: { meta }, strings }, ignoredFields = []) {
     Object.assign(this, { edges, meta, nodes, strings, width: meta.node_fields.length })
+    this.#labelsByString = new Array(strings.length)
     const count = nodes.length / this.width
     const firstEdges = new Uint32Array(count + 1)
     for (let node = 0; node < count; node++) firstEdges[node + 1] = firstEdges[node] + 3 * nodes[node * this.width + 4]
@@ -19,8 +22,10 @@ export class Heap {
     const isWeak = (node, edge) =>
       meta.edge_types[0][edges[edge]] === "weak" || (this.typeOf(node) === "array" && this.#labelOf(edge) === "(weak map)")
     // The bundler may add an underscore or a number to the name of a class.
+    const ignoredLabels = new Set(ignoredFields.map((field) => field.split(".")[1]))
     const isIgnored = (node, edge) =>
       this.typeOf(node) === "object" &&
+      ignoredLabels.has(this.#labelOf(edge)) &&
       ignoredFields.includes(`${this.nameOf(node).replace(/^system \/ |^_|\d+$/g, "")}.${this.#labelOf(edge)}`)
     for (const node of this.reached) {
       for (let edge = firstEdges[node]; edge < firstEdges[node + 1]; edge += 3) {
@@ -46,7 +51,7 @@ export class Heap {
     if (type === "element" || type === "hidden") return ""
     const label = this.strings[this.edges[edge + 1]]
     if (type === "internal") return label.includes("WeakMap") ? "(weak map)" : ""
-    return label.replace(/\d+/g, "")
+    return (this.#labelsByString[this.edges[edge + 1]] ??= label.replace(/\d+/g, ""))
   }
 
   /** The last fields on the shortest path from a root. */

@@ -2,6 +2,7 @@
  * Brokers with all protocols and a memory probe. The times for which protocols keep state are short, so that a run outlasts them.
  */
 import assert from "node:assert/strict"
+import { join } from "node:path"
 import { folderUntilExit } from "../kafka/brokers.mjs"
 import { startEffectmq } from "../peers.mjs"
 import { freePort, sleep } from "../processes.mjs"
@@ -10,7 +11,7 @@ const shortTimes = {
   "kafka.groups.initialDelayMs": 0,
   "kafka.groups.sessionTimeoutMinMs": 1000,
   "kafka.groups.heartbeatIntervalMs": 500,
-  "kafka.groups.memberTimeoutMs": 3000,
+  "kafka.groups.memberTimeoutMs": 6000,
   "kafka.transactions.idRetentionSeconds": 10
 }
 
@@ -19,6 +20,9 @@ const features = { "auth.allowAnonymous": true, "rocketmq.enabled": true, "mqtt.
 /** A superuser. MQTT and RocketMQ clients are anonymous. */
 export const login = { username: "soak", password: "the password of a soak" }
 export const cheapHashes = { hashCost: 4 }
+
+/** This tenant stands in for the source of a mirror. */
+export const remoteTenant = "remote"
 
 const keysByPort = {
   rpc: "cluster.rpc.port",
@@ -42,10 +46,10 @@ export const eventually = async (step, seconds = 30) => {
   }
 }
 
-const caller = (base) => async (method, path, body) => {
+const caller = (base) => async (method, path, body, headers) => {
   const response = await fetch(base + path, {
     method,
-    headers: { "content-type": "application/json", connection: "close" },
+    headers: { "content-type": "application/json", connection: "close", ...headers },
     body: JSON.stringify(body)
   })
   const text = await response.text()
@@ -60,7 +64,7 @@ const startNode = async (node, cluster) => {
     dataDir,
     isPinned: false,
     nodeFlags: ["--import", new URL("./probe.mjs", import.meta.url).href],
-    env: { PROBE_PORT: String(probePort) },
+    env: { PROBE_PORT: String(probePort), PROBE_SNAPSHOT: join(folderUntilExit(), "heap.json") },
     settings: { ...cluster, ...ports, ...shortTimes, ...features, "node.id": node.id }
   })
   return {
@@ -77,10 +81,15 @@ export const startSite = async (count) => {
   const planned = Array.from({ length: count }, (_, at) => ({ id: at + 1 }))
   for (const node of planned) for (const name of Object.keys(keysByPort)) node[name] = await freePort()
   const members = planned.map(({ id, rpc }) => `${id}@127.0.0.1:${rpc}`).join(",")
-  // A heap snapshot stops a node for seconds.
-  const cluster = count === 1 ? {} : { "cluster.nodes": members, "cluster.electionTimeoutMs": 10_000 }
+  // A heap snapshot stops a node for long. A failover would rebuild its shard groups, and so hide their leaks.
+  const patience = { "cluster.electionTimeoutMs": 10_000, "cluster.nodeTimeoutSeconds": 600 }
+  const cluster = count === 1 ? {} : { "cluster.nodes": members, ...patience }
   const nodes = await Promise.all(planned.map((node) => startNode(node, cluster)))
-  await eventually(() => nodes[0].api("PUT", "/password-policy", cheapHashes))
-  await eventually(() => nodes[0].api("PUT", `/users/${login.username}`, { password: login.password, superuser: true }))
+  const put = (path, body) => eventually(() => nodes[0].api("PUT", path, body))
+  await put(`/tenants/${remoteTenant}`, {})
+  for (const tenant of ["default", remoteTenant]) {
+    await put(`/password-policy?tenant=${tenant}`, cheapHashes)
+    await put(`/users/${login.username}?tenant=${tenant}`, { password: login.password, superuser: true })
+  }
   return { nodes, stop: () => Promise.all(nodes.map((node) => node.stop("SIGKILL"))) }
 }

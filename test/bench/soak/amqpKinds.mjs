@@ -72,6 +72,14 @@ export const amqpKinds = {
     await channel.bindQueue(life.name, "amq.topic", `${life.name}.#`)
     await passMessage(channel, life, { exchange: "amq.topic" })
   }),
+  "amqp-exchange-binding": client(async (channel, life) => {
+    const { name } = life
+    await channel.assertExchange(name, "fanout", { durable: true, autoDelete: true })
+    await channel.bindExchange(name, "amq.direct", name)
+    await channel.assertQueue(name, exclusive)
+    await channel.bindQueue(name, name, "")
+    await passMessage(channel, life, { exchange: "amq.direct" })
+  }),
   "amqp-dead-letter": client(async (channel, life) => {
     const key = `${life.name}-source`
     await channel.assertQueue(life.name, exclusive)

@@ -1,6 +1,7 @@
 /**
  * Runs two equal rounds of objects on new brokers, and compares the heaps after them.
  */
+import { readFile, rm } from "node:fs/promises"
 import { sleep } from "../processes.mjs"
 import { pooled } from "../scale/tasks.mjs"
 import { Heap } from "./Heap.mjs"
@@ -18,18 +19,19 @@ export const measureRounds = async ({ countPerKind, ignoredFields, ignoredKinds,
       liveOnce(site, chosen[at % chosen.length], first + Math.floor(at / chosen.length))
     )
   const round = async (number) => {
-    await live(number * countPerKind, countPerKind, 12)
+    await live(number * countPerKind, countPerKind, 8)
     await sleep(keptMs)
     const results = []
-    for (const node of site.nodes) {
-      const heap = new Heap(await node.probe("/snapshot"), ignoredFields)
+    for (const file of await Promise.all(site.nodes.map((node) => node.probe("/snapshot")))) {
+      const heap = new Heap(JSON.parse(await readFile(file, "utf8")), ignoredFields)
+      await rm(file)
       results.push({ bytesByPath: heap.bytesByPath(4), names: heap.find(namePattern) })
     }
     return results
   }
   try {
     // The first use of a feature loads its code.
-    await live(0, nodeCount, 4)
+    await live(0, Math.max(2, nodeCount), 4)
     const [first, second] = [await round(1), await round(2)]
     return second.map(({ bytesByPath, names }, at) => {
       const growth = new Map(bytesByPath)

@@ -1,10 +1,13 @@
 /** The objects that operators create. An abrupt end deletes an object while a client uses it, where a client can. */
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { readdirSync } from "node:fs"
 import { createServer, get } from "node:http"
+import { join } from "node:path"
+import { folderUntilExit } from "../kafka/brokers.mjs"
 import { connectAmqp, passMessage } from "./amqpKinds.mjs"
 import { connectMqtt } from "./mqttKinds.mjs"
-import { cheapHashes, eventually, login } from "./Site.mjs"
+import { cheapHashes, eventually, login, remoteTenant } from "./Site.mjs"
 
 /** Creates the object at `path`, runs `use`, and deletes the object. */
 const resource =
@@ -41,6 +44,12 @@ const webhooks = createServer(({ url }, response) => {
   webhooks.emit(url)
 })
 await once(webhooks.listen(0, "127.0.0.1").unref(), "listening")
+
+const lake = folderUntilExit()
+
+/** A connector that sends a stored topic to the target. */
+const connector = (targetOf, deliver) =>
+  storedTopic(resource("/connectors", (life) => ({ ...targetOf(life), topic: life.name, start: "earliest" }), deliver))
 
 export const operatorKinds = {
   "stored-topic": storedTopic(publish),
@@ -91,16 +100,53 @@ export const operatorKinds = {
     ({ name }) => ({ sql: `SELECT * FROM "${name}"`, actions: [{ to: "mqtt", topic: `${name}/out` }] }),
     publish
   ),
-  connector: storedTopic(async (life) => {
-    const webhook = {
-      type: "webhook",
-      url: `http://127.0.0.1:${webhooks.address().port}/${life.name}`,
-      topic: life.name,
-      start: "earliest"
+  connector: connector(
+    ({ name }) => ({ type: "webhook", url: `http://127.0.0.1:${webhooks.address().port}/${name}` }),
+    (life) => Promise.all([once(webhooks, `/${life.name}`), publish(life)])
+  ),
+  "mqtt-bridge": connector(
+    ({ node }) => ({ type: "mqtt", url: `mqtt://127.0.0.1:${node.port}`, remotePrefix: "bridged/" }),
+    async (life) => {
+      const client = await connectMqtt(life)
+      await client.subscribeAsync(`bridged/${life.name}`)
+      await Promise.all([once(client, "message"), client.publishAsync(life.name, "{}", { qos: 1 })])
     }
-    const deliver = () => Promise.all([once(webhooks, `/${life.name}`), publish(life)])
-    await resource("/connectors", () => webhook, deliver)(life)
-  }),
+  ),
+  "parquet-connector": connector(
+    ({ name }) => ({ type: "parquet", folder: join(lake, name), flushSeconds: 1 }),
+    async (life) => {
+      await publish(life)
+      await eventually(() => assert.match(readdirSync(join(lake, life.name), { recursive: true }).join("\n"), /\.parquet$/m))
+    }
+  ),
+  mirror: async ({ isAbrupt, name, node }) => {
+    const sasl = { mechanism: "PLAIN", username: `${remoteTenant}:${login.username}`, password }
+    await node.api("PUT", `/topics/${name}?tenant=${remoteTenant}`, { partitions: 1 })
+    await eventually(() => node.api("POST", `/records/${name}?tenant=${remoteTenant}`, { payload: "x" }))
+    await node.api("PUT", `/mirrors/${name}`, {
+      brokers: [`127.0.0.1:${node.kafka}`],
+      sasl,
+      topics: [name],
+      copiesSchemas: false
+    })
+    await eventually(() => node.api("GET", `/topics/${name}`))
+    if (!isAbrupt) await node.api("POST", `/mirrors/${name}/failover`, {})
+    for (const path of [`/mirrors/${name}`, `/topics/${name}`, `/topics/${name}?tenant=${remoteTenant}`])
+      await node.api("DELETE", path)
+  },
+  "rabbitmq-user": async (life) => {
+    const { isAbrupt, name, node } = life
+    await node.rabbitApi("PUT", `/users/${name}`, { password, tags: "monitoring" })
+    await node.rabbitApi("PUT", `/permissions/%2F/${name}`, { configure: name, write: name, read: name })
+    await node.rabbitApi("PUT", `/user-limits/${name}/max-connections`, { value: 10 })
+    const { token } = await node.api("POST", "/sign-in", { user: name, password })
+    if (!isAbrupt) await node.api("DELETE", "/sign-in", undefined, { authorization: `Bearer ${token}` })
+    await node.rabbitApi("DELETE", `/users/${name}`)
+  },
+  "global-parameter": async ({ name, node }) => {
+    await node.rabbitApi("PUT", `/global-parameters/${name}`, { value: name })
+    await node.rabbitApi("DELETE", `/global-parameters/${name}`)
+  },
   trace: stream(({ name }) => `/trace?client=${name}&seconds=60`),
   "event-stream": stream(({ name }) => `/events?watch=${encodeURIComponent(`/sessions?contains=${name}`)}`)
 }

@@ -1,11 +1,12 @@
 /**
  * Preloaded into a broker. It answers `GET /usage` and `GET /snapshot` on the loopback port in `PROBE_PORT`.
+ * A heap snapshot is written to the file in `PROBE_SNAPSHOT`, whose path is the answer.
  *
  * `/usage` forces no collection, because that would lower the resident memory. Live memory is the lowest use since the last full collection.
  */
 import { createServer } from "node:http"
 import { constants, PerformanceObserver } from "node:perf_hooks"
-import { getHeapSnapshot } from "node:v8"
+import { writeHeapSnapshot } from "node:v8"
 import { isMainThread } from "node:worker_threads"
 
 if (isMainThread) {
@@ -22,8 +23,7 @@ if (isMainThread) {
   }).observe({ entryTypes: ["gc"] })
   createServer(({ url }, response) => {
     response.setHeader("connection", "close")
-    if (url === "/snapshot") getHeapSnapshot().pipe(response)
-    else response.end(JSON.stringify(usage()))
+    response.end(JSON.stringify(url === "/snapshot" ? writeHeapSnapshot(process.env.PROBE_SNAPSHOT) : usage()))
   })
     .listen(Number(process.env.PROBE_PORT), "127.0.0.1")
     .unref()
