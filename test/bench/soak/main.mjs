@@ -8,7 +8,8 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { cpuSeconds, sleep } from "../processes.mjs"
 import { median } from "../report.mjs"
-import { connectKafka, setAndRemoveQuota } from "./kafkaKinds.mjs"
+import { batchOf } from "../size/KafkaClient.mjs"
+import { connectKafka, produce, setAndRemoveQuota } from "./kafkaKinds.mjs"
 import { kinds, liveOnce } from "./kinds.mjs"
 import { plot } from "./plot.mjs"
 import { startSite } from "./Site.mjs"
@@ -71,6 +72,17 @@ const fillHistories = async (run, { nodes }) => {
   kafka.disconnect()
 }
 
+/** The write-ahead log allocates its files of 64 MiB when it first needs them, and then reuses them. These 200 MB make it do so early. */
+const fillWriteAheadLog = async (run, { nodes }) => {
+  const kafka = connectKafka({ nodes, node: nodes[0], defer: () => {} })
+  await kafka.create(["filler"], 1)
+  const partitions = await produce(kafka, "filler")
+  for (let count = 0; count < 2000 && !run.isOver; count++)
+    await Promise.all([kafka.produce(partitions, batchOf(["key"], 100_000)), sleep(300)])
+  await kafka.delete(["filler"])
+  kafka.disconnect()
+}
+
 const sendSteadily = async (run, { nodes }, connect, at) => {
   for (; !run.isOver; await sleep(1000)) {
     const closers = []
@@ -126,7 +138,8 @@ export const benchSoak = async ({ chosen = kinds, flags, machine, say, write }) 
   const run = { isOver: false, objects: 0, messages: 0, failures: 0, latencies: [] }
   run.fail = (error) => void say(`failure ${++run.failures}: ${error.message}`)
   const senders = Object.values(steadyClients).map((connect, at) => sendSteadily(run, site, connect, at))
-  const loads = Promise.all([churn(run, site, chosen), fillHistories(run, site), ...senders])
+  const fillers = [fillHistories(run, site), fillWriteAheadLog(run, site).catch(run.fail)]
+  const loads = Promise.all([churn(run, site, chosen), ...fillers, ...senders])
   const samples = await takeSamples(run, site, minutes, say)
   run.isOver = true
   await Promise.race([loads, sleep(60_000)])
