@@ -111,7 +111,8 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
     const read = (image: Image) => {
       const others = peersOf(image).filter(({ nodeId }) => nodeId !== own.nodeId)
       return {
-        image,
+        // The whole image would keep the topics and users alive that are deleted later.
+        image: { groupsById: image.groupsById, nodesById: image.nodesById, version: image.version },
         alive: [own, ...others.filter(({ isLost }) => !isLost)],
         lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : [])),
         legacy: others.flatMap(({ isLegacy, nodeId }) => (isLegacy === true ? [nodeId] : [])),

@@ -5,7 +5,7 @@
  * change, or a validity begins or ends: a change holds from the next packet on. Superusers may do everything.
  */
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { identityOf } from "@effectmq/schemas/limits/Identity"
+import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
@@ -212,7 +212,7 @@ class AclPermissions implements Permissions {
     return this.allowedByDefault && !isConnectorTopic(this.shared.metadata.image(), this.subject.principal.tenant, topic)
   }
 
-  /** Takes over what changed in the metadata since the last call; costs a few comparisons if nothing did. */
+  /** Applies the metadata's changes since the last call. */
   private follow(): void {
     const image = this.shared.metadata.image()
     const options = this.shared.options.current
@@ -220,7 +220,7 @@ class AclPermissions implements Permissions {
     const { latest } = this.shared
     if (image !== latest.image) {
       latest.image = image
-      latest.identity = identityOf(image)
+      latest.identity = objectIdOf(image)
     }
     if (latest.identity === this.imageIdentity && options === this.options && clock === this.clock) return
     const sameOptions = options === this.options && clock === this.clock
@@ -234,8 +234,8 @@ class AclPermissions implements Permissions {
       principal.user === undefined || principal.external !== undefined
         ? undefined
         : userOf(image, principal.tenant, principal.user)
-    if (sameOptions && identityOf(acl) === this.aclIdentity && tenant === this.tenant && user === this.user) return
-    this.aclIdentity = identityOf(acl)
+    if (sameOptions && objectIdOf(acl) === this.aclIdentity && tenant === this.tenant && user === this.user) return
+    this.aclIdentity = objectIdOf(acl)
     this.tenant = tenant
     this.user = user
     this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"

@@ -217,7 +217,7 @@ export class Deletions {
     return { object: withoutId(object), rest, unread, changes: [], late: [], unusedExchange: undefined, waiting }
   }
 
-  /** Each stored deletion repeats one that has failed, so the repeats continue for as long as the store accepts them. */
+  /** Retries one failed deletion. Its success triggers the next retry. */
   private repeatUnfinished(): void {
     for (const name of this.unfinishedQueues) {
       this.unfinishedQueues.delete(name)

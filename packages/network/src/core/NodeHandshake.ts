@@ -18,6 +18,7 @@
  */
 import { Buffer } from "node:buffer"
 import { createHmac, timingSafeEqual } from "node:crypto"
+import { ownCopy } from "@effectmq/schemas/limits/OwnCopies"
 import { type Belonging, belongingBytesMax, belongingOfText, strangers, textOfBelonging, unknownBelonging } from "./Belonging.js"
 
 export const nodeProtocolVersion = 1
@@ -141,10 +142,10 @@ export class CallerHandshake {
     }
     const host = frame.readUInt32BE(1)
     if (host !== toNodeId) return failed(`node ${host} is at this address, not node ${toNodeId}`)
-    const hostNonce = Buffer.from(frame.subarray(5))
-    const talk: Talk = { from: nodeId, to: toNodeId, callerNonce: nonce, hostNonce, channel: Buffer.from(channel) }
+    const hostNonce = ownCopy(frame.subarray(5))
+    const talk: Talk = { from: nodeId, to: toNodeId, callerNonce: nonce, hostNonce, channel: ownCopy(Buffer.from(channel)) }
     this.talk = talk
-    this.told = Buffer.from(textOfBelonging(this.options.belonging?.() ?? unknownBelonging), "latin1")
+    this.told = ownCopy(Buffer.from(textOfBelonging(this.options.belonging?.() ?? unknownBelonging), "latin1"))
     return { _tag: "send", frame: Buffer.concat([proofOf(secret, "C", talk, this.told), this.told]) }
   }
 
@@ -188,8 +189,8 @@ export class HostHandshake {
     const to = frame.readUInt32BE(9)
     if (to !== nodeId) return refused(`it looks for node ${to}, this is node ${nodeId}`)
     if (from === nodeId || from === 0) return refused(`it claims the invalid node id ${from}; this is node ${nodeId}`)
-    const callerNonce = Buffer.from(frame.subarray(13, helloBytes))
-    this.talk = { from, to, callerNonce, hostNonce: nonce, channel: Buffer.from(frame.subarray(helloBytes)) }
+    const callerNonce = ownCopy(frame.subarray(13, helloBytes))
+    this.talk = { from, to, callerNonce, hostNonce: nonce, channel: ownCopy(frame.subarray(helloBytes)) }
     const challenge = Buffer.alloc(challengeBytes)
     challenge.writeUInt8(nodeProtocolVersion, 0)
     challenge.writeUInt32BE(nodeId, 1)

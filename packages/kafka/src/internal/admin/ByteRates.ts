@@ -2,6 +2,7 @@
  * Kafka's quotas of bytes a second, for users and client ids. As in Kafka, each node counts for itself, and the most specific quota holds.
  */
 import { configsKey, type Image } from "@effectmq/metadata/core/Image"
+import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
 import { type QuotaEntity, quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { Principal } from "@effectmq/security/Authenticator"
 import { TokenBucket } from "@effectmq/security/core/TokenBucket"
@@ -52,13 +53,14 @@ export class ByteRates {
   ) {}
 
   of(principal: Principal): TakeBytes {
-    let known: { readonly configs: unknown; readonly clientId: string; readonly quotas: Array<Quota | undefined> } | undefined
+    let known: { readonly configs: number; readonly clientId: string; readonly quotas: Array<Quota | undefined> } | undefined
     const current = (key: QuotaKey, clientId: string): Quota | undefined => {
       const image = this.image()
       if (image.configsByKey.size === 0) return undefined
-      if (known?.configs !== image.configsByKey || known.clientId !== clientId) {
+      const configs = objectIdOf(image.configsByKey)
+      if (known?.configs !== configs || known.clientId !== clientId) {
         known = {
-          configs: image.configsByKey,
+          configs,
           clientId,
           quotas: quotaKeys.map((one) => quotaOf(image, principal, clientId, one))
         }

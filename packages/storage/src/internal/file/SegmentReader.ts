@@ -4,6 +4,7 @@
  * Invariant: nothing is returned whose checksum and base offset were not checked. The checksum does not cover the base offset, so it is
  * compared with what the index says, or with the batch before.
  */
+import { Cache } from "@effectmq/schemas/limits/Cache"
 import {
   batchBaseOffset,
   batchEndOffset,
@@ -27,6 +28,7 @@ const pieceBytesMax = 4 * 1024 * 1024
 const gapBytesMax = 32 * 1024
 /** Chunks whose details are kept: each may come to a few megabytes. */
 const detailsMax = 4
+const detailsBytesMax = 128 * 1024 * 1024
 /** Decoding larger details takes milliseconds, so it waits for a turn with room. */
 const shortDetailsBytesMax = 64 * 1024
 
@@ -45,7 +47,7 @@ const readBytesAt = (chunk: Chunk, mark: number, bytesMax: number): number => {
 export class SegmentReader {
   readonly #cursor = new RecordCursor()
   /** Of the chunks that were read last: whoever reads on needs them again. */
-  readonly #detailsByChunk = new Map<Chunk, ChunkDetails>()
+  readonly #detailsByChunk = new Cache<Chunk, ChunkDetails>({ bytesMax: detailsBytesMax, entriesMax: detailsMax })
 
   constructor(readonly tables: SegmentTables) {}
 
@@ -89,11 +91,7 @@ export class SegmentReader {
     if (count > shortDetailsBytesMax) await untilNextTurn()
     const details = await finishInSteps(decodeDetailsInSteps(chunk, bytes.subarray(0, count)))
     if (details === undefined) return undefined
-    for (const oldest of this.#detailsByChunk.keys()) {
-      if (this.#detailsByChunk.size < detailsMax) break
-      this.#detailsByChunk.delete(oldest)
-    }
-    this.#detailsByChunk.set(chunk, details)
+    this.#detailsByChunk.set(chunk, details, count)
     return details
   }
 

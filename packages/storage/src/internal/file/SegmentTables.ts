@@ -3,6 +3,7 @@
  *
  * A table that its index file cannot give, because the machine lost power before the index was written out, is made from the segment.
  */
+import { Cache } from "@effectmq/schemas/limits/Cache"
 import {
   batchBaseOffset,
   batchEndOffset,
@@ -18,6 +19,10 @@ import { corrupt } from "./StorageFailure.js"
 
 const pieceBytes = 1024 * 1024
 const rebuiltChunkBytes = 4 * 1024 * 1024
+const tablesBytesMax = 128 * 1024 * 1024
+
+/** An estimate. The size of the index file would count its keys, which a table does not hold. */
+const tableBytesOf = ({ sizeBytes }: Segment): number => 1024 + Math.ceil(sizeBytes / 1024)
 
 /** Returns uninitialized memory of exactly this size. */
 export type Allocate = (sizeBytes: number) => Buffer
@@ -55,28 +60,25 @@ export class SegmentTables {
   readonly damaged = new Map<Segment, string>()
   /** Called once for each of them. */
   onDamage: (message: string) => void = () => {}
-  readonly #tableBySegment = new Map<Segment, Promise<SegmentTable>>()
+  readonly #tableBySegment: Cache<Segment, Promise<SegmentTable>>
 
   constructor(
     readonly disk: DiskService,
     readonly handles: FileHandles,
     readonly directory: string,
     readonly tablesMax: number
-  ) {}
+  ) {
+    this.#tableBySegment = new Cache({ bytesMax: tablesBytesMax, entriesMax: tablesMax })
+  }
 
   get(segment: Segment): Promise<SegmentTable> {
     let table = this.#tableBySegment.get(segment)
     if (table === undefined) {
       table = this.#load(segment, segment.sizeBytes, segment.indexBytes)
       table.catch(() => this.#tableBySegment.delete(segment))
-    } else this.#tableBySegment.delete(segment)
-    this.#tableBySegment.set(segment, table)
-    if (this.#tableBySegment.size > this.tablesMax) {
-      for (const oldest of this.#tableBySegment.keys()) {
-        this.#tableBySegment.delete(oldest)
-        break
-      }
     }
+    // The segment may have grown since the last read.
+    this.#tableBySegment.set(segment, table, tableBytesOf(segment))
     return table
   }
 

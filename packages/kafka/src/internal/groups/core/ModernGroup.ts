@@ -8,7 +8,7 @@
  *   the targets of the epoch in which it began. Nothing of it is stored before that.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
-import { identityOf } from "@effectmq/schemas/limits/Identity"
+import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
 import type { GroupError, GroupLimits, MemberIdentity } from "../../../groups/core/GroupMessages.js"
 import { limits as fixedLimits } from "../../limits.js"
 import { limitNames } from "./limitNames.js"
@@ -224,7 +224,7 @@ export class ModernGroup {
     const isCurrent =
       after !== before &&
       this.epochs.epoch === this.epochs.assignmentEpoch &&
-      this.comparedList === identityOf(this.topics.list())
+      this.comparedList === objectIdOf(this.topics.list())
     if (after.revoking.size > 0 && !isCurrent) {
       const { matchedNames = [], topicNames = [] } = this.state.subscriptionsById.get(memberId) ?? {}
       const topicIds = new Set([...topicNames, ...matchedNames].map((name) => this.topics.get(name)?.topicId))
@@ -352,10 +352,10 @@ export class ModernGroup {
 
   private haveTopicsChanged(): boolean {
     if (this.assignedTopics === undefined) return true
-    if (this.comparedList === identityOf(this.topics.list())) return false
+    if (this.comparedList === objectIdOf(this.topics.list())) return false
     if (this.assignedTopics.size > comparedTopicsMax) return true
     for (const [name, before] of this.assignedTopics) if (!isSameTopic(before, this.topics.get(name))) return true
-    this.comparedList = identityOf(this.topics.list())
+    this.comparedList = objectIdOf(this.topics.list())
     return false
   }
 
@@ -386,7 +386,7 @@ export class ModernGroup {
   private endAssignment(run: AssignmentRun, nowMs: number): void {
     const { options, outcome } = run
     this.run = undefined
-    this.comparedList = identityOf(run.list)
+    this.comparedList = objectIdOf(run.list)
     if (outcome === "unchanged") return
     this.assignedAtMs = nowMs
     this.assignedUnits = run.workUnits

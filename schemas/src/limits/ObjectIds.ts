@@ -6,7 +6,7 @@ const identitiesByObject = new WeakMap<object, number>()
 let count = 0
 
 /** The number is positive, and no other object has it. */
-export const identityOf = (object: object): number => {
+export const objectIdOf = (object: object): number => {
   const known = identitiesByObject.get(object)
   if (known !== undefined) return known
   identitiesByObject.set(object, ++count)
