@@ -1,6 +1,6 @@
 /**
  * The memory of every kind of object returns after an orderly and after an abrupt end. test/bench/soak/kinds.mjs has the table of kinds.
- * An object counts as reachable while its name is in a broker's heap.
+ * An object counts as reachable while its name is in a broker's heap. The growth of each heap is a mean over all kinds.
  */
 import { it } from "vitest"
 import { measureRounds } from "../bench/soak/measureRounds.mjs"
@@ -17,7 +17,7 @@ const histories = [
   "Removals.atMsByTopic",
   "Wire.read",
   "Wire.written",
-  // The samples for the dashboard's charts, and sign-ins that have not reached their end.
+  // The samples for the dashboard's charts, and the latest sign-ins, which stay after their end unless their token is used again.
   "Context.samples",
   "QueueHistory.frames",
   "SignIns.byKey",
@@ -33,18 +33,39 @@ const histories = [
   "Context.resourceTimingBuffer"
 ]
 
+/** Bounded memory whose size follows the traffic or its peak. It varies by more than a round may add. */
+const workingMemory = [
+  // Free buffers, and the spare capacity of a weak map in Effect's scheduler.
+  "Context.freeSmall",
+  "Context.freeLarge",
+  "RecordBatchBuilder.#writer",
+  "Context.runners",
+  // The sizes of the messages since a link's last credit, and the cached indexes of segments.
+  "NodeStream.sizes",
+  "SegmentTables.#tableBySegment"
+]
+
 /** docs/architecture/deleted-tenants.md says what remains of a tenant. */
 const ignoredKinds = ["tenant"]
 
 /** Reused scratch objects still name the last few objects that they served. */
 const lastUsersMax = 4
 
-it.concurrent.for([1, 3])("removed objects leave the memory of %i nodes", { timeout: 3_600_000 }, async (nodeCount, { expect }) => {
-  const results = await measureRounds({ nodeCount, countPerKind: 12, ignoredKinds, ignoredFields: histories })
-  for (const { bytesPerObject, largestGrowth, reachable } of results) {
-    const countAt = (path: string) => new Set(reachable.filter((one) => one.path === path).map(({ name }) => name)).size
-    const leaks = reachable.filter(({ path, round }) => round === 1 || countAt(path) > lastUsersMax)
-    expect.soft(Object.fromEntries(leaks.map(({ name, path }) => [path, name]))).toEqual({})
-    expect.soft(bytesPerObject, largestGrowth.join("\n")).toBeLessThan(100)
+it.concurrent.for([1, 3])(
+  "removed objects leave the memory of %i nodes",
+  { timeout: 3_600_000 },
+  async (nodeCount, { expect }) => {
+    const results = await measureRounds({
+      nodeCount,
+      countPerKind: 18,
+      ignoredKinds,
+      ignoredFields: [...histories, ...workingMemory]
+    })
+    for (const { bytesPerObject, largestGrowth, reachable } of results) {
+      const countAt = (path: string) => new Set(reachable.filter((one) => one.path === path).map(({ name }) => name)).size
+      const leaks = reachable.filter(({ path, round }) => round === 1 || countAt(path) > lastUsersMax)
+      expect.soft(Object.fromEntries(leaks.map(({ name, path }) => [path, name]))).toEqual({})
+      expect.soft(bytesPerObject, largestGrowth.join("\n")).toBeLessThan(100)
+    }
   }
-})
+)

@@ -30,8 +30,8 @@ export const measureRounds = async ({ countPerKind, ignoredFields, ignoredKinds,
     return results
   }
   try {
-    // The first use of a feature loads its code.
-    await live(0, Math.max(2, nodeCount), 4)
+    // The first use of a feature loads its code and opens links, so each node first sees both ends of every kind.
+    await live(0, 2 * nodeCount, 8)
     const [first, second] = [await round(1), await round(2)]
     return second.map(({ bytesByPath, names }, at) => {
       const growth = new Map(bytesByPath)

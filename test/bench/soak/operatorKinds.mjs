@@ -34,6 +34,8 @@ const stream = (pathOf) => async (life) => {
   life.defer(() => request.destroy())
   const [[response]] = await Promise.all([once(request, "response"), publish(life)])
   assert.equal(response.on("error", () => {}).statusCode, 200)
+  // The first client may have finished before the stream began.
+  await publish(life)
 }
 
 const { password } = login
