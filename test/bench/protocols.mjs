@@ -3,8 +3,9 @@
  * among these parts, and `--peers mosquitto` adds that column. `--before DIR` adds a column for another clone to the MQTT and Kafka tables.
  * EffectMQ has its default durability in every case.
  *
- * `--write` replaces a part's table in docs/benchmarks.md and its row in the README, as soon as all runs of that part have succeeded.
+ * `--write` replaces a part's table and plot in docs/benchmarks.md and its row in the README, as soon as all runs of that part have succeeded.
  */
+import { writeFileSync } from "node:fs"
 import { benchAmqp } from "./amqp/main.mjs"
 import { peers as amqpPeers } from "./amqp/peers.mjs"
 import { benchReplication } from "./cluster/replication.mjs"
@@ -12,6 +13,7 @@ import { brokers } from "./kafka/brokers.mjs"
 import { benchKafka } from "./kafka/main.mjs"
 import { benchMqtt } from "./mqtt.mjs"
 import { peers as mqttPeers, versionIn } from "./peers.mjs"
+import { plotFileOf, ratePlotOf } from "./ratePlots.mjs"
 import { median, number, replaceRow, replaceSection, table, today } from "./report.mjs"
 import { compare, extremesOf, figureOf, outcomesOf } from "./verdict.mjs"
 
@@ -188,6 +190,7 @@ const benchPart = async (name, { asked = [], before: clone, machine, runs, say, 
     part.durability
   ]
   replaceSection(page, name, `${report.table}\n\n${about.join("\n")}`)
+  writeFileSync(plotFileOf(name), ratePlotOf(name))
   replaceRow(readme, "speed", report.readmeRow)
   return true
 }

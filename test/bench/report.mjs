@@ -91,7 +91,7 @@ export const table = (rows) => {
   )
 }
 
-const sectionOf = (path, section) => {
+export const sectionOf = (path, section) => {
   const page = readFileSync(path, "utf8")
   const [from, to] = [page.indexOf(beginOf(section)), page.indexOf(endOf(section))]
   if (from < 0 || to < from) throw new Error(`${path} has no section ${beginOf(section)}`)

@@ -1,5 +1,7 @@
 /** How the benchmarks turn runs into the words of docs/benchmarks.md and the README. */
+import { readFileSync } from "node:fs"
 import { expect, it } from "vitest"
+import { plotFileOf, ratePlotOf } from "../bench/ratePlots.mjs"
 import { compare, extremesOf, figureOf, outcomesOf } from "../bench/verdict.mjs"
 
 const rate = { words: ["faster", "slower"] } as const
@@ -34,4 +36,9 @@ it("claims no win in the README if the ranges overlap", () => {
   const named = (name: string, ...ours: Array<number>) => ({ name, ...compare(ours, [100], rate) })
   expect(outcomesOf([named("noisy", 90, 230, 300), named("TLS", 50)])).toEqual(["-", "1 of 2 cases", "**2.0x** (TLS)"])
   expect(outcomesOf([named("small", 300), named("large", 150)])).toEqual(["3.0x (small), 1.5x (large)", "-", "-"])
+})
+
+it.for(["mqtt", "kafka", "amqp", "replicas"])("the plot of %s shows the figures of its table", (section) => {
+  expect(ratePlotOf(section)).toContain(">EffectMQ<")
+  expect(readFileSync(plotFileOf(section), "utf8")).toBe(ratePlotOf(section))
 })

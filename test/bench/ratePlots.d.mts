@@ -1,0 +1,2 @@
+export function plotFileOf(section: string): URL
+export function ratePlotOf(section: string): string
