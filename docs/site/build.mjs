@@ -1,0 +1,46 @@
+/**
+ * `npm run docs:site` builds the manual as a static site in dist/html, and fails on a dead link. `--serve` then serves it on loopback.
+ * The generator is installed in this folder on first use, so that the broker's own installation does not pay for it.
+ */
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { npm, run } from "../../.ci/dependencies.mjs"
+import { deadLinksIn } from "./deadLinks.mjs"
+import { stagePages } from "./stagePages.mjs"
+
+const here = fileURLToPath(new URL(".", import.meta.url))
+const [dist, html] = [join(here, "dist"), join(here, "dist", "html")]
+
+const fail = (message) => {
+  console.error(message)
+  process.exit(1)
+}
+
+const refuse = (deadLinks) => {
+  if (deadLinks.length > 0) fail(`Dead links:\n${deadLinks.join("\n")}`)
+}
+
+const install = () => {
+  const [lock, stamp] = [readFileSync(join(here, "package-lock.json"), "utf8"), join(here, "node_modules", ".installed")]
+  if (existsSync(stamp) && readFileSync(stamp, "utf8") === lock) return
+  const command = npm("install", "--ignore-scripts", "--no-save", "--no-audit", "--no-fund")
+  if (run(...command, { cwd: here }).status !== 0) fail("The generator could not be installed.")
+  writeFileSync(stamp, lock)
+}
+
+if (process.argv.slice(2).some((word) => word !== "--serve")) fail("Usage: npm run docs:site [-- --serve]")
+
+rmSync(dist, { recursive: true, force: true })
+refuse(stagePages(join(dist, "pages")))
+install()
+await (await import("vitepress")).build(here)
+refuse(deadLinksIn(html))
+console.log(`The site is in ${html}.`)
+
+if (process.argv.includes("--serve")) {
+  // VitePress's own server listens on all interfaces.
+  const { preview } = await import("vite")
+  const server = await preview({ root: here, appType: "mpa", build: { outDir: html }, preview: { host: "127.0.0.1" } })
+  server.printUrls()
+}
