@@ -79,8 +79,9 @@ const fillWriteAheadLog = async (run, { nodes }) => {
   const partitions = await produce(kafka, "filler")
   for (let count = 0; count < 2000 && !run.isOver; count++)
     await Promise.all([kafka.produce(partitions, batchOf(["key"], 100_000)), sleep(300)])
-  await kafka.delete(["filler"])
   kafka.disconnect()
+  // The broker closes an idle connection after ten minutes, and the client would not log in again.
+  await nodes[0].api("DELETE", "/topics/filler")
 }
 
 const sendSteadily = async (run, { nodes }, connect, at) => {
