@@ -35,11 +35,11 @@ const histories = [
 
 /** Bounded memory whose size follows the traffic or its peak. It varies by more than a round may add. */
 const workingMemory = [
-  // Free buffers, and the spare capacity of a weak map in Effect's scheduler.
+  // Free buffers.
+  "Context.freeBySize",
   "Context.freeSmall",
   "Context.freeLarge",
   "RecordBatchBuilder.#writer",
-  "Context.runners",
   // The sizes of the messages since a link's last credit, and the cached indexes of segments.
   "NodeStream.sizes",
   "SegmentTables.#tableBySegment"

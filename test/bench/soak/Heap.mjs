@@ -68,6 +68,8 @@ export class Heap {
     const sums = new Map()
     for (const node of this.reached) {
       if (ignoredTypes.has(this.typeOf(node)) || this.typeOf(Math.max(0, this.parents[node])) === "code") continue
+      // A weak table keeps the capacity of its peak, which depends on the time between collections. Its live keys and values are counted.
+      if (this.typeOf(node) === "array" && /^Weak(Map|Set)$/.test(this.nameOf(this.parents[node]))) continue
       const path = this.pathOf(node, length)
       sums.set(path, (sums.get(path) ?? 0) + this.nodes[node * this.width + 3])
     }

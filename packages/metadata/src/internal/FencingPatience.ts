@@ -7,7 +7,7 @@
  *
  * Every member keeps this record, so that it outlasts a change of the leader.
  */
-import { groupsOf } from "../core/Groups.js"
+import { type GroupTables, groupsOf } from "../core/Groups.js"
 import type { Image } from "../core/Image.js"
 
 /** A single fence that ends is an ordinary outage. */
@@ -23,14 +23,14 @@ export class FencingPatience {
   private needlessAtMs: Array<number> = []
   private epochsByGroup: ReadonlyMap<number, number> = new Map()
   private readonly strainedAtMsByNode = new Map<number, number>()
-  private image: Image | undefined
+  private seen: GroupTables | undefined
 
   constructor(private readonly silentMsMax: number) {}
 
   /** Notes the fences that have ended and the groups that have begun an epoch since the last call. */
   observe(image: Image, nowMs: number): void {
-    if (image.nodesById === this.image?.nodesById && image.groupsById === this.image.groupsById) return
-    this.image = image
+    if (image.nodesById === this.seen?.nodesById && image.groupsById === this.seen.groupsById) return
+    this.seen = { groupsById: image.groupsById, nodesById: image.nodesById }
     const nodes = [...image.nodesById.values()]
     for (const { fencedAtMs, nodeId } of nodes) {
       if (fencedAtMs === undefined && this.fenced.has(nodeId) && !this.stopped.delete(nodeId)) this.needlessAtMs.push(nowMs)
