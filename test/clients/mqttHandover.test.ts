@@ -6,6 +6,7 @@ import amqp from "amqplib"
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { Kafka, logLevel } from "kafkajs"
+import { type Certificates, makeCertificates } from "../support/Certificates.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { SteadyClients } from "../support/SteadyClients.js"
 import { needs } from "../support/Tool.js"
@@ -15,10 +16,15 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
   "MQTT clients of a running node",
   () => {
     let cluster: ClusterProcesses
+    let certificates: Certificates
     beforeAll(async () => {
-      cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
+      certificates = makeCertificates()
+      cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true, tls: certificates })
     }, 120_000)
-    afterAll(() => cluster?.remove())
+    afterAll(async () => {
+      await cluster?.remove()
+      certificates?.remove()
+    })
 
     const urlOf = (nodeId: number) => `mqtt://127.0.0.1:${cluster.node(nodeId).port}`
     const ownsGroups = (nodeId: number, count: number) =>
@@ -46,7 +52,7 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
     }
 
     it("stay connected and miss nothing, and their messages of QoS 0 reach topics and queues", async () => {
-      const { amqpPort, kafkaPort, port, wsPort } = cluster.node(1)
+      const { amqpPort, kafkaPort, port, tlsPort, wsPort } = cluster.node(1)
       const topic = { partitions: 6, mqttFilter: "steady/+/0" }
       expect((await cluster.call(1, "PUT", "topics/readings", topic)).status).toBe(201)
       const queues = ["a", "b", "c", "d"]
@@ -66,6 +72,13 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       onTestFinished(() => steady.end())
       await steady.add(urlOf(1), urlOf(2))
       await steady.add(`ws://127.0.0.1:${wsPort}/mqtt`, urlOf(3))
+      await steady.add(`mqtts://127.0.0.1:${tlsPort}`, urlOf(2), { rejectUnauthorized: false })
+
+      const replayer = await connectAsync(urlOf(1), { reconnectPeriod: 0, protocolVersion: 5, properties: { receiveMaximum: 2 } })
+      onTestFinished(() => replayer.endAsync(true))
+      const replayed: Array<string> = []
+      replayer.on("message", (name, payload) => replayed.push(`${name} ${payload}`))
+      await replayer.subscribeAsync("$replay/0/steady/+/0", { qos: 1 })
 
       const options = ["-h", "127.0.0.1", "-p", String(port), "-t", "lines", "--will-topic", "wills/mosquitto"]
       const [reader, writer] = [spawn("mosquitto_sub", options), spawn("mosquitto_pub", [...options, "-l", "-r"])]
@@ -81,16 +94,32 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
         writer.stdin.write(`${steady.sentCount}\n`)
       }, 100)
       onTestFinished(() => clearInterval(timer))
+      let isMoving = true
+      const sessionCounts = new Set<number>()
+      const listing = until(
+        async () => {
+          const { body, stale } = await cluster.call(1, "GET", "sessions?contains=steady")
+          if (!stale) sessionCounts.add((body as { sessions: Array<unknown> }).sessions.length)
+          return !isMoving
+        },
+        "the end of the moves",
+        200_000
+      )
       await restart(2)
       await restart(3)
       await drain()
       await undrain()
       clearInterval(timer)
+      isMoving = false
+      await listing
+      expect([...sessionCounts]).toEqual([steady.clients.length])
 
       await until(() => steady.isComplete || steady.problems.length > 0, "all messages")
       expect(steady.problems.slice(0, 10)).toEqual([])
       await expect.poll(() => read).toBe(written)
       const total = steady.sentCount * steady.clients.length
+      await until(() => replayed.length >= total || !replayer.connected, "the replayed messages")
+      expect([replayed.length, new Set(replayed).size]).toEqual([total, total])
       const admin = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
       onTestFinished(() => admin.disconnect())
       await expect

@@ -18,6 +18,7 @@ export interface ClusterProcessesOptions {
   /** As of `BrokerProcess`. */
   readonly bin?: string
   readonly hasAllProtocols?: boolean
+  readonly tls?: { readonly certFile: string; readonly keyFile: string }
   /** Instead of a folder in the temporary one. */
   readonly directoryOf?: (nodeId: number) => string | undefined
   /** Variables of its process beside those it inherits. */
@@ -80,7 +81,7 @@ export class ClusterProcesses {
   private async prepare(
     nodeId: number,
     rpc: number,
-    options: Pick<ClusterProcessesOptions, "settings" | "directoryOf" | "environmentOf" | "networks" | "hasAllProtocols">
+    options: Pick<ClusterProcessesOptions, "settings" | "directoryOf" | "environmentOf" | "networks" | "hasAllProtocols" | "tls">
   ): Promise<BrokerProcess> {
     const place = options.networks?.placeOf(nodeId)
     const settings: Settings = {
@@ -99,6 +100,7 @@ export class ClusterProcesses {
       settings,
       environment,
       hasAllProtocols: options.hasAllProtocols,
+      ...(options.tls && { tls: options.tls }),
       ...(place === undefined ? {} : { place })
     })
     this.nodesById.set(nodeId, node)

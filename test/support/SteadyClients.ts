@@ -15,14 +15,14 @@ export class SteadyClients {
   private missingCount = 0
 
   /** Adds a clean and a persistent client for each version. The persistent sessions are created on the node of `homeUrl`. */
-  async add(url: string, homeUrl = url): Promise<void> {
+  async add(url: string, homeUrl = url, options: IClientOptions = {}): Promise<void> {
     for (const protocolVersion of [4, 5] as const) {
       const aliases = { autoAssignTopicAlias: protocolVersion === 5 }
-      await this.connect(url, { clientId: `steady${this.clients.length}`, protocolVersion, ...aliases })
+      await this.connect(url, { clientId: `steady${this.clients.length}`, protocolVersion, ...aliases, ...options })
       const properties = { sessionExpiryInterval: 3600 }
       const persistent = { clientId: `steady${this.clients.length}`, protocolVersion, clean: false, properties }
       await (await mqtt.connectAsync(homeUrl, { ...persistent })).endAsync()
-      await this.connect(url, persistent)
+      await this.connect(url, { ...persistent, ...options })
     }
   }
 

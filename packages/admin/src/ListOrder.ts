@@ -17,7 +17,9 @@ export interface MergedList {
   /** Where the query has none; 100 unless given. */
   readonly limit?: number
   /** For a resource of which each node has its own figures: makes one of their answers to a GET, also for a single item. */
-  sum?(answers: ReadonlyArray<unknown>): unknown
+  sum?(answers: ReadonlyArray<unknown>, isPartial?: boolean): unknown
+  /** The parts belong to shard groups, so a request waits for a group that is moving. */
+  readonly isOfGroups?: boolean
   /** Nodes that are no brokers have a part too. */
   readonly isOfAllRoles?: boolean
 }
@@ -59,13 +61,13 @@ const ofEachNode: MergedList = {
 
 /** By the first part of the path. */
 export const mergedLists: Readonly<Record<string, MergedList>> = {
-  backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10 },
+  backlog: { order: () => by<BacklogEntry>(({ messages }) => -messages), limit: 10, isOfGroups: true },
   brokers: {},
   changes: { order: () => by<ChangeSummary>(({ atMs }) => -atMs) },
   "client-errors": { order: () => by<{ readonly errors: ReadonlyArray<ClientError> }>(({ errors }) => -(errors[0]?.atMs ?? 0)) },
   connections: {},
-  subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>) },
+  subscribers: { sum: (answers) => sumSubscribers(answers as ReadonlyArray<Subscribers>), isOfGroups: true },
   encryption: ofEachNode,
   diagnostics: ofEachNode,
-  delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs) }
+  delayed: { order: () => by<DelayedSummary>(({ dueMs }) => dueMs), isOfGroups: true }
 }

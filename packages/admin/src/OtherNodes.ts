@@ -12,7 +12,7 @@
  * | what has a home, such as a virtual host | the node that has it |
  * | a protocol's resource, records and routing, on a node without protocols | a broker, which goes by this table |
  *
- * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list.
+ * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list: see `untilComplete`.
  */
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
@@ -22,6 +22,8 @@ import { stateOf } from "@effectmq/cluster/GroupControl"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
+import { Meters } from "@effectmq/metrics/Meters"
+import { isLoading } from "@effectmq/metrics/StoredGauges"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -47,6 +49,7 @@ import { takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import * as Portion from "./internal/Portion.js"
+import { loadingReason, untilComplete } from "./internal/untilComplete.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
 
@@ -153,13 +156,26 @@ export const make = (
     const state = Option.getOrUndefined(yield* Effect.serviceOption(NodeState))
     const exporter = Option.getOrUndefined(yield* Effect.serviceOption(MetricsExporter))
     const metrics = Effect.map(exporter?.scrape() ?? Effect.succeed(""), (body): Answered => ({ status: 200, body }))
+    const meters = Option.getOrUndefined(yield* Effect.serviceOption(Meters))
+    /** This node's answer. It is marked if it may lack the part of a shard group. */
+    const ownAnswer = (asked: Asked) =>
+      Effect.gen(function* () {
+        const isOfGroups = lists.get(asked.url.split(/[/?]/)[3] ?? "")?.isOfGroups === true
+        const lacksGroup = () => isOfGroups && meters !== undefined && isLoading(meters)
+        const lackedGroup = lacksGroup()
+        const answer = yield* answerOf(app, asked)
+        return lackedGroup || lacksGroup() ? { ...answer, stale: answer.stale ?? loadingReason } : answer
+      })
     // Until the routing below exists.
     let ofCluster = app
     const send = yield* nodeRequests(nodes, importBytesMax, (asked) => {
       const { isForwarded, traceparent, url } = asked
       if (url === "/fault") return Effect.succeed({ status: 200, body: (state && faultOf(state)) ?? "" })
       if (url === "/metrics") return metrics
-      return tracedAnswer(answerOf(isForwarded === true && resources.length > 0 ? ofCluster : app, asked), traceparent)
+      return tracedAnswer(
+        isForwarded === true && resources.length > 0 ? answerOf(ofCluster, asked) : ownAnswer(asked),
+        traceparent
+      )
     })
     const within = (waitMsMax: number, answer: Effect.Effect<Answered | undefined>) =>
       Effect.map(Timeouts.timeoutOption(answer, waitMsMax), Option.getOrUndefined)
@@ -195,16 +211,32 @@ export const make = (
       ).pipe(Effect.map((faults) => faults.flat()[0]))
     }
 
-    const listed = (asked: Asked, limit: number, order: ListOrder | boolean, sum?: MergedList["sum"], targets = others()) =>
+    /** The first answer is that of this node. */
+    const partsOf = (asked: Asked, list: MergedList) =>
       Effect.gen(function* () {
-        const own = yield* answerOf(app, asked)
-        if (own.status !== 200) return responseOf(own)
+        const own = yield* ownAnswer(asked)
+        const targets = own.status !== 200 ? [] : list.isOfAllRoles === true ? ofAllRoles() : others()
         const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
-        const good = answers.filter((answer) => answer?.status === 200) as ReadonlyArray<Answered>
+        const value = [own, ...answers.flatMap((answer) => (answer?.status === 200 ? [answer] : []))]
+        const ownsGroup = (nodeId: number) => groupsOf(metadata.image()).some(({ owner }) => owner === nodeId)
+        const silent = targets.find(({ nodeId }, at) => answers[at] === undefined && ownsGroup(nodeId))
+        const gap = silent ? `node ${silent.nodeId} does not answer` : value.find(({ stale }) => stale === loadingReason)?.stale
+        const lacksMajority = own.stale !== undefined && own.stale !== loadingReason
+        return { value, gap: list.isOfGroups === true ? gap : undefined, isFinal: own.status !== 200 || lacksMajority }
+      })
+
+    const listed = (asked: Asked, limit: number, order: ListOrder | boolean, list: MergedList = {}) =>
+      Effect.gen(function* () {
+        const { isOfGroups, sum } = list
+        const parts = partsOf(asked, list)
+        const { gap, value } = yield* isOfGroups === true && asked.method === "GET" ? untilComplete(metadata, parts) : parts
+        const [first, ...good] = value
+        const own = { ...first, stale: first.stale ?? gap }
+        if (own.status !== 200) return responseOf(own)
         const long = sum === undefined && order === false ? joinLongLists([own, ...good].map(({ body }) => body)) : undefined
         if (long !== undefined) return responseOf({ ...own, ...(yield* long) })
         const all = [own, ...good].map((answer) => parseWithBigInts(textOf(answer)) as Listed)
-        return responseOf({ ...own, body: JSON.stringify(sum?.(all) ?? together(all, limit, order)) })
+        return responseOf({ ...own, body: JSON.stringify(sum?.(all, gap !== undefined) ?? together(all, limit, order)) })
       })
 
     /** Each group as its primary reports it. */
@@ -235,17 +267,17 @@ export const make = (
     /** `lost`: the owners of shard groups that may have it and are not served. */
     const found = (asked: Asked, lost: ReadonlyArray<number>) =>
       Effect.gen(function* () {
-        const own = yield* answerOf(app, asked)
+        const own = yield* ownAnswer(asked)
         if (own.status !== 404) return responseOf(own)
-        const silent = [...lost]
+        const silent = new Set(own.stale === loadingReason ? [...lost, nodes.transport.nodeId] : lost)
         for (const target of others()) {
           const answer = yield* ask(target, asked, asked.method === "GET" ? readMsMax : answerMsMax)
-          if (answer === undefined) silent.push(target.nodeId)
-          else if (answer.status !== 404) return responseOf(answer)
+          if (answer !== undefined && answer.status !== 404) return responseOf(answer)
+          if (answer === undefined || answer.stale === loadingReason) silent.add(target.nodeId)
         }
-        if (silent.length === 0 || isUnknownToAll(own)) return responseOf(own)
+        if (silent.size === 0 || isUnknownToAll(own)) return responseOf(own)
         return yield* Effect.fail(
-          unavailable(`not found on the reachable nodes, but node ${silent.join(" or ")} may have it: try again later`)
+          unavailable(`not found on the reachable nodes, but node ${[...silent].join(" or ")} may have it: try again later`)
         )
       })
 
@@ -295,7 +327,7 @@ export const make = (
       }
       const isTrial = pathname === "/api/v1/acl/try/rule"
       const list = lists.get(resource)
-      if (list?.sum !== undefined) return yield* request.method === "GET" ? listed(read, 0, false, list.sum) : app
+      if (list?.sum !== undefined) return yield* request.method === "GET" ? listed(read, 0, false, list) : app
       const home = homes?.of(searchParams.get("tenant") ?? defaultTenant)
       const isElsewhere = resources.length === 0 && !served.has(resource) && others().length > 0
       if (!isTrial && list === undefined && home === undefined && !isElsewhere) return yield* app
@@ -315,8 +347,7 @@ export const make = (
       }
       if (rest.length > 0 && !isTrial) return yield* found(asked, resource === "connections" ? [] : unserved())
       const limit = Number(searchParams.get("limit") ?? list?.limit ?? 100)
-      const targets = list?.isOfAllRoles === true ? ofAllRoles() : others()
-      return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false, undefined, targets)
+      return yield* listed(asked, limit > 0 ? limit : 100, list?.order?.(searchParams) ?? false, list)
     })
     return ofCluster
   })

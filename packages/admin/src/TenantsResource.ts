@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import { AdminCaller } from "./AdminCaller.js"
 import { forbidden } from "./CallerRights.js"
 import { deleteUnusedTenant } from "./internal/deleteUnusedTenant.js"
+import { IsViewCall } from "./internal/IsViewCall.js"
 import { firstOf } from "./NamePages.js"
 import { clear } from "./TenantRemoval.js"
 import {
@@ -88,7 +89,8 @@ const putTenant = Effect.gen(function* () {
 
 const deleteTenant = Effect.gen(function* () {
   const name = yield* pathPart("name")
-  yield* Effect.mapError(deleteUnusedTenant(name), ofMetadata)
+  // RabbitMQ's HTTP API deletes a virtual host with its contents.
+  yield* Effect.mapError(deleteUnusedTenant(name, yield* IsViewCall), ofMetadata)
   // Other nodes do the same; who asked hears of it when this one is done.
   yield* clear(name)
   yield* audited(name, "tenant-delete", name)

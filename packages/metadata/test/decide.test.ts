@@ -248,6 +248,21 @@ describe("tenants", () => {
     const user = after(acme, command("PutUser", { tenant: "acme", name: "u", superuser: false }))
     expect(refusal(user, command("DeleteTenant", { tenant: "acme" }))).toMatchObject({ reason: "it has users" })
   })
+
+  it("go in one command with their users and streams as virtual hosts, but never with another topic", () => {
+    const settings = [{ key: "effectmq.amqp.stream", value: "s" }]
+    const acme = after(
+      begun,
+      command("CreateTenant", { tenant: "acme", quota: {} }),
+      command("PutUser", { tenant: "acme", name: "u", superuser: false }),
+      command("CreateTopic", { tenant: "acme", name: "s", settings })
+    )
+    const deletion = command("DeleteTenant", { tenant: "acme", asVirtualHost: true })
+    const gone = after(acme, deletion)
+    expect([gone.tenantsById.has("acme"), gone.usersByName.size, gone.topicsByName.size]).toEqual([false, 0, 0])
+    expect(refusal(after(acme, command("CreateTopic", { tenant: "acme", name: "t" })), deletion)._tag).toBe("TenantInUse")
+    expect(refusal(acme, command("DeleteTenant", { tenant, asVirtualHost: true }))._tag).toBe("TenantInUse")
+  })
 })
 
 describe("topics", () => {

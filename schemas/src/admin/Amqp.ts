@@ -24,7 +24,11 @@ export const AmqpQueueSummary = Schema.Struct({
 export type AmqpQueueSummary = typeof AmqpQueueSummary.Type
 export const AmqpQueueList = Schema.Array(AmqpQueueSummary)
 export const PutAmqpQueueBody = Schema.Struct({ durable: flag(true), autoDelete: flag(false), arguments: given })
-export const AmqpCount = Schema.Struct({ messages: Schema.Number })
+export const AmqpCount = Schema.Struct({
+  messages: Schema.Number,
+  /** Set if the queue was deleted while it was out of reach, so that its messages could not be counted. */
+  isUncounted: Schema.optional(Schema.Literal(true))
+})
 
 export const AmqpExchangeSummary = Schema.Struct({
   name: Schema.String,

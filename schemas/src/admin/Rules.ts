@@ -31,6 +31,8 @@ export const JobStatus = Schema.Struct({
   skipped: Schema.Int,
   /** Offsets that are still to be read. */
   lag: Schema.Int,
+  /** Set if a partition is not open or is out of reach. The true lag may then be higher. */
+  isLagPartial: Schema.optional(Schema.Literal(true)),
   /** Why it is retrying now. */
   problem: Schema.optional(Schema.String),
   /** The mirror whose source runs the same job. The job reads that mirror's topics only after its promotion. */

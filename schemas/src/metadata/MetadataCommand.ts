@@ -68,8 +68,11 @@ export const ChangeGroups = command("ChangeGroups", { groups: Schema.Array(Shard
 
 export const CreateTenant = command("CreateTenant", { tenant, quota: TenantQuota, defaultQueueType })
 export const ConfigureTenant = command("ConfigureTenant", { tenant, quota: TenantQuota, defaultQueueType, preconditions })
-/** Refused while the tenant has topics or users; its rules, bans and definitions go with it. */
-export const DeleteTenant = command("DeleteTenant", { tenant })
+/**
+ * Refused while the tenant has topics, users or queues; its rules, bans and definitions go with it.
+ * With `asVirtualHost`, its users, its queues and the topics of its streams go too. A leader before 0.9.0 ignores that field.
+ */
+export const DeleteTenant = command("DeleteTenant", { tenant, asVirtualHost: Schema.optional(Schema.Boolean) })
 
 /** Defaults: engine file, 1 partition, cleanup delete, durability fsync, everything kept, nothing bound. */
 export const CreateTopic = command("CreateTopic", {

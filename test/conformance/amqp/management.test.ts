@@ -167,6 +167,18 @@ describe("the management API", () => {
     expect((await admin("GET", "users/device")).status).toBe(404)
   })
 
+  it("deletes a virtual host with the messages of its queues", async () => {
+    for (let round = 0; round < 2; round++) {
+      await admin("PUT", "vhosts/yard")
+      for (const type of ["classic", "quorum", "stream"]) {
+        await admin("PUT", `queues/yard/${type}`, { durable: true, arguments: { "x-queue-type": type } })
+        await admin("POST", "exchanges/yard/amq.default/publish", message(type, { properties: { delivery_mode: 2 } }))
+        expect((await admin("GET", `queues/yard/${type}`)).body.messages).toBe(1)
+      }
+      expect((await admin("DELETE", "vhosts/yard")).status).toBe(204)
+    }
+  })
+
   it("deletes nothing of a virtual host in which a stream reads a topic that is not its own", async () => {
     await admin("PUT", "vhosts/mill")
     const topic = (method: string) =>

@@ -153,9 +153,10 @@ const deleteQueue = Effect.gen(function* () {
     return yield* preconditionFailed(`${what} is down`)
   if (ifUnused && consumers > 0) return yield* preconditionFailed(`${what} in use`)
   if (ifEmpty && ready > 0) return yield* preconditionFailed(`${what} not empty`)
+  const isUncounted = isDetached(vhost) || !hasCounts(hosted.queue) || undefined
   const messages = yield* asked<number>((done) => vhost.deleteQueue(hosted, done, { ifEmpty, ifUnused }))
   yield* audited(tenant, "amqp-queue-delete", hosted.definition.name)
-  return ok({ messages })
+  return ok({ messages, isUncounted })
 })
 
 const purgeQueue = Effect.gen(function* () {

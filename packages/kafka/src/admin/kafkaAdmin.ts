@@ -24,7 +24,9 @@ export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   resources: {
     routes,
     router: HttpRouter.provideService(router, ConsumerGroups, server),
-    lists: { groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY } }
+    lists: {
+      groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY, isOfGroups: true }
+    }
   },
   clients: (tenant) => server.clients?.(tenant) ?? [],
   backlog: (tenant, add) =>

@@ -52,7 +52,7 @@ const defaultReplaysMax = 256
 
 export type { ReplayRequest }
 
-export type RunningReplay = Pick<TopicReplay, "pump" | "stop" | "check">
+export type RunningReplay = Pick<TopicReplay, "pump" | "stop" | "check"> & Partial<Pick<TopicReplay, "position">>
 
 /** Whether `follow` is to be called again after it has failed so. */
 export const isWorthRetry = ({ reason }: StorageError): boolean => reason === "io" || reason === "full" || reason === "not-owner"
@@ -170,7 +170,10 @@ export class Streams {
     const { elsewhere, engines, following, time } = this
     // A connector's own topic is trimmed as it is sent, so its replay would have gaps.
     const covering = [...this.wantedByName.values()].filter(
-      (topic) => coversFilter(topic.mqttFilter ?? "", request.filter) && !hasConnectorMark(topic)
+      (topic) =>
+        coversFilter(topic.mqttFilter ?? "", request.filter) &&
+        !hasConnectorMark(topic) &&
+        topic.topicId === (request.from ?? topic).topicId
     )
     if (covering.length === 0 || following === undefined) return "unbound"
     const chosen = covering.sort((left, right) => (left.name < right.name ? -1 : 1)).find((topic) => request.mayRead(topic))
@@ -180,6 +183,7 @@ export class Streams {
     const replay = new TopicReplay(
       {
         time,
+        topicId: chosen.topicId,
         topic: () => {
           const topic = this.latest(chosen)
           return topic?.mqttFilter === mqttFilter ? topic : undefined

@@ -21,9 +21,17 @@ import { expiryOf, streamKeyOf } from "../bound/StreamRecord.js"
 import type { Time } from "../Time.js"
 import { TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 
+/** The place at which a replay continues in another shard group. It travels as JSON. */
+export interface ReplayPosition {
+  readonly topicId: Topic["topicId"]
+  /** The next offset to deliver in each partition, or null if the partition has not been read. */
+  readonly offsets: ReadonlyArray<number | null>
+}
+
 export interface ReplayRequest {
   readonly filter: string
   readonly sinceMs: number
+  readonly from?: ReplayPosition | undefined
   mayRead(topic: Topic): boolean
   hasRoom(): boolean
   deliver(message: Message): void
@@ -33,6 +41,7 @@ export interface ReplayRequest {
 
 export interface ReplaySource {
   readonly time: Time
+  readonly topicId: Topic["topicId"]
   /** Returns undefined once the topic is deleted or has another filter. */
   topic(): Topic | undefined
   /** Returns undefined if another shard group has the partition, or it is not open yet. */
@@ -48,23 +57,38 @@ const readsInRowMax = 16
 const idleBackoff = { firstMs: 10, maxMs: 1000 }
 const noBytes = Buffer.alloc(0)
 
+interface WaitingMessage {
+  readonly message: Message
+  readonly partition: number
+  readonly offset: number
+}
+
 export class TopicReplay {
   isStopped = false
-  private readonly waiting = new Fifo<Message>()
-  private readonly positions: Array<number | undefined> = []
+  private readonly waiting = new Fifo<WaitingMessage>()
+  private readonly positions: Array<number | null | undefined>
   /** Ends the wait that the reader is in. */
   private wake: (() => void) | undefined
 
   constructor(
     private readonly source: ReplaySource,
     private readonly request: ReplayRequest
-  ) {}
+  ) {
+    this.positions = [...(request.from?.offsets ?? [])]
+  }
+
+  position(): ReplayPosition {
+    const offsets = Array.from(this.positions, (offset) => offset ?? null)
+    const next = this.waiting.peek()
+    if (next !== undefined) offsets[next.partition] = next.offset
+    return { topicId: this.source.topicId, offsets }
+  }
 
   /** To be called whenever the subscriber may have room. */
   pump(): void {
     const { request, waiting } = this
     if (waiting.size === 0) return
-    while (waiting.size > 0 && !this.isStopped && request.hasRoom()) request.deliver(waiting.shift() as Message)
+    while (waiting.size > 0 && !this.isStopped && request.hasRoom()) request.deliver((waiting.shift() as WaitingMessage).message)
     if (waiting.size === 0) this.wake?.()
   }
 
@@ -116,7 +140,7 @@ export class TopicReplay {
       for (let left = readsInRowMax; left > 0 && position < shard.committedOffset(); left--) {
         const { isFull, nextOffset, records } = yield* reader.read(position, readLimits)
         if (this.check() === undefined) break
-        for (const record of records) this.take(topic, record)
+        for (const record of records) this.take(topic, partition, record)
         position = positions[partition] = nextOffset
         this.pump()
         if (this.waiting.size > 0) yield* this.until(() => [])
@@ -127,7 +151,7 @@ export class TopicReplay {
     })
   }
 
-  private take({ mqttFilter = "", name }: Topic, record: TopicRecord): void {
+  private take({ mqttFilter = "", name }: Topic, partition: number, record: TopicRecord): void {
     const named = streamTopicOf(mqttFilter, name, streamKeyOf(record))
     const header = (wanted: string) => record.headers.find((one) => one.name === wanted)?.value?.toString()
     // The topic of a message from MQTT has passed the rules already.
@@ -151,7 +175,7 @@ export class TopicReplay {
       publisher,
       undefined
     )
-    if (!message.isExpired(nowMs)) this.waiting.push(message)
+    if (!message.isExpired(nowMs)) this.waiting.push({ message, partition, offset: record.offset })
   }
 
   /** A commit to a local partition ends the pause early. */

@@ -6,6 +6,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
+import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Either from "effect/Either"
 import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
@@ -87,7 +88,24 @@ export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeN
   return undefined
 }
 
-export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { tenant }) => {
+/** The events that delete a tenant with its users, queues and streams. Returns undefined if one command cannot do that. */
+export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray<MetadataEvent> | undefined => {
+  if (tenant === defaultTenant || !image.tenantsById.has(tenant) || !isEveryNodeAtLeast(image, tenantContentsSince))
+    return undefined
+  if (image.usersByName.sizeOf(tenant) + image.topicsByName.sizeOf(tenant) > listedCountMax) return undefined
+  const events: Array<MetadataEvent> = []
+  for (const [, topic] of image.topicsByName.withPrefix(nameKey(tenant, ""))) {
+    if (streamOfTopic(topic) === undefined) return undefined
+    events.push({ _tag: "TopicDeleted", tenant, name: topic.name })
+  }
+  for (const [, { name }] of image.usersByName.withPrefix(nameKey(tenant, ""))) events.push({ _tag: "UserDeleted", tenant, name })
+  const sizeBytes = new TextEncoder().encode(JSON.stringify(events)).length + events.length * storedEventOverhead
+  return sizeBytes > oldFormLengthMax ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
+}
+
+export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, tenant }) => {
+  const whole = asVirtualHost === true ? virtualHostDeletion(image, tenant) : undefined
+  if (whole !== undefined) return Either.right({ events: whole, reply: {} })
   const refusal = refusalOfDeletion(image, tenant)
   if (refusal !== undefined) return refuse(refusal)
   const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)

@@ -47,10 +47,11 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
       router: HttpRouter.provideService(router, SessionsTag, sessions),
       lists: {
         sessions: {
+          isOfGroups: true,
           order: (asked) =>
             asked.has("order") ? byTraffic : asked.has("contains") || asked.has("after") ? byClientId : undefined
         },
-        subscriptions: {},
+        subscriptions: { isOfGroups: true },
         "slow-subscribers": {
           order: () => by<SlowSubscribers.SlowSubscriberSummary>(({ latencyMs }) => -latencyMs),
           limit: Number.POSITIVE_INFINITY

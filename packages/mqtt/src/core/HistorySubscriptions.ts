@@ -18,20 +18,37 @@ export const parseReplay = (text: string): Pick<ReplayRequest, "filter" | "since
 /** A record does not say whether it was delivered before, so QoS 2 cannot be promised. */
 export const replayQosOf = (asked: QoS): QoS => (asked === 2 ? 1 : asked)
 
+/** A granted subscription. It travels as JSON when its session moves, and then has `from`. */
+export interface HistorySubscription extends Pick<ReplayRequest, "filter" | "sinceMs" | "from"> {
+  /** The filter as the client wrote it. */
+  readonly text: string
+  readonly qos: QoS
+  readonly noLocal: boolean
+  readonly subscriptionId: number | undefined
+}
+
 export class HistorySubscriptions {
+  private readonly subscriptionsByText = new Map<string, HistorySubscription>()
   private readonly replaysByText = new Map<string, RunningReplay>()
 
   get size(): number {
     return this.replaysByText.size
   }
 
-  add(text: string, replay: RunningReplay): void {
+  add(text: string, replay: RunningReplay, subscription?: HistorySubscription): void {
     this.replaysByText.set(text, replay)
+    if (subscription !== undefined) this.subscriptionsByText.set(text, subscription)
+  }
+
+  /** The subscriptions with their current positions. */
+  snapshot(): Array<HistorySubscription> {
+    return Array.from(this.subscriptionsByText, ([text, one]) => ({ ...one, from: this.replaysByText.get(text)?.position?.() }))
   }
 
   /** Returns whether there was such a subscription. */
   remove(text: string): boolean {
     this.replaysByText.get(text)?.stop()
+    this.subscriptionsByText.delete(text)
     return this.replaysByText.delete(text)
   }
 

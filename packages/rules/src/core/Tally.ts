@@ -43,6 +43,7 @@ export class Tally {
   awaitedMirror: (() => string | undefined) | undefined
   private errors: ReadonlyArray<KeptError> = []
 
+  /** NaN while a partition is not open. */
   get lag(): number {
     return [...this.lags].reduce((sum, lag) => sum + lag(), 0)
   }
@@ -68,15 +69,25 @@ export class Tally {
     const shown = ({ message, restriction }: Pick<Problem, "message" | "restriction">) =>
       restriction === undefined || callerMay(restriction.mayRead) ? message : restriction.summary
     const errors = this.errors.map((error) => ({ atMs: error.atMs, message: shown(error), count: error.count }))
-    const { deadLetters, failed, filtered, lag, received, sent, skipped } = this
+    const { deadLetters, failed, filtered, received, sent, skipped } = this
+    const lag = [...this.lags].reduce((sum, one) => sum + (one() || 0), 0)
     const [problem] = this.problems.values()
-    const counts = { received, filtered, sent, failed, deadLetters, skipped, lag }
+    const counts = {
+      received,
+      filtered,
+      sent,
+      failed,
+      deadLetters,
+      skipped,
+      lag,
+      isLagPartial: Number.isNaN(this.lag) || undefined
+    } as const
     return { ...counts, problem: problem && shown(problem), waitsForMirror: this.awaitedMirror?.(), errors }
   }
 }
 
-export const sumStatus = (all: ReadonlyArray<JobStatus>): JobStatus => {
-  const sum = (name: keyof Omit<JobStatus, "problem" | "errors" | "waitsForMirror">) =>
+export const sumStatus = (all: ReadonlyArray<JobStatus>, isPartial = false): JobStatus => {
+  const sum = (name: keyof Omit<JobStatus, "problem" | "errors" | "waitsForMirror" | "isLagPartial">) =>
     all.reduce((total, one) => total + one[name], 0)
   return {
     received: sum("received"),
@@ -86,6 +97,7 @@ export const sumStatus = (all: ReadonlyArray<JobStatus>): JobStatus => {
     deadLetters: sum("deadLetters"),
     skipped: sum("skipped"),
     lag: sum("lag"),
+    isLagPartial: isPartial || all.some(({ isLagPartial }) => isLagPartial) || undefined,
     problem: all.find(({ problem }) => problem !== undefined)?.problem,
     waitsForMirror: all.find(({ waitsForMirror }) => waitsForMirror !== undefined)?.waitsForMirror,
     errors: all

@@ -212,7 +212,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
 /** The lag also counts between attempts, so that a target which refuses the first request does not seem to be up to date. */
 export const followPartition = (job: Job, sink: Sink, topic: Topic, partition: number, group: GroupPositions) =>
   Effect.suspend(() => {
-    const gauge = { lag: () => 0 }
+    const gauge = { lag: () => Number.NaN }
     const lag = () => gauge.lag()
     return Effect.acquireUseRelease(
       Effect.sync(() => job.tally.lags.add(lag)),

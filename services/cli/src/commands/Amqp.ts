@@ -84,7 +84,11 @@ const deleteQueue = Command.make("delete", { name: name("queue"), yes, ...adminO
   Effect.gen(function* () {
     yield* confirmLoss(options, `This deletes the queue ${options.name} with all its messages.`)
     const count = yield* call(options, { method: "DELETE", path: ["amqp", "queues", options.name] }, AmqpCount)
-    yield* done(options.json, `Deleted queue ${options.name} with ${count.messages} messages.`, count)
+    yield* done(
+      options.json,
+      `Deleted queue ${options.name} with ${count.isUncounted ? "all its" : count.messages} messages.`,
+      count
+    )
   })
 ).pipe(Command.withDescription("delete a queue with its messages"))
 

@@ -18,6 +18,7 @@ import {
   headersOf,
   integer,
   jobOptions,
+  lagOf,
   name,
   startOf,
   stateOf,
@@ -248,7 +249,7 @@ const listConnectors = Command.make("list", adminOptions, (options) =>
         stateOf(one.options.isPaused, status),
         status.sent,
         status.failed,
-        status.lag,
+        lagOf(status),
         one.source,
         one.target
       ]

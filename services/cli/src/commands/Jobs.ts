@@ -67,13 +67,15 @@ export const stateOf = (isPaused: boolean | undefined, { problem, waitsForMirror
   return waitsForMirror === undefined ? "running" : `waiting for mirror ${waitsForMirror}`
 }
 
+export const lagOf = ({ isLagPartial, lag }: JobStatus) => (isLagPartial ? `${lag} or more` : lag)
+
 export const statusFields = (status: JobStatus): ReadonlyArray<readonly [string, Cell]> => [
   ["problem", status.problem],
   ["received", status.received],
   ["sent", status.sent],
   ["failed", status.failed],
   ["dead letters", status.deadLetters],
-  ["lag", status.lag],
+  ["lag", lagOf(status)],
   ["skipped", status.skipped],
   ...status.errors.map(
     ({ atMs, count, message }) => ["error", `${date(atMs)}  ${message}${count > 1 ? ` (${count} times)` : ""}`] as const

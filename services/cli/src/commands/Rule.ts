@@ -9,7 +9,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { done, json, line, list, payloadOf, record } from "../Output.js"
-import { controls, headersOf, integer, jobOptions, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
+import { controls, headersOf, integer, jobOptions, lagOf, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
 
 const add = Command.make(
   "add",
@@ -109,7 +109,7 @@ const listRules = Command.make("list", adminOptions, (options) =>
         status.filtered,
         status.sent,
         status.failed,
-        status.lag,
+        lagOf(status),
         rule.actions.map(actionInWords).join(", ")
       ]
     )

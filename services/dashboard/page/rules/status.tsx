@@ -16,7 +16,7 @@ export interface Job {
 export const figure = (head: string, name: "received" | "filtered" | "sent" | "failed" | "lag"): Column<Job> => ({
   head,
   right: true,
-  cell: ({ status }) => number(status[name])
+  cell: ({ status }) => `${number(status[name])}${name === "lag" && status.isLagPartial ? " or more" : ""}`
 })
 
 export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: (job: A) => boolean, reload: () => void) => {

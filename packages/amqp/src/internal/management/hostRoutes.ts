@@ -88,7 +88,7 @@ const deleteHost = (request: ViewRequest) =>
     }
     const topic = (yield* host.get<ReadonlyArray<Topic>>("/topics")).find((one) => !goesWithStream(one))
     if (topic !== undefined) return yield* badRequest(`vhost '${host.vhost}' has the topic ${topic.name}: delete that first`)
-    // This deletes an unused tenant, and reports every obstacle other than its users, queues and topics.
+    // This deletes everything in one change. The steps below serve an older leader, or thousands of users and streams.
     const isInUse = yield* Effect.catchIf(
       Effect.as(request.call("DELETE", pathOf(host)), false),
       ({ error }) => error === "TenantInUse",

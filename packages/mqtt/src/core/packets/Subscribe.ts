@@ -1,17 +1,16 @@
 /**
  * SUBSCRIBE and SUBACK [MQTT5 3.8, 3.9]: one answer per filter, in order; retained messages follow.
  */
-import type { ReplayRequest } from "@effectmq/messaging/bound/Streams"
 import { encodeSuback } from "../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import type { QoS } from "@effectmq/messaging/Message"
-import { mayReadPart } from "@effectmq/messaging/publisher/TopicRights"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { HistorySubscriptions, historySubscriptionsMax, parseReplay, replayPrefix, replayQosOf } from "../HistorySubscriptions.js"
 import { awaitsSubscriptionAnswer, inSubscriptionOrder } from "../inSubscriptionOrder.js"
 import type { ReplayStart } from "../Replay.js"
+import { openHistory } from "../../internal/openHistory.js"
 import { pacedAnswer } from "../../internal/pacedAnswer.js"
 import type { Session } from "../Session.js"
 import { reportCheck } from "../accessEvents.js"
@@ -89,16 +88,10 @@ const subscribe = (
   return qos
 }
 
-const refusalByReason = {
-  unbound: [ReasonCode.topicFilterInvalid, "no stored topic is bound to a filter that covers it"],
-  denied: [ReasonCode.notAuthorized, "the client may not read the topic"],
-  busy: [ReasonCode.quotaExceeded, "the tenant has too many replays: see mqtt.replaysMax"]
-} as const
-
 const subscribeToHistory: typeof subscribe = (machine, session, entry, subscriptionId, replays) => {
   const { context } = machine
   const { clientId, outbound, user } = session
-  const { permissions, tenant } = machine.admission as Admission
+  const { tenant } = machine.admission as Admission
   const refuse = (code: number, reason: string): number => {
     context.log("info", "refused a replay", { clientId, filter: entry.filter.slice(0, 256), reason }, tenant.space.tenant)
     return code
@@ -120,36 +113,16 @@ const subscribeToHistory: typeof subscribe = (machine, session, entry, subscript
     )
   const { filter } = target
   const qos = replayQosOf(Math.min(entry.qos, machine.options.maximumQos) as QoS)
-  const subscriptionIds = subscriptionId === undefined ? undefined : [subscriptionId]
-  const match = {
-    subscriber: session,
+  const sinceMs = Math.min(asked.sinceMs, context.nowMs())
+  const start = openHistory(machine, session, {
+    text: entry.filter,
+    filter,
+    sinceMs,
     qos,
     noLocal: entry.noLocal,
-    retainAsPublished: false,
-    subscriptionIds,
-    since: [],
-    group: undefined
-  }
-  let isAcknowledged = false
-  const request: ReplayRequest = {
-    filter,
-    sinceMs: Math.min(asked.sinceMs, context.nowMs()),
-    mayRead: (topic) => mayReadPart(permissions, topic, filter),
-    hasRoom: () => isAcknowledged && outbound.capacity > 0,
-    deliver: (message) => {
-      if (!entry.noLocal || message.publisher !== clientId) outbound.deliver(message, match)
-    },
-    ended: (reason) =>
-      reason === "denied"
-        ? machine.end(ReasonCode.notAuthorized, `the subscription to ${entry.filter} is no longer allowed`)
-        : machine.end(ReasonCode.implementationSpecificError, `the stored topic of ${entry.filter} is gone`)
-  }
-  const replay = tenant.space.streams.replay(request, context.options.replaysMax)
-  if (typeof replay === "string") return refuse(refusalByReason[replay][0], refusalByReason[replay][1])
-  histories.add(entry.filter, replay)
-  replays.push(() => {
-    isAcknowledged = true
-    replay.pump()
+    subscriptionId
   })
+  if (typeof start !== "function") return refuse(...start)
+  replays.push(start)
   return qos
 }

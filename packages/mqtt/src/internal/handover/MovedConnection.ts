@@ -2,6 +2,7 @@
  * The state of an accepted connection while its session moves. It travels as JSON in `RelayedLogin`, so later releases may only add to it.
  */
 import type { ProtocolVersion } from "../../codec/Packets.js"
+import type { HistorySubscription } from "../../core/HistorySubscriptions.js"
 import type { MqttOptions } from "../../core/MqttOptions.js"
 
 /** CONNACK has told the client of these options, so they hold for as long as the connection. */
@@ -45,5 +46,6 @@ export interface MovedConnection {
   readonly inboundAliases: ReadonlyArray<readonly [alias: number, topic: string]>
   /** The broker sets its own aliases anew, which the client must accept [MQTT5 3.3.2.3.4]. */
   readonly outboundAliasMaximum: number
+  readonly histories: ReadonlyArray<HistorySubscription> | undefined
   readonly counts: readonly [messagesIn: number, bytesIn: number, messagesOut: number, bytesOut: number]
 }

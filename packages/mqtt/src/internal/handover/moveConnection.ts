@@ -8,17 +8,18 @@ import { ClientConnection } from "../../core/ClientConnection.js"
 import type { Admission, ConnectionContext, RelayedLogin, TenantSessions } from "../../core/ConnectionContext.js"
 import { drop } from "../../core/Outcomes.js"
 import type { Session } from "../../core/Session.js"
+import { openHistory } from "../openHistory.js"
 import { type MovedConnection, toldOf } from "./MovedConnection.js"
 import { ParkedClient, type Parking } from "./ParkedClient.js"
 
-/** The aliases must fit into one frame of the relay. */
-const aliasCharactersMax = 512 * 1024
+/** The topic aliases and the positions of `$replay/` subscriptions must fit into one frame of the relay. */
+const charactersMax = 512 * 1024
 
-/** A subscription to `$replay/` cannot move, because it has no position that another node could continue from. */
 export const canMove = ({ inboundAliases, session }: ClientConnection): boolean => {
-  let characters = 0
+  const histories = session?.outbound.histories
+  let characters = histories === undefined ? 0 : JSON.stringify(histories.snapshot()).length
   for (const topic of inboundAliases?.topicsByAlias.values() ?? []) characters += topic.length
-  return characters <= aliasCharactersMax && (session?.outbound.histories?.size ?? 0) === 0
+  return characters <= charactersMax
 }
 
 /** The client must be connected, with nothing in flight. Returns the login with which its connection follows the session. */
@@ -42,8 +43,10 @@ export const park = (client: ClientConnection, parking: Parking, groupId: number
     told: toldOf(client.options),
     inboundAliases: [...(client.inboundAliases?.topicsByAlias ?? [])],
     outboundAliasMaximum: client.outboundAliases?.maximum ?? 0,
+    histories: session.outbound.histories?.snapshot(),
     counts: [client.messagesIn, client.bytesIn, client.messagesOut, client.bytesOut]
   }
+  session.outbound.histories?.stop()
   return { principal, groupId, moved }
 }
 
@@ -101,6 +104,14 @@ export const resume = (
   for (const { message, retain, subscriptionIds } of waiting) {
     const isSent = client.publish(message as Message, 0, 0, false, retain, subscriptionIds)
     if (!isSent) drop(session.context, session, message, 0, "frame_too_large")
+  }
+  for (const subscription of moved.histories ?? []) {
+    const start = openHistory(client, session, subscription)
+    if (typeof start !== "function") {
+      client.end(start[0], `the subscription to ${subscription.text} cannot continue: ${start[1]}`)
+      return client
+    }
+    start()
   }
   session.roomAgain()
   return client

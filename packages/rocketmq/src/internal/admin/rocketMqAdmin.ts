@@ -78,6 +78,7 @@ export const rocketMqAdmin = (broker: Broker) =>
         router: HttpRouter.concat(groupsResource(broker), keysResource),
         lists: {
           "rocketmq-groups": {
+            isOfGroups: true,
             order: () => by<RocketMq.RocketMqGroupView>(({ group }) => group),
             limit: Number.POSITIVE_INFINITY
           }

@@ -49,11 +49,15 @@ const routes: Routes = {
 type View = Pick<Rules.RuleView, "name" | "status">
 
 const summed: MergedList = {
-  sum: (answers) => {
+  isOfGroups: true,
+  sum: (answers, isPartial) => {
     const byNode = answers.map((answer) => new Map(([answer].flat() as Array<View>).map((view) => [view.name, view])))
     const views = [...byNode[0].values()].map((view) => ({
       ...view,
-      status: sumStatus(byNode.flatMap((views) => views.get(view.name)?.status ?? []))
+      status: sumStatus(
+        byNode.flatMap((views) => views.get(view.name)?.status ?? []),
+        isPartial
+      )
     }))
     return Array.isArray(answers[0]) ? views : views[0]
   }
