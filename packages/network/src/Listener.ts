@@ -16,6 +16,7 @@ import { TokenBucket } from "./core/TokenBucket.js"
 import { AcceptGate } from "./internal/AcceptGate.js"
 import { Admission } from "./internal/Admission.js"
 import { readCertificates } from "./internal/Certificates.js"
+import { chosenHandles } from "./internal/chosenHandles.js"
 import { ConnectionHome } from "./internal/ConnectionHome.js"
 import { ListenerServer, type PortServer, type Stage } from "./internal/ListenerServer.js"
 import { makeProxyStage } from "./internal/ProxyStage.js"
@@ -149,7 +150,8 @@ export const listen = (
           })
         : undefined
     const tls = quic ?? stages.tls
-    const server: PortServer = quic ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError)
+    const handles = kind === "tcp" && options.proxyProtocol === undefined ? yield* chosenHandles : undefined
+    const server: PortServer = quic ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
     yield* Effect.acquireRelease(
       Effect.async<void, ListenError>((resume) => {
         server.begin((error) =>

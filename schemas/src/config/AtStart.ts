@@ -17,6 +17,7 @@ const ofProtocols = (rest: RegExp): ReadonlyArray<KeyName> =>
 
 export const atStartGroups: ReadonlyArray<Group> = [
   { reason: "it identifies the node", keys: ["node.id", "node.name", "node.roles", "node.host", "node.rack"] },
+  { reason: "open connections cannot change their carrier", keys: ["node.tcpCarrier"] },
   { reason: "it concerns only the start", keys: ["node.warmUp"] },
   {
     reason: "nodes need it to find and authenticate each other",

@@ -17,9 +17,13 @@ export const nodeKeys = {
     doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
   }),
   "node.rack": optionalText({ doc: "The rack or zone of this node. Replicas are spread over racks." }),
+  "node.tcpCarrier": oneOf(["auto", "socket"], {
+    fallback: "auto",
+    doc: "What carries plain TCP connections. `auto` uses Node's internal TCP handle, which is faster, on the systems and versions where that is tested. `socket` always uses `net.Socket`."
+  }),
   "node.warmUp": flag({
     fallback: true,
-    doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory before it starts, so that the first messages of clients do not wait for the compiler. The start takes up to a second longer."
+    doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory when it is first idle, so that the first messages of later clients do not wait for the compiler."
   }),
   "node.clockGraceMinutes": integer({
     fallback: 1440,

@@ -21,6 +21,7 @@ import * as Alarms from "@effectmq/metrics/Alarms"
 import type { Meters } from "@effectmq/metrics/Meters"
 import * as OtlpSpans from "@effectmq/metrics/OtlpSpans"
 import * as PacketTraces from "@effectmq/network/PacketTraces"
+import { TcpCarrier } from "@effectmq/network/TcpCarrier"
 import { version } from "@effectmq/schemas/Version"
 import * as ProcessMeters from "@effectmq/metrics/ProcessMeters"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
@@ -150,6 +151,7 @@ const common = (serverSettings: ServerSettingsService) =>
   Layer.mergeAll(
     PrometheusMeters.layer({ seriesPerNameMax: serverSettings.atStart.settings["metrics.seriesPerNameMax"] }),
     NodeState.layer,
+    Layer.succeed(TcpCarrier, serverSettings.atStart.settings["node.tcpCarrier"]),
     Layer.succeed(ServerSettings, serverSettings)
   )
 

@@ -84,24 +84,32 @@ export class AcceptGate {
   /** `enter`, `place` and `wait` for a socket that is costly to make: `open` is called only once it has both places. */
   admit<S extends ClientSocket>(remoteAddress: string, open: () => S): S | undefined {
     const address = clientAddress(remoteAddress)
-    const notEntered = this.admission.enter(this.nowMs())
-    const reason = notEntered ?? this.admission.place(address)
-    if (reason !== undefined) {
-      if (notEntered === undefined) this.admission.leave(address, false)
-      this.refusals.refused(reason, address, this.nowMs())
-      return undefined
-    }
+    if (!this.takePlaces(address)) return undefined
     let socket: S
     try {
       socket = open()
     } catch (error) {
-      this.admission.leave(address, true)
+      this.releasePlaces(address)
       throw error
     }
     const arrival = this.arrive(socket, address)
     arrival.placed = true
     this.wait(arrival)
     return socket
+  }
+
+  /** Takes a place of the listener and one of the address, or counts a refusal. */
+  takePlaces(address: string): boolean {
+    const notEntered = this.admission.enter(this.nowMs())
+    const reason = notEntered ?? this.admission.place(address)
+    if (reason === undefined) return true
+    if (notEntered === undefined) this.admission.leave(address, false)
+    this.refusals.refused(reason, address, this.nowMs())
+    return false
+  }
+
+  releasePlaces(address: string): void {
+    this.admission.leave(address, true)
   }
 
   private arrive(socket: ClientSocket, address: string): Arrival {

@@ -12,9 +12,12 @@ import type { ConnectionOptions } from "../ConnectionOptions.js"
 import { calledOverTls } from "../core/TlsTrouble.js"
 import type { TlsOptions } from "../TlsOptions.js"
 import { readCertificates } from "./Certificates.js"
+import { chosenHandles } from "./chosenHandles.js"
 import { ConnectionHome, scanIntervalMs } from "./ConnectionHome.js"
+import { carryHandle } from "./HandleCarrier.js"
 import { listenedTime } from "./listenedTime.js"
 import { carrySocket } from "./SocketCarrier.js"
+import type { TcpHandles } from "./TcpHandles.js"
 import { socketFlush } from "./TickFlush.js"
 
 export interface DialerOptions {
@@ -42,7 +45,8 @@ export class Dialer {
   private constructor(
     private readonly options: DialerOptions,
     private readonly meters: MetersService,
-    private readonly homes: Set<ConnectionHome>
+    private readonly homes: Set<ConnectionHome>,
+    private readonly handles: TcpHandles | undefined
   ) {}
 
   /** Its connections end with the scope. */
@@ -61,7 +65,10 @@ export class Dialer {
           ticker.stop()
           for (const home of homes) home.destroyAll()
         })
-    ).pipe(Effect.as(new Dialer(options, meters, homes)))
+    ).pipe(
+      Effect.zipRight(options.tls === undefined ? chosenHandles : Effect.succeed(undefined)),
+      Effect.map((handles) => new Dialer(options, meters, homes, handles))
+    )
   }
 
   /** Calls one of the two, once. Gives how to break it off while it is under way. */
@@ -122,12 +129,10 @@ export class Dialer {
       this.options.onHandlerFault
     )
     this.homes.add(home)
-    carrySocket(
-      home,
-      socket,
-      { remoteAddress: address.slice(0, address.lastIndexOf(":")), remotePort: port, localPort: 0 },
-      undefined
-    )
+    const { handles } = this
+    const peer = { remoteAddress: address.slice(0, address.lastIndexOf(":")), remotePort: port, localPort: 0 }
+    if (handles === undefined) carrySocket(home, socket, peer, undefined)
+    else carryHandle({ handles, home }, handles.detach(socket), peer)
     home.whenEmptyOrAfter(undefined, () => this.homes.delete(home))
   }
 }

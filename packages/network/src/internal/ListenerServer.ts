@@ -5,9 +5,12 @@
 import { Ticker } from "@effectmq/schemas/Ticks"
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net"
 import type { AnyTransportKind } from "../Connection.js"
+import { clientAddress } from "../core/ClientAddress.js"
 import type { AcceptGate, Arrival } from "./AcceptGate.js"
 import { type ConnectionHome, scanIntervalMs } from "./ConnectionHome.js"
+import { carryHandle } from "./HandleCarrier.js"
 import { listenedTime } from "./listenedTime.js"
+import type { TcpHandles } from "./TcpHandles.js"
 
 /** One gate on a socket's way to the protocol: goes on by calling the next one, or ends the socket. */
 export type Stage = (socket: Socket, arrival: Arrival) => void
@@ -38,7 +41,9 @@ export class ListenerServer {
     private readonly firstStage: Stage,
     nowMs: () => number,
     /** An error of accepting, for instance too many open files: the listener lives on. */
-    private readonly onAcceptError: (error: Error) => void
+    private readonly onAcceptError: (error: Error) => void,
+    /** Given if connections pass only the limits, and need no `net.Socket`. */
+    private readonly handles?: TcpHandles
   ) {
     // Peers that vanish are found by the system where their protocol has no keep alive of its own.
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: silenceMs }
@@ -56,6 +61,21 @@ export class ListenerServer {
     if (arrival !== undefined) this.firstStage(socket, arrival)
   }
 
+  private acceptHandles(handles: TcpHandles): void {
+    const { gate, home } = this
+    const site = { handles, home, onClosed: (address: string) => gate.releasePlaces(address) }
+    let localAddress: string | undefined
+    handles.accept(this.server, silenceMs / 1000, (handle) => {
+      const [remote, local] = handles.addressesOf(handle)
+      const remoteAddress = clientAddress(remote.address)
+      if (!gate.takePlaces(remoteAddress)) return handles.close(handle)
+      // Connections to the same local address share one string.
+      const address = local.address && clientAddress(local.address)
+      if (address !== localAddress) localAddress = address
+      carryHandle(site, handle, { remoteAddress, remotePort: remote.port ?? 0, localAddress, localPort: local.port ?? 0 })
+    })
+  }
+
   /** Calls back once, with an error or without. */
   begin(done: (error: NodeJS.ErrnoException | undefined) => void): void {
     const { server } = this
@@ -68,6 +88,7 @@ export class ListenerServer {
     server.listen(options, () => {
       server.off("error", failed)
       server.on("error", this.onAcceptError)
+      if (this.handles !== undefined) this.acceptHandles(this.handles)
       done(undefined)
     })
   }

@@ -8,6 +8,7 @@ import type { ListenError } from "@effectmq/network/ListenError"
 import type { AnyListenOptions, ListenOptions } from "@effectmq/network/ListenOptions"
 import * as Memory from "@effectmq/network/MemoryNetwork"
 import * as Network from "@effectmq/network/Network"
+import { TcpCarrier } from "@effectmq/network/TcpCarrier"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
@@ -100,13 +101,20 @@ const quicHarness = (): Harness => {
   return { ...harness, start: (options, acceptor) => harness.start(options, withoutFirstByte(acceptor)) }
 }
 
+const tcpHarness = socketHarness(
+  "tcp",
+  true,
+  (options) => ({ kind: "tcp", ...at, ...options }),
+  (port) => tcpClient(port)
+)
+
 export const harnesses: ReadonlyArray<Harness> = [
-  socketHarness(
-    "tcp",
-    true,
-    (options) => ({ kind: "tcp", ...at, ...options }),
-    (port) => tcpClient(port)
-  ),
+  tcpHarness,
+  {
+    ...tcpHarness,
+    name: "tcp on net.Socket",
+    layer: (limits) => Layer.merge(tcpHarness.layer(limits), Layer.succeed(TcpCarrier, "socket"))
+  },
   socketHarness(
     "tls",
     false,
