@@ -19,6 +19,8 @@ export const thresholds = {
   promptShards: 1024,
   /** A checkpoint that finds more short tails carries most of them in one file. */
   shortTails: 1024,
+  /** A tenant with more stored MQTT sessions serves clients before it has rebuilt them all. */
+  sessionsAtOnce: 10_000,
   /** A job pauses after this many items even if it has time left. The simulator needs it, because its clock stands still within a turn. */
   itemsPerStep: Number.POSITIVE_INFINITY
 }

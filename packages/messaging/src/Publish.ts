@@ -68,6 +68,8 @@ export class PendingPublish implements LogEntry {
   fed: ReadonlyArray<SharedGroup> | undefined = undefined
   /** The other shard groups that get it by way of the log. undefined outside a cluster. */
   destinations: Destinations | undefined = undefined
+  /** Its route was found while some durable subscribers had not been rebuilt. */
+  lacksReaders = false
   /** This runs before an error is reported to the publisher. It returns true if some destinations have stored the message. */
   onFailed: (() => boolean) | undefined = undefined
   /** Called when the last append is done, whatever the outcome. */
@@ -75,7 +77,7 @@ export class PendingPublish implements LogEntry {
 
   constructor(
     readonly message: Message,
-    readonly route: Route,
+    public route: Route,
     readonly matched: number,
     private acknowledger: Acknowledger | undefined,
     readonly token: number

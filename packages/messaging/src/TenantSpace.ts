@@ -315,7 +315,7 @@ export class TenantSpace implements StreamReaders {
     this.groups.restore(isBegun)
     this.delayed.start((message, acknowledger) => this.publishDue(message, acknowledger), originsInLog)
     this.streams.start(this)
-    countBacklog(this.routes, this.log, this.time)
+    if (!this.log.lacksReaders) countBacklog(this.routes, this.log, this.time)
   }
 
   /**
@@ -329,7 +329,7 @@ export class TenantSpace implements StreamReaders {
       this.peers?.save()
       this.streams.save()
       this.retained.sweep()
-      return this.log.trim
+      return this.log.lacksReaders ? Effect.void : this.log.trim
     })
   }
 
@@ -473,6 +473,7 @@ export class TenantSpace implements StreamReaders {
       publish.onSettled = this.snapshots.release.bind(this.snapshots, this.snapshots.hold(route.crowd))
     if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
+    publish.lacksReaders = this.log.lacksReaders
     publish.destinations = destinations
     if (message.retain) this.peers?.retained?.noteLive(message)
     if (logged) this.counters.logged++

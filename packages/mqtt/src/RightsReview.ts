@@ -14,7 +14,11 @@ import type { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlices } from "@effectmq/messaging/makeSlices"
 import type { Rights, RightsChange } from "@effectmq/security/Rights"
 import type { Session } from "./core/Session.js"
+import type { SessionOwner } from "./internal/SessionTable.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
+
+/** A dormant session is judged by its owner alone. */
+type Reviewed = SessionOwner & Partial<Pick<Session, "client" | "ended">>
 
 /** Names that are remembered until the next look, above which everybody is looked at. */
 const namesMax = 100_000
@@ -118,7 +122,7 @@ export class RightsReview {
       return
     }
     let passed = 0
-    for (const session of registry.values()) {
+    for (const session of registry.sessionsByClientId.owners()) {
       const isNamed = session.user !== undefined && (everyUser || users.has(session.user))
       if (everybody || isNamed || clientIds.has(session.clientId)) {
         yield* this.reviewSession(tenant, registry, session, isNamed)
@@ -127,7 +131,7 @@ export class RightsReview {
     }
   }
 
-  private *reviewSession(tenant: string, registry: SessionRegistry, session: Session, isNamed: boolean): Generator<void> {
+  private *reviewSession(tenant: string, registry: SessionRegistry, session: Reviewed, isNamed: boolean): Generator<void> {
     const { client, clientId, external, user } = session
     if (client !== undefined) {
       yield* client.reviewRights?.() ?? []

@@ -34,7 +34,7 @@ import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
 export type { OpenRequest, SessionSummary }
 
 export class SessionRegistry {
-  private readonly sessionsByClientId = new SessionTable<Session>()
+  readonly sessionsByClientId = new SessionTable<Session>()
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
   readonly active = sessionSet()
   private readonly timers = new TimerHeap()
@@ -79,7 +79,7 @@ export class SessionRegistry {
 
   /** Sessions that outlive their connections, whether there is one or not. */
   get persistentCount(): number {
-    return this.persistent
+    return this.persistent + (this.sessionsByClientId.dormant?.size ?? 0)
   }
 
   /** Messages that wait for any of the sessions. */
@@ -250,9 +250,9 @@ export class SessionRegistry {
     changeInSteps(this.context, step)
   }
 
-  /** Visits all sessions: some at once, and the others in later turns of the event loop. */
-  visitAll(visit: (session: Session) => void, done?: () => void): void {
-    this.context.slices.visit(this.values(), visit, done)
+  /** Visits all sessions, or only those that are not dormant: some at once, and the others in later turns of the event loop. */
+  visitAll(visit: (session: Session) => void, done?: () => void, isAwakeOnly = false): void {
+    this.context.slices.visit(isAwakeOnly ? this.sessionsByClientId.awake() : this.values(), visit, done)
   }
 
   /** Disconnects a client; answers whether there was one. */
@@ -329,9 +329,9 @@ export class SessionRegistry {
 
   /** Timers of restored sessions begin: called when all of them are there, so that their wills find their subscribers. */
   begin(): void {
-    this.begunAtMs = this.context.nowMs()
-    this.advance(this.begunAtMs)
-    if (this.size > 0) this.restore.visitWhenOver(this.context, this, (session, atMs) => this.beginExpiry(session, atMs))
+    this.advance((this.begunAtMs = this.context.nowMs()))
+    const hasSessions = this.size > 0 || this.sessionsByClientId.dormant !== undefined
+    if (hasSessions) this.restore.visitWhenOver(this.context, this.sessionsByClientId, this.beginExpiry.bind(this))
   }
 
   private beginExpiry(session: Session, atMs: number): void {

@@ -12,6 +12,7 @@ import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
+import { thresholds } from "@effectmq/schemas/Thresholds"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -20,10 +21,11 @@ import { Delivery, handOutGate, messageGate, notStored, retainedSource } from ".
 import type { Session } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
 import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "./core/SessionRecords.js"
+import { DormantSessions, mayStayDormant } from "./internal/DormantSessions.js"
 import type { RestoreParked } from "./internal/handover/CarriedSessions.js"
 import { makeSession, noLimits } from "./internal/makeSession.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
-import type { OpenedSessions } from "./SessionStore.js"
+import type { LoadedSession, OpenedSessions } from "./SessionStore.js"
 
 interface Wanted {
   readonly source: number
@@ -39,7 +41,9 @@ export const restoreSessions = (
   context: SessionContext<Session>,
   registry: SessionRegistry,
   opened: OpenedSessions,
-  restoreParked?: RestoreParked
+  restoreParked?: RestoreParked,
+  /** Whether most sessions may be left dormant, if there are many. */
+  mayDefer = false
 ): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     const { space } = context
@@ -48,12 +52,20 @@ export const restoreSessions = (
     const wanted: Array<Wanted> = []
     const finishers: Array<() => void> = []
     const unwritten: Array<() => void> = []
-    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => {
+    const rebuild = (clientId: string, loaded: LoadedSession): Session => {
       const progress = loaded.progress && store.withoutReleased(loaded.progress, space.log)
       const session = makeSession(context, clientId, loaded, progress)
       registry.restored(session)
       const places = (loaded.progress?.inflight ?? []).map((stored) => ({ stored, place: placeOf(stored, wanted) }))
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
+      return session
+    }
+    const defers = mayDefer && opened.sessionsByClientId.size > thresholds.sessionsAtOnce
+    if (defers) registry.sessionsByClientId.dormant = new DormantSessions(context, opened.sessionsByClientId, rebuild)
+    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => {
+      if (!defers) rebuild(clientId, loaded)
+      else if (mayStayDormant(loaded)) registry.passIncarnation(loaded.header?.incarnation ?? 0)
+      else registry.get(clientId)
     })
     yield* fetchAll(space, wanted)
     yield* visitInSteps(finishers, (finish) => finish())
@@ -86,7 +98,7 @@ export const restoreSessions = (
       }
     })
     yield* visitInSteps(space.delayed.ids(), (id) => fold(id.slice(delayedPrefix.length)))
-    yield* visitInSteps(registry.values(), (session) => session.inboundCount > 0 && session.inbound.settle())
+    yield* visitInSteps(registry.sessionsByClientId.awake(), (session) => session.inboundCount > 0 && session.inbound.settle())
     if (restoreParked !== undefined) yield* restoreParked(context, registry, willsByOrigin)
     space.restored(fired, (holder) => {
       const session = registry.get(holder.clientId)

@@ -207,6 +207,7 @@ export class TenantTable {
   close(): void {
     this.isClosed = true
     this.restore.stop()
+    for (const { registry } of this.tenantsByName.values()) registry.sessionsByClientId.dormant?.stop()
     this.allDisconnected.unsafeClose()
     runInSteps(this.disconnectAll())
   }
@@ -273,7 +274,8 @@ export class TenantTable {
           const savesAll = registry.persistentCount <= savedSessionsMax
           registry.visitAll(
             (session) => session.durable && (savesAll || session.droppedCount > 0) && store.progressMoved(session),
-            () => store.save(space.log, () => resume(Effect.void))
+            () => store.save(space.log, () => resume(Effect.void)),
+            true
           )
         }),
       { discard: true }
@@ -345,7 +347,7 @@ export class TenantTable {
       }
       const registry: SessionRegistry = new SessionRegistry(context, this.restore)
       space.nodeName = options.nodeName
-      space.clientOf = (clientId) => registry.get(clientId)
+      space.clientOf = (clientId) => registry.sessionsByClientId.ifAwake(clientId)
       if (space.peers !== undefined) {
         registry.onSession = (clientId, exists) => this.onSession?.(tenant, clientId, exists)
         space.peers.onFenced = (beforeMs, areWillsPublished) => registry.endMissed(beforeMs, areWillsPublished)
@@ -353,7 +355,9 @@ export class TenantTable {
       }
       space.log.hold(opened.store)
       space.log.recorder = opened.store
-      yield* restoreSessions(context, registry, opened, this.restoreParked)
+      // A quota of subscriptions needs their exact number.
+      const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined
+      yield* restoreSessions(context, registry, opened, this.restoreParked, mayDefer)
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {
@@ -384,7 +388,7 @@ export class TenantTable {
           slow.configure(now.slowSubscribers)
           tellEvents(now)
           if (sameData([before.clientRate, before.tenantRate], [now.clientRate, now.tenantRate])) return
-          registry.visitAll(({ client }) => client?.followRate())
+          registry.visitAll(({ client }) => client?.followRate(), undefined, true)
         }
       }
       tellEvents(options)

@@ -37,7 +37,7 @@ export const registerSpaceMeters = (
     ({ counters }) => counters.sharedDropped
   )
   counter("broadcast_dropped", "QoS 0 messages dropped at a full broadcast queue", ({ counters }) => counters.broadcastDropped)
-  gauge("subscriptions", "Current subscriptions", ({ routes }) => routes.subscriptionCount)
+  gauge("subscriptions", "Current subscriptions", ({ log, routes }) => (log.lacksReaders ? Number.NaN : routes.subscriptionCount))
   // Without owners, every group has all of them.
   const counts = ({ peers }: TenantSpace) => peers?.retained !== undefined || group.isFirst()
   gauge("retained_messages", "Retained messages that this node stores", (space) => (counts(space) ? space.retained.count : 0))

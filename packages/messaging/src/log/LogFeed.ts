@@ -109,7 +109,7 @@ export class LogFeed<M> implements ReplayRider {
   ) {
     this.positions = positions.slice()
     // Nobody knows what lies between.
-    this.missedEnds = this.positions.map((_, source) => log.dispatched(source))
+    this.missedEnds = this.positions.map((_, source) => log.routed(source))
   }
 
   get crowdMember(): Subscriber | undefined {
@@ -228,6 +228,8 @@ export class LogFeed<M> implements ReplayRider {
       // Nothing that came before was for the reader.
       if (!this.isBehind(source)) this.positions[source] = Math.max(offset, this.positions[source] as number)
       this.missedEnds[source] = offset + 1
+      // The count of the backlog has not begun, and will include this entry.
+      if (this.log.lacksReaders && !this.wasAttached) return
       if (!this.attached) this.dropOldest(entry)
       this.missedCount++
     } else if (offset >= (this.positions[source] as number) && !this.take(entry, match)) {

@@ -73,6 +73,8 @@ export class LogSource {
   private isGivingOut = false
   /** The crowds of the messages before this offset have got them. */
   private crowdsServedEnd = 0
+  /** One past the last message of the latest pass, which may still be running. */
+  private passEnd = 0
   private isTurnAwaited = false
   /** The messages that may still be given out before a turn is awaited. */
   private allowance = givenAtOnceMax
@@ -109,6 +111,10 @@ export class LogSource {
 
   get dispatched(): number {
     return this.foreign.size > 0 ? (this.foreign.peek() as ForeignEntry).offset : this.follower.position
+  }
+
+  get routed(): number {
+    return Math.max(this.dispatched, this.passEnd)
   }
 
   /**
@@ -171,6 +177,7 @@ export class LogSource {
     this.isGivingOut = true
     if (pass === undefined) return void this.time.after(roomCheckMs, () => this.resume())
     const end = (pass.items.at(-1) as LogEntry).offset + 1
+    this.passEnd = end
     pass.run(this.slices, () => {
       this.crowdsServedEnd = end
       this.resume()
@@ -193,6 +200,7 @@ export class LogSource {
       while (batch.givenCount < publishes.length) {
         const publish = publishes[batch.givenCount] as PendingPublish
         const offset = baseOffset + batch.givenCount
+        if (publish.lacksReaders && offset >= this.crowdsServedEnd) this.findReaders(publish, offset)
         const { crowd } = publish.route
         if (crowd !== undefined && crowd.loggedCount > 0 && offset >= this.crowdsServedEnd) return this.passFrom(offset, crowd)
         batch.givenCount++
@@ -205,6 +213,13 @@ export class LogSource {
       own.shift()
     }
     return undefined
+  }
+
+  /** Subscribers may have been rebuilt since the message was published. */
+  private findReaders(publish: PendingPublish, offset: number): void {
+    const { source } = this
+    const { crowd, logged } = this.reader.routeOf?.({ message: publish.message, source, offset }) ?? publish.route
+    publish.route = { ...publish.route, crowd, logged: logged.filter(({ since }) => offset >= (since[source] ?? 0)) }
   }
 
   private giveOutForeign(): CrowdPass<ForeignEntry> | undefined {
@@ -248,6 +263,7 @@ export class LogSource {
       if (!isCommitted || baseOffset + givenCount !== firstOffset + pass.items.length) break
       for (let index = givenCount; index < publishes.length; index++) {
         const publish = publishes[index] as PendingPublish
+        if (publish.lacksReaders && pass.items.length > 0) this.findReaders(publish, baseOffset + index)
         if (!pass.add(publish, publish.route.crowd)) return pass
         publish.source = this.source
         publish.offset = baseOffset + index
@@ -267,8 +283,9 @@ export class LogSource {
   }
 }
 
-const deliverIfLogged = (entry: LogEntry, match: Match): void => {
-  if (isLogged(match)) match.subscriber.deliverLogged(entry, match)
+const deliverIfLogged = (publish: PendingPublish, match: Match): void => {
+  if (publish.lacksReaders) deliverIfDue(publish, match)
+  else if (isLogged(match)) match.subscriber.deliverLogged(publish, match)
 }
 
 const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0

@@ -101,6 +101,8 @@ export class MessageLog {
   isReplaying = false
   /** What is given out is only to be counted. */
   isCounting = false
+  /** True while some durable subscribers have not been rebuilt: see `addStandIn`. */
+  lacksReaders = false
   /** By source, how far the count of the backlog has come, and where it ends. */
   readonly counts: Array<{ readonly reached: number; readonly until: number } | undefined> = []
 
@@ -160,7 +162,12 @@ export class MessageLog {
     return (this.sources[source] as LogSource).dispatched
   }
 
-  /** The same, less what its publisher was not told of: before it, whoever tagged a message knows that it is in the log. */
+  /** One past the newest message that a subscriber which is added now can get only by reading the log. */
+  routed(source: number): number {
+    return this.lacksReaders ? (this.sources[source] as LogSource).routed : this.dispatched(source)
+  }
+
+  /** Like `dispatched`, less what its publisher was not told of: before it, whoever tagged a message knows that it is in the log. */
   told(source: number): number {
     this.open = this.open.filter(({ waiting }) => waiting > 0)
     return this.open.reduce(

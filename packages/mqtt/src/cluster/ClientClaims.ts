@@ -162,7 +162,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       ownerOf: (key) => groupIdOf(groups.keeperOf(key)),
       *keys() {
         for (const [tenant, registry] of parts.registries())
-          for (const { clientId } of registry.values()) yield keyOf(tenant, clientId)
+          for (const { clientId } of registry.sessionsByClientId.owners()) yield keyOf(tenant, clientId)
       }
     })
     const hasDirectory = (groupId: number) => groups.isBeforeScaleOut?.(groupId) !== true

@@ -9,6 +9,7 @@
 import type { Session } from "../core/Session.js"
 import type { SessionContext } from "../core/SessionPorts.js"
 import { changeEach } from "./changeInSteps.js"
+import type { SessionTable } from "./SessionTable.js"
 
 export class RestorePeriod {
   /** The time at which the period ended. It is undefined until then. */
@@ -35,11 +36,12 @@ export class RestorePeriod {
 
   /**
    * Visits a tenant's sessions with the time at which the period ended, or at once and with the current time if it does not last.
+   * Dormant sessions have no wills, so they are rebuilt and visited last.
    * Tenants that have waited go one after another, because each walk begins with many steps and no pause.
    */
   visitWhenOver(
     context: SessionContext<Session>,
-    sessions: { values(): Iterator<Session> },
+    sessions: SessionTable<Session>,
     visit: (session: Session, atMs: number) => void
   ): void {
     const waits = this.fromUptimeMs !== undefined && this.untilMs === undefined
@@ -48,9 +50,13 @@ export class RestorePeriod {
       const nowMs = context.nowMs()
       visit(session, waits ? (this.untilMs ?? nowMs) : nowMs)
     }
-    if (!waits) return changeEach(context, sessions.values(), step)
-    const done = () => context.space.time.afterTick(() => this.walkNext())
-    this.waiting.push(() => changeEach(context, sessions.values(), step, done))
+    const walk = () =>
+      changeEach(context, sessions.awake(), step, () => {
+        if (waits) context.space.time.afterTick(() => this.walkNext())
+        sessions.wakeAll(() => changeEach(context, sessions.awake(), step))
+      })
+    if (waits) this.waiting.push(walk)
+    else walk()
   }
 
   private walkNext(): void {

@@ -13,7 +13,8 @@ const choices: Readonly<Record<keyof typeof thresholds, ReadonlyArray<number>>> 
   queuesEndedAtOnce: [1],
   promptShards: [1, 4],
   shortTails: [2, 8],
-  itemsPerStep: [2, 3, 7]
+  itemsPerStep: [2, 3, 7],
+  sessionsAtOnce: [0]
 }
 
 /** Returns a function that restores them. */

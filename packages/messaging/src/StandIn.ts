@@ -1,0 +1,37 @@
+/**
+ * Stands in for durable subscribers that a restart has not rebuilt yet, so that a space can serve without them.
+ *
+ * Invariants, until it is released
+ * - Every message of QoS 1 or 2 is appended to the log, except for topics that begin with `$`. Other shard groups forward all such messages.
+ * - The log finds the durable subscribers of such a message only when it gives the message out. A subscriber that is rebuilt later reads it from the log.
+ * - The log is not trimmed, and backlogs are not counted.
+ */
+import { countBacklog } from "./log/BacklogCount.js"
+import type { Subscriber } from "./Subscriber.js"
+import type { TenantSpace } from "./TenantSpace.js"
+
+const everything = "#"
+
+/** Must be called before `TenantSpace.restored`. The result releases the stand-in, once all subscribers have subscribed again. */
+export const addStandIn = (space: TenantSpace): (() => void) => {
+  const { log, routes, time } = space
+  const standIn: Subscriber = {
+    clientId: "(sessions that are being restored)",
+    durable: true,
+    online: false,
+    capacity: 0,
+    readsAgain: false,
+    deliver: () => {},
+    deliverLogged: () => {}
+  }
+  const options = { group: undefined, noLocal: false, retainAsPublished: false, subscriptionId: undefined, since: undefined }
+  space.subscribe(standIn, { ...options, filter: everything, qos: 2 })
+  log.lacksReaders = true
+  // The other groups must have all the real routes before they lose this one.
+  return () =>
+    space.whenRouted(() => {
+      space.unsubscribe(standIn, everything, undefined)
+      log.lacksReaders = false
+      countBacklog(routes, log, time)
+    })
+}
