@@ -4,20 +4,19 @@
  *
  * The bundle is a copy of what `tsc -b` made, no more: `bin/effectmq.js` runs the compiled files themselves where they are newer.
  */
+import { isAscii } from "node:buffer"
+import { createHash } from "node:crypto"
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { basename, dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { linkFolder } from "./dependencies.mjs"
-import { cutEntries, cutModules, lateModules, loadInSteps } from "./loadInSteps.mjs"
+import { lateModules } from "./lateModules.mjs"
 import { machineCode } from "./machineCode.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
-
-/** The large modules that a broker imports as it starts. The entry `testing` is not one of them, because `require` refuses top-level await. */
-const steppedEntries = ["services/cli/dist/main.js", "services/server/dist/Main.js"]
 
 /** What storage, `ws`, `msgpackr` and `pg` use only where it is there. */
 const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
@@ -111,7 +110,7 @@ export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [".ci/bundle.mjs", ".ci/loadInSteps.mjs", ...bundleInputs()]
+    const inputs = [".ci/bundle.mjs", ".ci/lateModules.mjs", ...bundleInputs()]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -156,6 +155,40 @@ export const commonOptions = () => ({
   define: { __dirname: "bundleFolder" }
 })
 
+/**
+ * The command is one script, because Node can keep the compiled code of a script, including that of the functions which have run.
+ * A module that is imported on demand still runs only then. `main.js` starts the script.
+ */
+const bundleCommand = async (build, options) => {
+  const outfile = join(folder, "command.cjs")
+  const script = await build({
+    ...options,
+    entryPoints: ["services/cli/dist/main.js"],
+    outfile,
+    splitting: false,
+    format: "cjs",
+    // The whole text stays in memory. Names are kept for stack traces.
+    minifyWhitespace: true,
+    lineLimit: 200,
+    supported: { "dynamic-import": false },
+    define: { ...options.define, "import.meta.url": "bundleUrl" },
+    banner: { js: '(function (require, bundleUrl, bundleFolder) { "use strict";' },
+    footer: { js: "})" }
+  })
+  const bytes = readFileSync(outfile)
+  if (!isAscii(bytes)) throw new Error(`${outfile} is read as ASCII: escape the other characters in regular expressions`)
+  const buildId = createHash("sha256").update(bytes).digest("hex").slice(0, 16)
+  const contents = `import { runScript } from "./services/cli/dist/internal/runScript.js"
+    runScript(new URL("./command.cjs", import.meta.url), "${buildId}")`
+  const main = await build({
+    ...options,
+    stdin: { contents, resolveDir: root },
+    outfile: join(folder, "main.js"),
+    splitting: false
+  })
+  return [script, main]
+}
+
 /** Brings the bundle up to date; throws where that fails, and leaves none then. */
 export const bundle = async () => {
   const startedAt = new Date()
@@ -164,31 +197,29 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
+  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals)
   const { metafile } = await build({
     ...options,
-    plugins: [...options.plugins, withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, cutModules, lateModules],
+    plugins: [...options.plugins, lateModules],
     entryPoints: [
-      { in: "services/cli/dist/main.js", out: "main" },
       { in: "services/server/dist/Broker.js", out: "broker" },
       { in: "services/server/dist/Testing.js", out: "testing" },
       { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
       { in: "packages/raft/dist/internal/store/pageCheckThread.js", out: "pageCheckThread" },
       { in: "packages/registry/dist/internal/inspectorThread.js", out: "inspectorThread" },
-      { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" },
-      ...cutEntries
+      { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" }
     ],
     logOverride: { "ignored-bare-import": "silent" },
     outdir: folder,
-    sourcemap: true,
     banner: { js: forCommonJs }
   })
   importedOnDemandOnlyModules(metafile)
   linkBinaries(metafile)
   const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
-  for (const name of readdirSync(folder)) if (!made.has(name) || name.startsWith("cut-")) rmSync(join(folder, name))
-  for (const entry of steppedEntries) loadInSteps(root, metafile, entry)
+  for (const name of readdirSync(folder)) if (!made.has(name)) rmSync(join(folder, name))
+  const command = await bundleCommand(build, options)
   const libraries = await Promise.all(libraryLoaders.map((loader) => bundleLibrariesOf(build, loader)))
-  const inputs = Object.keys(Object.assign({}, metafile.inputs, ...libraries.map((one) => one.metafile.inputs)))
+  const inputs = Object.keys(Object.assign({}, metafile.inputs, ...[...command, ...libraries].map((one) => one.metafile.inputs)))
   writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)

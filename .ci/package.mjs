@@ -26,7 +26,6 @@ const target = join(root, "dist")
 
 /** Unlike the command of a clone, this one needs no shell, because npm also links it on Windows. */
 const entry = `#!/usr/bin/env node
-import module from "node:module"
 import process from "node:process"
 
 if (Number(process.versions.node.split(".")[0]) < 20) {
@@ -34,8 +33,6 @@ if (Number(process.versions.node.split(".")[0]) < 20) {
   process.exit(1)
 }
 if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === "broker") {
-  // Node 22 and later keep compiled code between runs.
-  module.enableCompileCache?.()
   await import("./bundle/main.js")
 }
 `

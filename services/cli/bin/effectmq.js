@@ -8,7 +8,6 @@
  * The shell must be bash, because dash drops environment variables whose names contain `-` or `.`.
  */
 import { existsSync, readdirSync, statSync } from "node:fs"
-import module from "node:module"
 import process from "node:process"
 
 const from = (path) => new URL(path, import.meta.url)
@@ -47,7 +46,5 @@ if (!existsSync(from("../dist/main.js"))) {
 if (process.argv[2] === "--internal-heap-flag") {
   process.stdout.write((await import("../dist/internal/heapFlag.js")).startFlags(process.argv[3] ?? "").join(" "))
 } else if (process.argv[2] !== "start" || (await prepareBroker()) === "broker") {
-  // Node 22 and later keep compiled code between runs.
-  module.enableCompileCache?.()
   await import(bundleIsFresh() ? bundle.href : "../dist/main.js")
 }

@@ -21,46 +21,49 @@ import { line } from "./Output.js"
 import { unknownCommand, usageError } from "./UsageErrors.js"
 
 const given = process.argv.slice(2)
-// A broker needs none of the other commands, and starts sooner without them.
-const effectmq = rootCommand(given[0] === "start" ? ([start] as const) : (await import("./Effectmq.js")).commands)
-const tree = commandTree(effectmq)
-const found = findCommand(tree, given)
-const [commandName] = found.path
-// The parser itself would take `-h HOST` for a question.
-const words = commandName === "pub" || commandName === "sub" ? fromMosquittoOptions(given) : given
-const beforeOperands = words.includes("--") ? words.slice(0, words.indexOf("--")) : words
 
-/** A group of commands alone is a question too. */
-const helpWanted =
-  beforeOperands.some((word, at) => (word === "--help" || word === "-h") && !takesText(words[at - 1])) ||
-  (words.length === found.path.length && found.subcommands.length > 0)
+const run = async (): Promise<void> => {
+  // A broker needs none of the other commands, and starts sooner without them.
+  const effectmq = rootCommand(given[0] === "start" ? ([start] as const) : (await import("./Effectmq.js")).commands)
+  const tree = commandTree(effectmq)
+  const found = findCommand(tree, given)
+  const [commandName] = found.path
+  // The parser itself would take `-h HOST` for a question.
+  const words = commandName === "pub" || commandName === "sub" ? fromMosquittoOptions(given) : given
+  const beforeOperands = words.includes("--") ? words.slice(0, words.indexOf("--")) : words
 
-const completion = Effect.promise(() => import("./Completion.js"))
+  /** A group of commands alone is a question too. */
+  const helpWanted =
+    beforeOperands.some((word, at) => (word === "--help" || word === "-h") && !takesText(words[at - 1])) ||
+    (words.length === found.path.length && found.subcommands.length > 0)
 
-const command = Effect.gen(function* () {
-  if (words[0] === "__complete") {
-    const found = yield* (yield* completion).candidates(tree, words.slice(words[1] === "--" ? 2 : 1))
-    return found.length === 0 ? undefined : yield* line(found.join("\n"))
-  }
-  if (words[0] === "--completions") {
-    const script = (yield* completion).script(words[1] ?? "")
-    return yield* script === undefined ? Effect.fail(usage("--completions: expected bash, zsh or fish")) : line(script)
-  }
-  if (helpWanted) return yield* line(Help.page(found))
-  const unknown = unknownCommand(found, words)
-  if (unknown !== undefined) return yield* Effect.fail(usage(unknown))
-  const console = { ...(yield* Console.consoleWith(Effect.succeed)) }
-  console.error = (text: unknown) =>
-    Effect.sync(() => process.stderr.write(`effectmq: ${usageError(found, words, String(text))}\n`))
-  return yield* Console.withConsole(
-    Command.run(effectmq, { name: "effectmq", version })([...process.argv.slice(0, 2), ...words]),
-    console
-  )
-})
+  const completion = Effect.promise(() => import("./Completion.js"))
 
-const platform = Layer.mergeAll(NodeFileSystem.layer, NodePath.layer, NodeTerminal.layer)
+  const command = Effect.gen(function* () {
+    if (words[0] === "__complete") {
+      const found = yield* (yield* completion).candidates(tree, words.slice(words[1] === "--" ? 2 : 1))
+      return found.length === 0 ? undefined : yield* line(found.join("\n"))
+    }
+    if (words[0] === "--completions") {
+      const script = (yield* completion).script(words[1] ?? "")
+      return yield* script === undefined ? Effect.fail(usage("--completions: expected bash, zsh or fish")) : line(script)
+    }
+    if (helpWanted) return yield* line(Help.page(found))
+    const unknown = unknownCommand(found, words)
+    if (unknown !== undefined) return yield* Effect.fail(usage(unknown))
+    const console = { ...(yield* Console.consoleWith(Effect.succeed)) }
+    console.error = (text: unknown) =>
+      Effect.sync(() => process.stderr.write(`effectmq: ${usageError(found, words, String(text))}\n`))
+    return yield* Console.withConsole(
+      Command.run(effectmq, { name: "effectmq", version })([...process.argv.slice(0, 2), ...words]),
+      console
+    )
+  })
 
-// Loading the commands, building the platform's services and parsing the arguments would otherwise make one long turn of the event loop.
-const afterTimers = command.pipe(Effect.delay("1 millis"), Effect.provide(platform), Effect.delay("1 millis"))
+  const platform = Layer.mergeAll(NodeFileSystem.layer, NodePath.layer, NodeTerminal.layer)
 
-runProcess(afterTimers, { isBroker: commandName === "start" && !helpWanted })
+  runProcess(Effect.provide(command, platform), { isBroker: commandName === "start" && !helpWanted })
+}
+
+// The bundle is a script, which cannot await at its top level.
+void run()

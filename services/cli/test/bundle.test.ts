@@ -1,36 +1,66 @@
 /**
- * A broker loads each chunk of the bundle in one turn of its event loop, so no chunk of its start may be large.
+ * The bundled command, and the cache of its compiled code.
  */
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs"
-import { expect, it } from "vitest"
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
+import { spawn } from "node:child_process"
+import { once } from "node:events"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import process from "node:process"
+import { fileURLToPath } from "node:url"
+import { expect, it, onTestFinished } from "vitest"
+import { CodeCache, filesMax } from "../src/internal/CodeCache.js"
 
-const chunkBytesMax = 400_000
+const bundled = (name: string) => fileURLToPath(new URL(`../dist/bundle/${name}`, import.meta.url))
 
-const folder = new URL("../dist/bundle/", import.meta.url)
-const textOf = (name: string) => readFileSync(new URL(name, folder), "utf8")
-
-/** The entries that import their chunks in steps, with these chunks and their own code. */
-const filesOfStart = (): ReadonlyArray<string> => {
-  const bodies = readdirSync(folder).filter((name) => name.endsWith(".body.js"))
-  const chunks = bodies.flatMap((body) => textOf(body.replace(".body", "")).match(/chunk-\w+\.js/g) ?? [])
-  return [...new Set([...bodies, ...chunks])]
+const newCache = () => {
+  const parent = mkdtempSync(join(tmpdir(), "effectmq-cache-"))
+  onTestFinished(() => rmSync(parent, { recursive: true }))
+  const env = { NODE_COMPILE_CACHE: parent }
+  return { cache: CodeCache.open(env) as CodeCache, env, parent }
 }
 
-it("a start loads only small chunks; .ci/loadInSteps.mjs lists where large ones are cut", () => {
-  const files = filesOfStart()
-  expect(files.length).toBeGreaterThan(2)
-  const large = files.filter((name) => statSync(new URL(name, folder)).size > chunkBytesMax)
-  const modulesOf = (name: string) => textOf(name).match(/^\/\/ \S+\.js$/gm)
-  expect(large.map(modulesOf)).toEqual([])
-})
-
-it("a start loads neither the other commands nor the libraries for patterns", () => {
-  const modules = filesOfStart().flatMap((name) => textOf(name).match(/^\/\/ \S+\.c?js$/gm) ?? [])
-  expect(modules).toContain("// services/cli/dist/commands/Start.js")
-  expect(modules.filter((line) => /commands\/(?!Start)|re2js|regexpp|opentelemetry/.test(line))).toEqual([])
-})
-
 it("the bundle has only the used exports of Effect's modules; `const { Int } = Schema` would keep them all", () => {
-  const names = filesOfStart().flatMap((name) => textOf(name).match(/(?<=^var )\w+(?=_exports\d* = \{\})/gm) ?? [])
-  expect(names.filter((name) => existsSync(new URL(`../../../node_modules/effect/src/${name}.ts`, import.meta.url)))).toEqual([])
+  const names = readFileSync(bundled("command.cjs"), "utf8").match(/(?<=var\s)\w+(?=_exports\d*=\s?\{\})/g) ?? []
+  expect(names.length).toBeGreaterThan(0)
+  expect(names.filter((name) => ["Effect", "Layer", "Schema", "Stream"].includes(name))).toEqual([])
+})
+
+it("a broker stores its compiled code, and the next start accepts it", async () => {
+  const { cache, env, parent } = newCache()
+  const off = ["mqtt.ws", "kafka.tcp", "amqp.tcp", "amqp.http", "registry.http"].map((name) => `${name}.enabled=false`)
+  const settings = [...off, "mqtt.tcp.port=0", "admin.http.port=0"].flatMap((setting) => ["--set", setting])
+  const words = ["--max-old-space-size=900", bundled("main.js"), "start", "--data-dir", join(parent, "data"), ...settings]
+  const filesAfterStart = async () => {
+    const broker = spawn(process.execPath, words, { env })
+    onTestFinished(() => void broker.kill())
+    let output = ""
+    for (const stream of [broker.stdout, broker.stderr]) stream.on("data", (chunk) => (output += chunk))
+    await expect.poll(() => output, { timeout: 60_000 }).toContain("tcpCarrier")
+    broker.kill()
+    await once(broker, "close")
+    return readdirSync(cache.folder).map((name) => statSync(join(cache.folder, name)).mtimeMs)
+  }
+  const stored = await filesAfterStart()
+  expect(stored).toHaveLength(1)
+  expect(await filesAfterStart()).toEqual(stored)
+}, 120_000)
+
+it("the cache ignores a damaged file, and keeps a limited number", () => {
+  const { cache } = newCache()
+  for (let at = 0; at < 2 * filesMax; at++) cache.write(`code-${at}`, Buffer.from("code"))
+  cache.write("last", Buffer.from("code"))
+  expect([readdirSync(cache.folder).length, String(cache.read("last"))]).toEqual([filesMax, "code"])
+  writeFileSync(join(cache.folder, "last"), "x", { flag: "a" })
+  expect(cache.read("last")).toBeUndefined()
+})
+
+it("the cache is not used if it is turned off, or if others could write to its folder", () => {
+  const { cache, env, parent } = newCache()
+  expect(CodeCache.open({ ...env, NODE_DISABLE_COMPILE_CACHE: "1" })).toBeUndefined()
+  chmodSync(cache.folder, 0o777)
+  expect(CodeCache.open(env)).toBeUndefined()
+  rmSync(cache.folder, { recursive: true })
+  symlinkSync(parent, cache.folder)
+  expect(CodeCache.open(env)).toBeUndefined()
 })

@@ -3,6 +3,7 @@
  */
 import process from "node:process"
 import * as Log from "@effectmq/metrics/Log"
+import * as TcpCarrier from "@effectmq/network/TcpCarrier"
 import { openFilesMax } from "@effectmq/storage/OpenFiles"
 import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
@@ -19,9 +20,10 @@ import { StartError, startErrorOf } from "./StartError.js"
 import { onHangup, type ReadAgain, reload } from "./Reload.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
 import { providerProblems } from "./IdentityProviders.js"
+import { becomesIdle } from "./internal/warmUp/becomesIdle.js"
 import * as Server from "./Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
-import { tuneV8 } from "./V8Tuning.js"
+import { offerCompiledCode, tuneV8 } from "./V8Tuning.js"
 
 const print = (lines: ReadonlyArray<string>) =>
   Effect.sync(() => {
@@ -69,10 +71,13 @@ export const run = (
         reloadIn
       )
     )
-    if (settings["node.warmUp"]) {
+    const warmUpWhenIdle = Effect.gen(function* () {
+      const state = Context.get(yield* started, NodeState)
+      if (!(yield* becomesIdle) || state.phase !== "serving") return
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
       yield* warmUp(settings, protocols, reservedPorts)
-    }
+    })
+    if (settings["node.warmUp"]) yield* Effect.forkScoped(warmUpWhenIdle)
     const serveUntilRestart = (beganAtMs: number) =>
       Effect.gen(function* () {
         const context = yield* Effect.mapError(Layer.build(Server.layer(serverSettings, replaced, protocols)), startErrorOf)
@@ -88,11 +93,19 @@ export const run = (
         yield* Deferred.succeed(started, context)
         const sqlite = yield* SqliteDriver.available
         const sqliteLibrary = yield* SqliteDriver.library
+        const tcpCarrier = yield* Effect.provide(TcpCarrier.inUse, context)
+        if (beganAtMs === 0) yield* offerCompiledCode
         state.startMs = Math.round(performance.now() - beganAtMs)
         state.phase = "serving"
         if (!isQuiet && beganAtMs === 0) yield* print(bannerLines(settings, state, protocols))
         yield* Effect.logInfo("serving").pipe(
-          Effect.annotateLogs({ startMs: state.startMs, authentication: state.authentication(), sqlite, sqliteLibrary })
+          Effect.annotateLogs({
+            startMs: state.startMs,
+            authentication: state.authentication(),
+            sqlite,
+            sqliteLibrary,
+            tcpCarrier
+          })
         )
         const warning = roomWarning(serverSettings.live.current, openFilesMax())
         if (warning !== undefined) yield* Effect.logWarning(warning)

@@ -1,6 +1,7 @@
 /**
  * Flags of V8 for a process that is a broker and nothing else. A flag that Node was started with keeps its effect on the main thread.
  */
+import { channel } from "node:diagnostics_channel"
 import { availableParallelism } from "node:os"
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
@@ -15,9 +16,31 @@ const quietGrowingPercent = 50
 
 const isGiven = (name: string): boolean => process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))
 
-const setFlag = (name: string, value: number): void => {
-  if (!isGiven(name)) setFlagsFromString(`${name}=${value}`)
+/** The flags that this module has set, by the flags that restore the values of the start. */
+const tunedByOriginal = new Map<string, string>()
+
+const change = (original: string, tuned: string): void => {
+  tunedByOriginal.set(original, tuned)
+  setFlagsFromString(tuned)
 }
+
+const setFlag = (name: string, value: number, defaultValue: number): void => {
+  if (!isGiven(name)) change(`${name}=${defaultValue}`, `${name}=${value}`)
+}
+
+const unsetFlag = (name: string): void => {
+  const words = [...(process.env["NODE_OPTIONS"] ?? "").split(" "), ...process.execArgv].reverse()
+  change(words.find((word) => word.replaceAll("_", "-").startsWith(`${name}=`)) ?? `${name}=0`, `${name}=0`)
+}
+
+/** Lets the command store the code that the start has compiled. V8 accepts such code only under the flags that it was stored with. */
+export const offerCompiledCode: Effect.Effect<void> = Effect.sync(() => {
+  const compiled = channel("effectmq:compiled")
+  if (!compiled.hasSubscribers) return
+  for (const original of tunedByOriginal.keys()) setFlagsFromString(original)
+  compiled.publish(undefined)
+  for (const tuned of tunedByOriginal.values()) setFlagsFromString(tuned)
+})
 
 /** By how much the heap may grow before the next full collection: by `roomBytes`, but at least twofold and at most fourfold. */
 const heapGrowingPercent = (usedBytes: number): number =>
@@ -40,18 +63,18 @@ const leaveRoomForBuffers = Effect.gen(function* () {
     // The average covers about five seconds, so one second of full load makes a quiet process busy.
     busyShare += ((usedMs - beforeMs) / 1000 - busyShare) / 5
     const wanted = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(getHeapStatistics().used_heap_size)
-    if (wanted !== percent) setFlag("--heap-growing-percent", wanted)
+    if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
     percent = wanted
   }
 })
 
 export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
   // The main heap keeps the sizes that it was created with. If the flags stayed set, they would override the `resourceLimits` of worker threads.
-  setFlagsFromString("--max-old-space-size=0")
-  setFlagsFromString("--min-semi-space-size=0")
+  unsetFlag("--max-old-space-size")
+  unsetFlag("--min-semi-space-size")
   // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
-  setFlag("--max-inlined-bytecode-size-cumulative", 2000)
+  setFlag("--max-inlined-bytecode-size-cumulative", 2000, 920)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
-  if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) setFlagsFromString("--no-parallel-scavenge")
+  if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
   yield* Effect.forkScoped(leaveRoomForBuffers)
 })
