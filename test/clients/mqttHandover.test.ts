@@ -74,7 +74,11 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await steady.add(`ws://127.0.0.1:${wsPort}/mqtt`, urlOf(3))
       await steady.add(`mqtts://127.0.0.1:${tlsPort}`, urlOf(2), { rejectUnauthorized: false })
 
-      const replayer = await connectAsync(urlOf(1), { reconnectPeriod: 0, protocolVersion: 5, properties: { receiveMaximum: 2 } })
+      const replayer = await connectAsync(urlOf(1), {
+        reconnectPeriod: 0,
+        protocolVersion: 5,
+        properties: { receiveMaximum: 50 }
+      })
       onTestFinished(() => replayer.endAsync(true))
       const replayed: Array<string> = []
       replayer.on("message", (name, payload) => replayed.push(`${name} ${payload}`))
@@ -118,7 +122,10 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       expect(steady.problems.slice(0, 10)).toEqual([])
       await expect.poll(() => read).toBe(written)
       const total = steady.sentCount * steady.clients.length
-      await until(() => replayed.length >= total || !replayer.connected, "the replayed messages")
+      await until(
+        () => replayed.length >= total || !replayer.connected,
+        () => `${total} replayed messages, not ${replayed.length}`
+      )
       expect([replayed.length, new Set(replayed).size]).toEqual([total, total])
       const admin = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING }).admin()
       onTestFinished(() => admin.disconnect())

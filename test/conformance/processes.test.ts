@@ -36,7 +36,7 @@ describe("several processes", () => {
   }
 
   beforeAll(async () => {
-    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "warn", "node.warmUp": true }
+    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "debug", "node.warmUp": true }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
     // The first process may listen a moment before the others, and get all clients. A backup needs them all.
@@ -64,9 +64,10 @@ describe("several processes", () => {
     expect(/^effectmq_mqtt_sessions(\{[^}]*\})? (\d+)$/m.exec(await ask("/metrics"))?.[2]).toBe("6")
   })
 
-  it("each warm up with a temporary broker of their own", () => {
+  it("each warm up with a temporary broker of their own", async () => {
+    await until(() => broker.output.match(/warmed up|too busy to warm up/g)?.length === 3, "three warm-ups", 50_000)
     expect(broker.output).not.toContain("could not be warmed up")
-  })
+  }, 60_000)
 
   it("are each a Kafka broker that leads partitions", async () => {
     const { listeners } = JSON.parse(await ask("/api/v1/status")) as {

@@ -123,7 +123,7 @@ describe("calls", () => {
       "packages/admin/src/internal/backup/prepareEngines.ts": "Keyring",
       "packages/amqp/src/internal/BrokerExchanges.ts": "BrokerPublisher",
       // Shared code that also runs without a broker around it.
-      "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter",
+      "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
       "packages/amqp/src/internal/admin/transientNames.ts": "ClusterLook",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",

@@ -56,6 +56,7 @@ import { serveView } from "./internal/serveView.js"
 import { acceptTokens, enforceBans } from "./internal/principalCallers.js"
 import * as LoginsResource from "./LoginsResource.js"
 import * as OpenApi from "./OpenApi.js"
+import { markedWhileRestoring } from "./internal/markedWhileRestoring.js"
 import * as OtherNodes from "./OtherNodes.js"
 import * as RecordsResource from "./RecordsResource.js"
 import * as RetainedResource from "./RetainedResource.js"
@@ -167,7 +168,7 @@ const confirmed = <E, R>(app: HttpApp.Default<E, R>) =>
     if (isWatching || (ownWords.some((path) => request.url.startsWith(path)) && !copiesMetadata(request.url))) return yield* app
     const metadata = yield* Metadata
     const synced = yield* Effect.either(metadata.sync)
-    if (Either.isRight(synced)) return yield* app
+    if (Either.isRight(synced)) return yield* markedWhileRestoring(request.url, app)
     if (request.method !== "GET") return yield* Effect.fail(ofMetadata(synced.left))
     return HttpServerResponse.setHeader(yield* app, staleHeader, synced.left.message)
   })

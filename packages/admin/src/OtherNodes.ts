@@ -12,7 +12,7 @@
  * | what has a home, such as a virtual host | the node that has it |
  * | a protocol's resource, records and routing, on a node without protocols | a broker, which goes by this table |
  *
- * Who asks was found where the request came in, and goes along. A node that does not answer is left out of a list: see `untilComplete`.
+ * The node that receives a request authenticates its caller, and passes the identity on. A node that does not answer is left out of a list: see `untilComplete`.
  */
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
@@ -49,7 +49,7 @@ import { takesNoParts } from "./internal/longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./internal/nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "./ListOrder.js"
 import * as Portion from "./internal/Portion.js"
-import { loadingReason, untilComplete } from "./internal/untilComplete.js"
+import { loadingReason, restoringReason, untilComplete } from "./internal/untilComplete.js"
 import type { Resources } from "./Protocol.js"
 import type { Routes } from "./Routes.js"
 
@@ -164,7 +164,8 @@ export const make = (
         const lacksGroup = () => isOfGroups && meters !== undefined && isLoading(meters)
         const lackedGroup = lacksGroup()
         const answer = yield* answerOf(app, asked)
-        return lackedGroup || lacksGroup() ? { ...answer, stale: answer.stale ?? loadingReason } : answer
+        const isConfirmed = (answer.stale ?? restoringReason) === restoringReason
+        return isConfirmed && (lackedGroup || lacksGroup()) ? { ...answer, stale: loadingReason } : answer
       })
     // Until the routing below exists.
     let ofCluster = app
@@ -219,9 +220,11 @@ export const make = (
         const answers = yield* Effect.forEach(targets, (target) => ask(target, asked), { concurrency: "unbounded" })
         const value = [own, ...answers.flatMap((answer) => (answer?.status === 200 ? [answer] : []))]
         const ownsGroup = (nodeId: number) => groupsOf(metadata.image()).some(({ owner }) => owner === nodeId)
-        const silent = targets.find(({ nodeId }, at) => answers[at] === undefined && ownsGroup(nodeId))
-        const gap = silent ? `node ${silent.nodeId} does not answer` : value.find(({ stale }) => stale === loadingReason)?.stale
-        const lacksMajority = own.stale !== undefined && own.stale !== loadingReason
+        const silent = targets.find(({ nodeId }, at) => answers[at]?.status !== 200 && ownsGroup(nodeId))
+        const gap = silent
+          ? `node ${silent.nodeId} does not answer`
+          : [loadingReason, restoringReason].find((reason) => value.some(({ stale }) => stale === reason))
+        const lacksMajority = own.stale !== undefined && ![loadingReason, restoringReason].includes(own.stale)
         return { value, gap: list.isOfGroups === true ? gap : undefined, isFinal: own.status !== 200 || lacksMajority }
       })
 

@@ -6,6 +6,7 @@ import type { Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { topicNameError } from "@effectmq/messaging/core/TopicFilter"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { standInClientId } from "@effectmq/messaging/StandIn"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpRouting, RouteTrial, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
@@ -46,7 +47,8 @@ const listSubscribers = Effect.gen(function* () {
   const spaces = (yield* Messaging).spaces().filter((space) => space.tenant === tenantId)
   const parts: Array<Subscribers> = []
   for (const space of spaces) {
-    const { crowd, direct, groups } = space.routes.routeWithCrowd(topic)
+    const { crowd, direct: matches, groups } = space.routes.routeWithCrowd(topic)
+    const direct = matches.filter(({ subscriber }) => subscriber.clientId !== standInClientId)
     const listed = direct.slice(0, subscribersListedMax)
     let clientCount = direct.length
     yield* visitInSteps(crowd?.matches() ?? [], (match) => {

@@ -18,6 +18,7 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./exchanges/Definitions.js"
+import { deletedHostTest } from "./internal/deletedHostTest.js"
 import { MemoryBudget } from "./queue/MemoryBudget.js"
 import { MessageQueue } from "./queue/MessageQueue.js"
 import { NodeQueues } from "./queue/NodeQueues.js"
@@ -108,6 +109,7 @@ const ofGroup = (
       durability: options.durability,
       run,
       streams,
+      wasDeleted: streams && deletedHostTest(streams.metadata.image()),
       time,
       pressure
     })

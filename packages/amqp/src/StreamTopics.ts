@@ -99,7 +99,7 @@ export class StreamTopics {
   private readonly watches = new Set<() => void>()
 
   constructor(
-    private readonly metadata: MetadataService,
+    readonly metadata: MetadataService,
     private readonly controller: ControllerService,
     private readonly engines: ShardEnginesService,
     private readonly run: (effect: Effect.Effect<void>) => void,

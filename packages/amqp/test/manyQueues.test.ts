@@ -1,6 +1,9 @@
 /**
  * A start with so many stored queues that they are opened on demand.
  */
+import { apply } from "@effectmq/metadata/core/apply"
+import { emptyImage } from "@effectmq/metadata/core/Image"
+import { deletedHosts, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
 import { purgeQueue } from "@effectmq/queues/Queue"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { plainOptions, run, start } from "@effectmq/testing/EngineHarness"
@@ -8,6 +11,7 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
+import { deletedHostTest } from "../src/internal/deletedHostTest.js"
 import { NodeQueues } from "../src/queue/NodeQueues.js"
 import type { Queue } from "../src/queue/Queue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
@@ -100,4 +104,32 @@ it("the background slows down while the queues that it has opened wait for their
     time.advance(1)
     return openCount() === count
   })
+})
+
+it("a start frees the shards of a deleted virtual host, but not those that the metadata merely lack", async () => {
+  const { close, engine } = await start(MemoryEngine.layer())
+  onTestFinished(close)
+  const world = new QueueWorld()
+  const before = await run(NodeQueues.open({ engine, run: fork }))
+  for (const tenant of ["deleted", "newer", "unknown"])
+    (await run(before.open(tenant, declarations[0], world))).publish(messageOf(1), world, 1)
+  await vi.waitUntil(() => world.accepted.length === 3)
+  await run(before.close)
+
+  const value = JSON.stringify([
+    [hostDigestOf("deleted"), Date.now() + 60_000],
+    [hostDigestOf("newer"), Date.now() - 600_000]
+  ])
+  const image = apply(emptyImage, {
+    _tag: "DefinitionPut",
+    tenant: "default",
+    kind: deletedHosts.kind,
+    name: deletedHostsName,
+    revision: 1,
+    value
+  })
+  await run(NodeQueues.open({ engine, run: fork, wasDeleted: deletedHostTest(image) }))
+  const tenants = async () =>
+    (await run(engine.list)).flatMap(({ tenant, topic }) => (topic.startsWith("__amqp.") ? [tenant] : [])).sort()
+  await expect.poll(tenants).toEqual(["newer", "unknown"])
 })

@@ -6,6 +6,7 @@ import { type StorageError, withUnknownOutcome } from "@effectmq/storage/Storage
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Destinations } from "./core/Destinations.js"
 import type { Route } from "./core/RouteTable.js"
+import type { PartialRoute } from "./internal/PartialRoute.js"
 import type { Message } from "./Message.js"
 import type { SharedGroup } from "./shared/SharedGroup.js"
 import type { LogEntry } from "./Subscriber.js"
@@ -68,8 +69,8 @@ export class PendingPublish implements LogEntry {
   fed: ReadonlyArray<SharedGroup> | undefined = undefined
   /** The other shard groups that get it by way of the log. undefined outside a cluster. */
   destinations: Destinations | undefined = undefined
-  /** Its route was found while some durable subscribers had not been rebuilt. */
-  lacksReaders = false
+  /** The route at the time of publishing. It is set only if some durable subscribers had not been rebuilt then. */
+  partialRoute: PartialRoute | undefined = undefined
   /** This runs before an error is reported to the publisher. It returns true if some destinations have stored the message. */
   onFailed: (() => boolean) | undefined = undefined
   /** Called when the last append is done, whatever the outcome. */

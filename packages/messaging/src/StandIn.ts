@@ -12,11 +12,14 @@ import type { TenantSpace } from "./TenantSpace.js"
 
 const everything = "#"
 
+/** No MQTT client can have this id [MQTT-1.5.4-2]. */
+export const standInClientId = "\0"
+
 /** Must be called before `TenantSpace.restored`. The result releases the stand-in, once all subscribers have subscribed again. */
 export const addStandIn = (space: TenantSpace): (() => void) => {
   const { log, routes, time } = space
   const standIn: Subscriber = {
-    clientId: "(sessions that are being restored)",
+    clientId: standInClientId,
     durable: true,
     online: false,
     capacity: 0,

@@ -24,6 +24,7 @@ import { CrowdSnapshots } from "./internal/CrowdSnapshots.js"
 import { LiveDeliveries, type Publication } from "./internal/LiveDeliveries.js"
 import { readersOf } from "./internal/logReaders.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
+import { PartialRoute } from "./internal/PartialRoute.js"
 import { PublishWrites } from "./internal/PublishWrites.js"
 import { type FeedLimits, type FeedQueues, type FeedReader, LogFeed } from "./log/LogFeed.js"
 import type { MessageLog } from "./log/MessageLog.js"
@@ -473,7 +474,7 @@ export class TenantSpace implements StreamReaders {
       publish.onSettled = this.snapshots.release.bind(this.snapshots, this.snapshots.hold(route.crowd))
     if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
-    publish.lacksReaders = this.log.lacksReaders
+    if (this.log.lacksReaders) publish.partialRoute = new PartialRoute(route)
     publish.destinations = destinations
     if (message.retain) this.peers?.retained?.noteLive(message)
     if (logged) this.counters.logged++

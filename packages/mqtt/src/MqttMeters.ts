@@ -114,7 +114,7 @@ export const figuresOf = (
     clientsConnected: registry.connectedCount,
     sessions: registry.size,
     sessionsExpired: registry.sessionsExpired,
-    subscriptions: space.routes.subscriptionCount,
+    ...(!space.log.lacksReaders && { subscriptions: space.routes.subscriptionCount }),
     retainedMessages: space.retained.count,
     delayedMessages: space.delayed.count,
     inflightMessages: dropped.totals.inflight,

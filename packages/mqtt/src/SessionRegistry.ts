@@ -82,9 +82,9 @@ export class SessionRegistry {
     return this.persistent + (this.sessionsByClientId.dormant?.size ?? 0)
   }
 
-  /** Messages that wait for any of the sessions. */
+  /** Messages that wait for any of the sessions. NaN while some sessions are dormant. */
   get queuedCount(): number {
-    return this.context.counters.totals.queued
+    return this.context.space.log.lacksReaders ? Number.NaN : this.context.counters.totals.queued
   }
 
   get(clientId: string): Session | undefined {

@@ -100,3 +100,16 @@ it("counts each waiting message once, and then logs only the messages that have 
   publisher.publish("unwanted", "x", { qos: 1, messageId: 2 })
   expect([space.log.dispatched(0), space.routes.subscriptionCount]).toEqual([2, 2])
 })
+
+it.each([
+  [0, 1],
+  [1, 0]
+] as const)("a subscription that changes from QoS %i to %i before the commit gets the message once", async (before, qos) => {
+  const world = await restarted(["news"])
+  const [reader, publisher] = [world.connect("reader", persistent), world.connect("publisher")]
+  reader.subscribe("news", { qos: before })
+  sendNew(publisher)
+  reader.send({ cmd: "subscribe", messageId: 2, subscriptions: [{ topic: "news", qos }] })
+  world.settle()
+  expect(payloads(reader)).toEqual(["new"])
+})

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import type { Session } from "../src/core/Session.js"
 import type { SessionContext } from "../src/core/SessionPorts.js"
 import { RestorePeriod } from "../src/internal/RestorePeriod.js"
+import { SessionTable } from "../src/internal/SessionTable.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = (seconds: number) => ({ clean: false, properties: { sessionExpiryInterval: seconds } })
@@ -82,7 +83,9 @@ it("the sessions of different tenants are visited in different turns, with the t
   restore.begin()
   for (let tenant = 0; tenant < 3; tenant++) {
     const context = { journal: {}, nowMs: () => 200, slices: makeSlices(time), space: { time } }
-    restore.visitWhenOver(context as unknown as SessionContext<Session>, [{} as Session], (_, atMs) => visits.push(atMs))
+    const sessions = new SessionTable<Session>()
+    sessions.add({ clientId: "a" } as Session)
+    restore.visitWhenOver(context as unknown as SessionContext<Session>, sessions, (_, atMs) => visits.push(atMs))
   }
   restore.end(100)
   for (const expected of [[100], [100, 100], [100, 100, 100]]) {

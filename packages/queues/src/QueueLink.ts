@@ -32,7 +32,7 @@ export interface LinkedQueue {
   readonly isAttached?: boolean
   /** Its turn in the backlog has come. */
   takeTurn?(): void
-  /** It has been out of reach for longer than `patienceMs`. */
+  /** It has been out of reach for longer than `patienceMs`, or than `movePatienceMs` in a move. */
   readonly isOverdue?: boolean
   /** Called now and then while it is among `wanting`. */
   review(nowMs: number, waitMsMax?: number): void

@@ -2,7 +2,7 @@
  * A queue of another shard group.
  *
  * Invariants
- * - What it is asked reaches the queue in that order. While the queue is out of reach it waits here, and is refused after `patienceMs`.
+ * - Requests reach the queue in their order. While the queue is out of reach they wait here, and are refused when the link loses patience.
  * - A publish that is in flight when the link ends is sent again before any later one. Its source id makes the queue store it once.
  * - `counts` are those of the last answer, so they are exact in the callback of `whenCurrent`.
  */

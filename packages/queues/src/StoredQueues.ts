@@ -32,7 +32,8 @@ import {
   keptPrefix,
   mayBelongTo,
   passingPrefix,
-  queueOf
+  queueOf,
+  type WasDeleted
 } from "./internal/FoundShards.js"
 import { copyMessages, takeStock } from "./internal/LaneRecovery.js"
 import { QueueShards, type QueueShardsPorts, unsettledCount } from "./internal/QueueShards.js"
@@ -53,6 +54,8 @@ export interface StoredQueuesOptions {
   readonly pressure: WritePressure
   /** Set for a shard group that can move. Transient queues and messages that an earlier owner has stored are then kept. */
   readonly keepsTransient?: boolean | undefined
+  /** The shards of such queues are removed at the start. */
+  readonly wasDeleted?: WasDeleted | undefined
 }
 
 /** Options that follow a setting: a shard looks at its durability with each append. */
@@ -119,7 +122,7 @@ export class StoredQueues {
       const journal = yield* Effect.orDie(SettledJournal.open(shard, barrier, turns.time as Time, run))
       const sources = yield* SourceTable.open({ engine, of: "queues", time: turns.time, run })
       const stored = new StoredQueues(options, journal, sources)
-      yield* stored.found.find(options.engines ?? [], options.keepsTransient)
+      yield* stored.found.find(options.engines ?? [], options.keepsTransient, options.wasDeleted)
       for (const { name } of sources.destinations()) if (name.includes(`/${passingPrefix}`)) stored.unopenedSources.add(name)
       if (options.keepsTransient === true) turns.time.after(unopenedTransientMsMax, () => stored.removeUnopenedTransient())
       else stored.removeUnopenedTransient()

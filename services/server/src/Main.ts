@@ -73,7 +73,8 @@ export const run = (
     )
     const warmUpWhenIdle = Effect.gen(function* () {
       const state = Context.get(yield* started, NodeState)
-      if (!(yield* becomesIdle) || state.phase !== "serving") return
+      if (!(yield* becomesIdle)) return yield* Effect.logDebug("the node is too busy to warm up")
+      if (state.phase !== "serving") return
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
       yield* warmUp(settings, protocols, reservedPorts)
     })

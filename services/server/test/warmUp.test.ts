@@ -1,9 +1,10 @@
 /** The warm-up sends its messages for the protocols that the node serves, and for no others. */
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { processClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { resolveGiven } from "../src/internal/protocolPresets.js"
 import { warmUp } from "../src/internal/warmUp/warmUp.js"
 
@@ -19,8 +20,11 @@ const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>
   return lines
 }
 
-it("sends its messages, and logs nothing of the temporary broker", async () => {
+it("sends its messages, logs nothing of the temporary broker, and leaves the node's clock alone", async () => {
+  const followHost = vi.spyOn(processClock.current(), "followHost")
+  onTestFinished(() => followHost.mockRestore())
   expect(await linesOf({})).toEqual([["the message paths are warmed up", { mqtt: 90, kafka: 90, amqp: 90 }]])
+  expect(followHost).not.toHaveBeenCalled()
 })
 
 it("leaves out the protocols that the node does not serve", async () => {

@@ -11,7 +11,7 @@ import { install } from "../../peers/installs.mjs"
 import { cases as amqpCases } from "../amqp/cases.mjs"
 import { cases as mqttCases } from "../cases.mjs"
 import { folderUntilExit } from "../kafka/brokers.mjs"
-import { largeBatches, produce } from "../kafka/cases.mjs"
+import { largeBatches, produce, syncsEveryBatch } from "../kafka/cases.mjs"
 import { startDriver } from "../kafka/driver.mjs"
 import { cpuSeconds, peakResidentBytes, start, writtenBytes } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
@@ -52,7 +52,8 @@ const java = (...words) => {
 }
 
 const serversOf = (nodes) => nodes.map(({ kafka }) => `127.0.0.1:${kafka}`).join(",")
-const createTopic = (nodes, topic, partitions) => java("create", serversOf(nodes), topic, partitions, 3, "min.insync.replicas", 2)
+const createTopic = (nodes, topic, partitions, configs = []) =>
+  java("create", serversOf(nodes), topic, partitions, 3, "min.insync.replicas", 2, ...configs)
 
 /** About what three nodes on one core store. */
 const recordsPerSecond = 40_000
@@ -73,8 +74,8 @@ const produceRuns = async (nodes, records, properties, runs) => {
   return results.slice(1)
 }
 
-const kafkaRate = (runs, timing) => async (nodes) => {
-  await createTopic(nodes, "bench", 1)
+const kafkaRate = (runs, timing, configs) => async (nodes) => {
+  await createTopic(nodes, "bench", 1, configs)
   return produceRuns(nodes, Math.ceil((recordsPerSecond * timing.durationMs) / 1000), largeBatches, runs)
 }
 
@@ -117,6 +118,13 @@ const rates = {
     peer: "kafka",
     ours: (runs, timing) => withNodes(3, {}, kafkaRate(runs, timing)),
     beside: (runs, timing) => withKafka(kafkaRate(runs, timing))
+  },
+  "kafka-synced": {
+    title: "the same, and Apache Kafka also syncs every batch",
+    must: 1,
+    peer: "kafka",
+    ours: (runs, timing) => withNodes(3, {}, kafkaRate(runs, timing)),
+    beside: (runs, timing) => withKafka(kafkaRate(runs, timing, syncsEveryBatch))
   },
   amqp: {
     title: "AMQP: 10 quorum queues with confirms and acks; beside RabbitMQ",

@@ -7,6 +7,9 @@ import { randomBytes } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 
+export const syncsEveryBatch = ["flush.messages", 1]
+const neverSyncs = ["effectmq.durability", "os"]
+
 export const largeBatches = ["batch.size=1000000", "linger.ms=10"]
 
 /** The payload comes from a file: the tool takes longer to make up a record than to send it. */
@@ -65,6 +68,20 @@ export const cases = {
     unit: "records/s",
     must: 1.5,
     orWork: 0.5,
+    measure: produce(350_000, 100)
+  },
+  "produce-synced": {
+    title: "the same, and both brokers sync before they answer",
+    unit: "records/s",
+    must: 1,
+    configsByBroker: { kafka: syncsEveryBatch },
+    measure: produce(100_000, 100)
+  },
+  "produce-unsynced": {
+    title: "the same, and neither broker syncs before it answers",
+    unit: "records/s",
+    must: 1,
+    configsByBroker: { effectmq: neverSyncs, before: neverSyncs },
     measure: produce(350_000, 100)
   },
   "consume-large": {

@@ -23,7 +23,7 @@ const measureCase = async (name, running, { folder, run, runs, say, scale }) => 
       const topic = one.fill === undefined ? `${name}-${round + warmUpRuns}` : name
       const context = { folder, run, scale, server, topic }
       if (one.fill === undefined || round === -warmUpRuns) {
-        await run("create", server, topic, one.partitions ?? 1, 1)
+        await run("create", server, topic, one.partitions ?? 1, 1, ...(one.configsByBroker?.[broker.key] ?? []))
         await one.fill?.(context)
       }
       // Nobody is measured while the system writes what the other left in its cache.
@@ -82,7 +82,7 @@ export const benchKafka = async ({
   const entries = [...asked.map((name) => [name, brokers[name]]), ...(before ? [["before", earlierBuildIn(before)]] : [])]
   const byBroker = (results) => Object.fromEntries(entries.map(([name], index) => [name, results[index]]))
   try {
-    for (const [, broker] of entries) running.push({ ...broker, ...(await broker.start()) })
+    for (const [key, broker] of entries) running.push({ key, ...broker, ...(await broker.start()) })
     for (const name of chosen) {
       const results = await measureCase(name, running, { folder, run: driver.run, runs, say, scale: seconds })
       onCase?.(name, byBroker(results))

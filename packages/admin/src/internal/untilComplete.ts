@@ -15,6 +15,9 @@ const retryMs = 200
 /** The reason that a node gives with its part while it does not serve all its shard groups. */
 export const loadingReason = "a node is still loading a shard group"
 
+/** This state can last too long to be waited for. */
+export const restoringReason = "MQTT sessions are still being restored, so their subscriptions and backlogs may be missing"
+
 export interface Gathered<A> {
   readonly value: A
   /** Why a part may be missing. */
@@ -38,6 +41,7 @@ export const untilComplete = <A>(
 ): Effect.Effect<Gathered<A>> =>
   Effect.gen(function* () {
     const untilMs = (yield* Clock.currentTimeMillis) + waitMsMax
+    const isLate = Effect.map(Clock.currentTimeMillis, (nowMs) => nowMs >= untilMs)
     for (;;) {
       const before = placementOf(metadata.image())
       const { gap: reported, isFinal, value } = yield* gather
@@ -46,8 +50,11 @@ export const untilComplete = <A>(
       const image = yield* Effect.orElseSucceed(metadata.sync, () => metadata.image())
       const gap =
         groupIn(image, "recovering") ?? reported ?? (placementOf(image) === before ? undefined : "a shard group is moving")
-      if (gap === undefined || (yield* Clock.currentTimeMillis) >= untilMs)
-        return { value, gap: gap ?? groupIn(image, "offline") }
-      yield* Effect.sleep(retryMs)
+      const offline = groupIn(image, "offline")
+      if (gap === undefined || gap === restoringReason || offline !== undefined || (yield* isLate))
+        return { value, gap: offline ?? gap }
+      // Gathering can scan all sessions of all nodes, so it is not repeated while it cannot succeed.
+      do yield* Effect.sleep(retryMs)
+      while (groupIn(metadata.image(), "recovering") !== undefined && !(yield* isLate))
     }
   })

@@ -31,6 +31,8 @@ export interface NodeQueuesOptions {
   readonly run: (effect: Effect.Effect<void>) => void
   /** Of persistent messages in classic queues, `fsync` where it is missing. Quorum queues are always synced. */
   readonly durability?: Options<Durability> | undefined
+  /** Whether the queues that the tenant had at that time have all been deleted. Their shards are removed at the start. */
+  readonly wasDeleted?: ((tenant: string, atMs: number) => boolean) | undefined
   readonly time?: Time | undefined
   readonly pressure?: WritePressure | undefined
   /** Bytes of waiting messages kept in memory for all queues together; 64 MiB. */
@@ -87,6 +89,7 @@ export class NodeQueues {
       durability: liveOf(durability),
       run,
       pressure,
+      wasDeleted: options.wasDeleted,
       keepsTransient: options.movingGroup !== undefined
     }).pipe(Effect.map((stored) => new NodeQueues(options, turns, new MemoryBudget(memoryBytesMax), stored, pressure)))
   }

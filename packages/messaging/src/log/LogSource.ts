@@ -200,7 +200,7 @@ export class LogSource {
       while (batch.givenCount < publishes.length) {
         const publish = publishes[batch.givenCount] as PendingPublish
         const offset = baseOffset + batch.givenCount
-        if (publish.lacksReaders && offset >= this.crowdsServedEnd) this.findReaders(publish, offset)
+        if (publish.partialRoute !== undefined && offset >= this.crowdsServedEnd) this.findReaders(publish, offset)
         const { crowd } = publish.route
         if (crowd !== undefined && crowd.loggedCount > 0 && offset >= this.crowdsServedEnd) return this.passFrom(offset, crowd)
         batch.givenCount++
@@ -218,8 +218,12 @@ export class LogSource {
   /** Subscribers may have been rebuilt since the message was published. */
   private findReaders(publish: PendingPublish, offset: number): void {
     const { source } = this
-    const { crowd, logged } = this.reader.routeOf?.({ message: publish.message, source, offset }) ?? publish.route
-    publish.route = { ...publish.route, crowd, logged: logged.filter(({ since }) => offset >= (since[source] ?? 0)) }
+    const { crowd, direct } = this.reader.routeOf?.({ message: publish.message, source, offset }) ?? publish.route
+    publish.route = {
+      ...publish.route,
+      crowd,
+      logged: direct.flatMap((match) => publish.partialRoute?.loggedMatchOf(match, offset) ?? [])
+    }
   }
 
   private giveOutForeign(): CrowdPass<ForeignEntry> | undefined {
@@ -263,7 +267,7 @@ export class LogSource {
       if (!isCommitted || baseOffset + givenCount !== firstOffset + pass.items.length) break
       for (let index = givenCount; index < publishes.length; index++) {
         const publish = publishes[index] as PendingPublish
-        if (publish.lacksReaders && pass.items.length > 0) this.findReaders(publish, baseOffset + index)
+        if (publish.partialRoute !== undefined && pass.items.length > 0) this.findReaders(publish, baseOffset + index)
         if (!pass.add(publish, publish.route.crowd)) return pass
         publish.source = this.source
         publish.offset = baseOffset + index
@@ -284,8 +288,8 @@ export class LogSource {
 }
 
 const deliverIfLogged = (publish: PendingPublish, match: Match): void => {
-  if (publish.lacksReaders) deliverIfDue(publish, match)
-  else if (isLogged(match)) match.subscriber.deliverLogged(publish, match)
+  const logged = publish.partialRoute === undefined ? match : publish.partialRoute.loggedMatchOf(match, publish.offset)
+  if (logged !== undefined && isLogged(logged)) logged.subscriber.deliverLogged(publish, logged)
 }
 
 const isForwarded = ({ destinations }: PendingPublish): boolean => destinations !== undefined && destinations.groupIds.length > 0

@@ -167,7 +167,7 @@ export class MessageLog {
     return this.lacksReaders ? (this.sources[source] as LogSource).routed : this.dispatched(source)
   }
 
-  /** Like `dispatched`, less what its publisher was not told of: before it, whoever tagged a message knows that it is in the log. */
+  /** Like `dispatched`, but it stops at the first message with an origin whose publisher has not been answered. */
   told(source: number): number {
     this.open = this.open.filter(({ waiting }) => waiting > 0)
     return this.open.reduce(

@@ -3,6 +3,7 @@
  */
 import { LimitReached, TenantExists, TenantInUse, UnknownTenant, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { deletedHosts, deletedHostsMax, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
 import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
@@ -100,12 +101,23 @@ export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray
   }
   for (const [, { name }] of image.usersByName.withPrefix(nameKey(tenant, ""))) events.push({ _tag: "UserDeleted", tenant, name })
   const sizeBytes = new TextEncoder().encode(JSON.stringify(events)).length + events.length * storedEventOverhead
-  return sizeBytes > oldFormLengthMax ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
+  return sizeBytes > oldFormLengthMax / 2 ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
 }
 
-export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, tenant }) => {
+const recordOfDeletedHost = (image: Image, tenant: string, atMs: number): MetadataEvent => {
+  const [{ kind }, name] = [deletedHosts, deletedHostsName]
+  const earlier: ReadonlyArray<unknown> = JSON.parse(image.definitions.setOf(kind, defaultTenant).byName.get(name)?.value ?? "[]")
+  const value = JSON.stringify([...earlier, [hostDigestOf(tenant), atMs]].slice(-deletedHostsMax))
+  return { _tag: "DefinitionPut", tenant: defaultTenant, kind, name, revision: image.version + 1, value }
+}
+
+export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, atMs, tenant }) => {
   const whole = asVirtualHost === true ? virtualHostDeletion(image, tenant) : undefined
-  if (whole !== undefined) return Either.right({ events: whole, reply: {} })
+  if (whole !== undefined)
+    return Either.right({
+      events: hasQueues(image, tenant) ? [...whole, recordOfDeletedHost(image, tenant, atMs)] : whole,
+      reply: {}
+    })
   const refusal = refusalOfDeletion(image, tenant)
   if (refusal !== undefined) return refuse(refusal)
   const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)

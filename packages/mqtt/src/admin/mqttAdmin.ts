@@ -31,8 +31,8 @@ const routes: Routes = {
 
 const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))
 
-/** Sessions looked at in one turn. */
-const turnMax = 10_000
+/** Sessions looked at in one turn. After a restart, each may have to be rebuilt first. */
+const turnMax = 4000
 
 export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
   const all = (tenant: string) => sessions.ofTenant(tenant)?.values() ?? []

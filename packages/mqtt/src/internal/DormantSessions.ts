@@ -20,7 +20,7 @@ export const mayStayDormant = ({ header, progress, subscriptionsByFilter }: Load
   return true
 }
 
-/** The rest of the start comes first. */
+/** The background work waits this long, so that it does not slow the opening of the listeners. */
 const beginningMs = 500
 
 export class DormantSessions implements Dormant<Session> {
@@ -30,7 +30,7 @@ export class DormantSessions implements Dormant<Session> {
 
   constructor(
     private readonly context: SessionContext<Session>,
-    /** The records of a session are cleared when it is rebuilt, but its id stays. */
+    /** A session that has been rebuilt stays in this map, without its header. */
     private readonly loadedByClientId: ReadonlyMap<string, LoadedSession>,
     private readonly rebuild: (clientId: string, loaded: LoadedSession) => Session
   ) {

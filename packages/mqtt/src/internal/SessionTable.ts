@@ -17,7 +17,7 @@ export interface Dormant<S> {
   /** The ids of all stored sessions, including those that have been rebuilt. */
   clientIds(): Iterable<string>
   wasStored(clientId: string): boolean
-  /** These two return undefined unless the session is dormant. `wake` adds it to the table. */
+  /** `ownerOf` and `wake` return undefined unless the session is dormant. `wake` adds the session to the table. */
   ownerOf(clientId: string): SessionOwner | undefined
   wake(clientId: string): S | undefined
   wakeAll(done: () => void): void
@@ -82,7 +82,7 @@ export class SessionTable<S extends { readonly clientId: string }> {
     return dormant === undefined ? this.awake() : this.byIds(dormant, this.newClientIds, (clientId) => this.get(clientId))
   }
 
-  /** The same without rebuilding: a dormant session appears as its owner. */
+  /** Like `values`, but it rebuilds nothing. A dormant session appears as its owner. */
   owners(): IterableIterator<S | SessionOwner> {
     const { dormant } = this
     if (dormant === undefined) return this.awake()

@@ -34,7 +34,7 @@ export interface HandleSite {
 class CarriedHandle implements HandleOwner {
   private flags = 0
   private held: Buffer | undefined = undefined
-  /** Goes out with the next write. */
+  /** These bytes are sent in front of the next write. */
   header: Buffer | undefined = undefined
   private readonly connection: StreamConnection
 

@@ -33,8 +33,12 @@ const isOfQueue = ({ topic }: ShardId): boolean => topic.startsWith(keptPrefix) 
 /** Joining makes a flat string, which a map compares faster than a concatenated or sliced one. */
 const keyOf = (tenant: string, name: string): string => [tenant, keptPrefix + hashOf(name)].join("/")
 const keyOfShard = ({ tenant, topic }: ShardId): string => [tenant, topic.slice(0, topic.lastIndexOf("."))].join("/")
+const createdAtMsOf = ({ topic }: ShardId): number => Number.parseInt(topic.slice(topic.lastIndexOf(".") + 1), 36)
 const oldestFirst = (left: FoundShard, right: FoundShard): number => (left.id.topic < right.id.topic ? -1 : 1)
 const queuesOf = (shards: ReadonlyArray<FoundShard>): ReadonlySet<string> => new Set(shards.map(({ id }) => queueOf(id)))
+
+/** Whether the queues that the tenant had at this time have all been deleted. */
+export type WasDeleted = (tenant: string, atMs: number) => boolean
 
 export class FoundShards {
   private readonly shardsByKey = new Map<string, ReadonlyArray<FoundShard>>()
@@ -50,7 +54,11 @@ export class FoundShards {
   ) {}
 
   /** Finds the shards of queues; finishes removals that had begun, and removes what does not outlive a process. */
-  find(engines: ReadonlyArray<ShardEngineService>, keepsTransient = false): Effect.Effect<void, StorageError> {
+  find(
+    engines: ReadonlyArray<ShardEngineService>,
+    keepsTransient = false,
+    wasDeleted?: WasDeleted
+  ): Effect.Effect<void, StorageError> {
     const { journal, usual } = this
     return Effect.gen(this, function* () {
       const all: Array<FoundShard> = []
@@ -61,10 +69,12 @@ export class FoundShards {
         else this.unlisted.add(engine)
       }
       const dead: Array<FoundShard> = []
+      const ofDeletedHosts: Array<FoundShard> = []
       yield* visitInSteps(all, (shard) => {
         const { id } = shard
-        this.add(shard)
         journal.markFound(shardIdToString(id))
+        if (!this.isRemoved(id) && wasDeleted?.(id.tenant, createdAtMsOf(id)) === true) return void ofDeletedHosts.push(shard)
+        this.add(shard)
         const isTransient = id.topic.startsWith(passingPrefix)
         const suffix = isTransient && keepsTransient ? idSuffix.exec(id.topic)?.[0] : undefined
         if (this.isRemoved(id) || (isTransient && suffix === undefined)) dead.push(shard)
@@ -72,6 +82,7 @@ export class FoundShards {
       })
       yield* this.erase(dead, this.unlisted.size === 0 ? [...journal.removedQueues] : [], [])
       if (this.unlisted.size === 0) yield* journal.clear()
+      if (ofDeletedHosts.length > 0) this.run(Effect.ignoreLogged(this.remove(ofDeletedHosts)))
     })
   }
 

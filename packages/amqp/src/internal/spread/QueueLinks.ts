@@ -2,7 +2,7 @@
  * The links from a node, or from one shard group, to the queues of all groups.
  */
 import type { Time } from "@effectmq/messaging/Time"
-import { groupOf, isAlive, isOffline } from "@effectmq/metadata/core/Groups"
+import { groupOf, isAlive, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -89,7 +89,8 @@ export class QueueLinks {
       if (group === undefined || metadata.isStale() || isOffline(image, group) || !isAlive(image, group.owner)) return false
       if (group.epoch !== seen.epoch) seen = { epoch: group.epoch, atMs: time.nowMs() }
       const [wanted = group.primary] = group.target
-      return (wanted !== group.primary && isAlive(image, wanted)) || time.nowMs() - seen.atMs < patienceMs
+      const goes = (from: number, to: number) => from !== to && isAlive(image, to)
+      return goes(group.primary, wanted) || goes(group.owner, preferredOwnerOf(group)) || time.nowMs() - seen.atMs < patienceMs
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Sends messages through a temporary broker in this process, so that V8 has begun to compile their path when the first real client comes.
  *
- * That broker shares only code with the node. It has its own memory, meters and settings, writes no log, and listens on free loopback ports
+ * That broker runs beside the node. It has its own clock, storage, meters and settings, writes no log, and listens on free loopback ports
  * for a password that only this process knows.
  */
 import { randomBytes } from "node:crypto"
@@ -12,6 +12,7 @@ import * as MqttProtocol from "@effectmq/mqtt/MqttProtocol"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { Steps } from "@effectmq/schemas/Ticks"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -81,6 +82,8 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
     )
     return Object.fromEntries(yield* Effect.provide(counts, broker))
   }).pipe(
+    // With the process's clock, the temporary broker would replace the time that the node has agreed with its cluster.
+    Effect.withClock(Clock.make()),
     Effect.withScheduler(schedulerWithPauses()),
     Logger.withMinimumLogLevel(LogLevel.None),
     Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
@@ -88,7 +91,7 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
 
 /**
  * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
- * A failure costs only speed, so it is logged and the node starts all the same.
+ * A failure costs only speed, so it is logged and the node goes on.
  */
 export const warmUp = (
   settings: Settings,
